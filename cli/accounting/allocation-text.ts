@@ -3,24 +3,16 @@
 
 import type { AllocationBalance } from '../../protocol/accounting/allocation-account.ts'
 import type { Context } from '../base/command.ts'
-import { table } from '../base/output.ts'
-import { amountText } from './invoice-text.ts'
+import { credits, itemTable } from '../base/output.ts'
 
-export function allocationText(
-  { terminal, style }: Context,
-  rows: readonly AllocationBalance[],
-): string {
+export function allocationText(context: Context, rows: readonly AllocationBalance[]): string {
   if (rows.length === 0) return ''
   return (
-    table(
-      [
-        { title: 'ALLOCATIONS OF', shrinkTo: 14 },
-        { title: 'WORK', align: 'right' },
-        { title: 'PAID', align: 'right' },
-        { title: 'OWED TO US', align: 'right' },
-      ],
-      rows.map(({ site, accepted, paid, net }) => [site, ...[accepted, paid, net].map(amountText)]),
-      { width: terminal.out.columns(), style },
-    ) + "\nuse --allocations with 'gridnode invoice' and 'gridnode ledger settle' for these\n"
+    itemTable(context, rows, [
+      { title: 'ALLOCATIONS OF', shrinkTo: 14, cell: (row) => row.site },
+      { title: 'WORK', align: 'right', cell: (row) => credits(row.accepted) },
+      { title: 'PAID', align: 'right', cell: (row) => credits(row.paid) },
+      { title: 'OWED TO US', align: 'right', cell: (row) => credits(row.net) },
+    ]) + "\nuse --allocations with 'gridnode invoice' and 'gridnode ledger settle' for these\n"
   )
 }

@@ -7,8 +7,7 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { dayMs } from '../../protocol/base/units.ts'
 import type { InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'
-import { plural, table } from '../base/output.ts'
-import { amountText } from './invoice-text.ts'
+import { credits, itemTable, plural } from '../base/output.ts'
 
 interface AgedDebt extends DebtAge {
   readonly debtor: SiteName
@@ -67,31 +66,22 @@ export function openDebtAges(us: SiteName): DebtAges {
 }
 
 export function debtAgeText(
-  { terminal, style }: Context,
+  context: Context,
   rows: readonly { readonly debt: AgedDebt | undefined }[],
 ): string {
   const debts = rows.flatMap(({ debt }) => debt ?? [])
   if (debts.length === 0) return ''
   const currency = debts[0]?.money?.currency
-  return `\n${table(
-    [
-      { title: 'DEBTOR', shrinkTo: 8 },
-      { title: 'CREDITOR', shrinkTo: 8 },
-      { title: 'AGE', align: 'right' },
-      { title: 'DUE' },
-      { title: 'OVERDUE', align: 'right' },
-      ...(currency === undefined
-        ? []
-        : [{ title: `DEBT IN ${currency}`, align: 'right' } as const]),
-    ],
-    debts.map(({ debtor, creditor, ageDays, dueEpochMs, overdue, money }) => [
-      debtor,
-      creditor,
-      plural(ageDays, 'day'),
-      dayText(dueEpochMs),
-      amountText(overdue),
-      ...(money ? [money.amount] : []),
-    ]),
-    { width: terminal.out.columns(), style },
-  )}`
+  return `\n${itemTable(context, debts, [
+    { title: 'DEBTOR', shrinkTo: 8, cell: (debt) => debt.debtor },
+    { title: 'CREDITOR', shrinkTo: 8, cell: (debt) => debt.creditor },
+    { title: 'AGE', align: 'right', cell: (debt) => plural(debt.ageDays, 'day') },
+    { title: 'DUE', cell: (debt) => dayText(debt.dueEpochMs) },
+    { title: 'OVERDUE', align: 'right', cell: (debt) => credits(debt.overdue) },
+    currency !== undefined && {
+      title: `DEBT IN ${currency}`,
+      align: 'right',
+      cell: (debt) => debt.money?.amount ?? '',
+    },
+  ])}`
 }

@@ -3,8 +3,8 @@
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
 import { contractText, type Invoice, type InvoiceLine } from '../../protocol/accounting/invoice.ts'
 import { element, type MarkupElement } from '../../protocol/accounting/markup.ts'
-import { instant, plural } from '../base/output.ts'
-import { amountText, customer } from './invoice-text.ts'
+import { credits, instant, plural } from '../base/output.ts'
+import { customer } from './invoice-text.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
 
@@ -76,7 +76,7 @@ function headHtml(head: InvoiceHead): MarkupElement {
 function summaryHtml(invoice: Invoice): MarkupElement {
   const { us, them, owedToUs, owedByUs, openingBalance, closingBalance, open } = invoice
   const row = (label: string, amount: bigint, kind?: string): MarkupElement =>
-    element('tr', { class: kind }, element('td', {}, label), numberCell(amountText(amount)))
+    element('tr', { class: kind }, element('td', {}, label), numberCell(credits(amount)))
   const balance = (when: string, amount: bigint, kind?: string): MarkupElement => {
     const [debtor, creditor] = amount > 0n ? [them, us] : [us, them]
     const owed = amount === 0n ? 'nothing is owed' : `${debtor} owes ${creditor}`
@@ -131,7 +131,7 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
       numberCell(String(line.used.tasks)),
       numberCell(String(line.used.core_s)),
       numberCell(String(line.used.gib_s)),
-      numberCell(amountText(line.amount)),
+      numberCell(credits(line.amount)),
     ),
   )
   const head = tableHead([
@@ -160,7 +160,7 @@ function settlementsHtml({ settlements }: Invoice): MarkupElement[] {
       ),
       element('td', {}, how === 'paid' ? `paid by ${debtor}` : `forgiven to ${debtor}`),
       element('td', {}, reference),
-      numberCell(amountText(amount)),
+      numberCell(credits(amount)),
     ),
   )
   const head = tableHead([

@@ -7,7 +7,8 @@ import {
   type InvoiceLine,
   type InvoiceSums,
 } from '../../protocol/accounting/invoice.ts'
-import { credits, instant, jsonText, plural, table, type Style } from '../base/output.ts'
+import type { Context } from '../base/command.ts'
+import { credits, instant, itemTable, jsonText, plural } from '../base/output.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 
 /** Formats one JSON document. Amounts are decimal strings of microcredits; times are epoch ms. */
@@ -16,20 +17,15 @@ export function invoiceJson(invoice: Invoice, period: NamedPeriod, head?: Invoic
   return jsonText({ ...rest, period, invoice: head })
 }
 
-interface TextLayout {
-  readonly width: number
-  readonly style: Style
-}
-
 export function invoiceText(
   invoice: Invoice,
   period: NamedPeriod,
-  layout: TextLayout,
+  context: Context,
   head?: InvoiceHead,
 ): string {
   const { us, them, lines, settlements } = invoice
   const parts = [
-    `account of ${layout.style.bold(us)} with ${layout.style.bold(them)}, ` +
+    `account of ${context.style.bold(us)} with ${context.style.bold(them)}, ` +
       `${periodText(period)} (UTC)\n`,
   ]
   if (head) parts.push(headText(head))
@@ -39,20 +35,15 @@ export function invoiceText(
   ] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     if (part.length === 0) continue
-    parts.push(`work run by ${host} for ${customer(invoice, home)}\n${linesText(part, layout)}`)
+    parts.push(`work run by ${host} for ${customer(invoice, home)}\n${linesText(part, context)}`)
   }
-  if (settlements.length > 0) parts.push(`settlements\n${settlementsText(invoice, layout)}`)
+  if (settlements.length > 0) parts.push(`settlements\n${settlementsText(invoice, context)}`)
   parts.push(summaryText(invoice))
   return parts.join('\n')
 }
 
 export function customer({ account }: Invoice, site: string): string {
   return account === 'allocations' ? `allocations of ${site}` : site
-}
-
-/** Formats credits without the unit, such as `0.025`. */
-export function amountText(amount: bigint): string {
-  return credits(String(amount))
 }
 
 function headText(head: InvoiceHead): string {
@@ -64,74 +55,52 @@ function headText(head: InvoiceHead): string {
     .join('')
 }
 
-function linesText(lines: readonly InvoiceLine[], layout: TextLayout): string {
+function linesText(lines: readonly InvoiceLine[], context: Context): string {
   return (
-    table(
-      [
-        { title: 'ENTRY', align: 'right' },
-        { title: 'ACCEPTED', shrinkTo: 11 },
-        { title: 'CONTRACT', shrinkTo: 6 },
-        { title: 'HOLD', shrinkTo: 6 },
-        { title: 'TASKS', align: 'right' },
-        { title: 'CORE-S', align: 'right' },
-        { title: 'GIB-S', align: 'right' },
-        { title: 'CREDITS', align: 'right' },
-        { title: 'USAGE', align: 'right' },
-        { title: 'STATEMENT', shrinkTo: 6 },
-      ],
-      lines.map((line) => [
-        String(line.accepted.index),
-        instant(line.accepted.at),
-        contractText(line),
-        line.hold.slice(0, 12),
-        String(line.used.tasks),
-        String(line.used.core_s),
-        String(line.used.gib_s),
-        amountText(line.amount) + (line.grant === '' ? '' : '*'),
-        String(line.usage.index),
-        line.usage.sid.slice(0, 12),
-      ]),
-      layout,
-    ) +
+    itemTable(context, lines, [
+      { title: 'ENTRY', align: 'right', cell: (line) => String(line.accepted.index) },
+      { title: 'ACCEPTED', shrinkTo: 11, cell: (line) => instant(line.accepted.at) },
+      { title: 'CONTRACT', shrinkTo: 6, cell: contractText },
+      { title: 'HOLD', shrinkTo: 6, cell: (line) => line.hold.slice(0, 12) },
+      { title: 'TASKS', align: 'right', cell: (line) => String(line.used.tasks) },
+      { title: 'CORE-S', align: 'right', cell: (line) => String(line.used.core_s) },
+      { title: 'GIB-S', align: 'right', cell: (line) => String(line.used.gib_s) },
+      {
+        title: 'CREDITS',
+        align: 'right',
+        cell: (line) => credits(line.amount) + (line.grant === '' ? '' : '*'),
+      },
+      { title: 'USAGE', align: 'right', cell: (line) => String(line.usage.index) },
+      { title: 'STATEMENT', shrinkTo: 6, cell: (line) => line.usage.sid.slice(0, 12) },
+    ]) +
     (lines.some(({ grant }) => grant !== '')
       ? '* paid by an allocation, owed by its authority\n'
       : '')
   )
 }
 
-function settlementsText({ settlements }: Invoice, layout: TextLayout): string {
-  return table(
-    [
-      { title: 'ENTRY', align: 'right' },
-      { title: 'AGREED' },
-      { title: 'DEBTOR', shrinkTo: 8 },
-      { title: 'HOW' },
-      { title: 'CREDITS', align: 'right' },
-      { title: 'REFERENCE', shrinkTo: 8 },
-    ],
-    settlements.map(({ said, debtor, how, amount, reference }) => [
-      String(said.index),
-      instant(said.at),
-      debtor,
-      how,
-      amountText(amount),
-      reference,
-    ]),
-    layout,
-  )
+function settlementsText({ settlements }: Invoice, context: Context): string {
+  return itemTable(context, settlements, [
+    { title: 'ENTRY', align: 'right', cell: ({ said }) => String(said.index) },
+    { title: 'AGREED', cell: ({ said }) => instant(said.at) },
+    { title: 'DEBTOR', shrinkTo: 8, cell: ({ debtor }) => debtor },
+    { title: 'HOW', cell: ({ how }) => how },
+    { title: 'CREDITS', align: 'right', cell: ({ amount }) => credits(amount) },
+    { title: 'REFERENCE', shrinkTo: 8, cell: ({ reference }) => reference },
+  ])
 }
 
 function summaryText(invoice: Invoice): string {
   const { us, them, owedToUs, owedByUs, openingBalance, closingBalance, open } = invoice
   const rows: (readonly [string, string])[] = [
-    ['opening balance', amountText(openingBalance)],
+    ['opening balance', credits(openingBalance)],
     ...sumRows(`${us} ran for ${customer(invoice, them)}`, owedToUs, `${them} settled`),
     ...sumRows(`${them} ran for ${us}`, owedByUs, `${us} settled`),
-    ['closing balance', amountText(closingBalance)],
+    ['closing balance', credits(closingBalance)],
   ]
   for (const { creditor, claimed, disputed } of open) {
-    if (claimed > 0n) rows.push([`claimed by ${creditor}, not accepted`, amountText(claimed)])
-    if (disputed > 0n) rows.push([`claimed by ${creditor}, disputed`, amountText(disputed)])
+    if (claimed > 0n) rows.push([`claimed by ${creditor}, not accepted`, credits(claimed)])
+    if (disputed > 0n) rows.push([`claimed by ${creditor}, disputed`, credits(disputed)])
   }
   const label = Math.max(...rows.map(([left]) => left.length))
   const value = Math.max(...rows.map(([, right]) => right.length))
@@ -145,8 +114,8 @@ function sumRows(
   settledBy: string,
 ): (readonly [string, string])[] {
   const rows: (readonly [string, string])[] = []
-  if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, amountText(amount)])
-  if (granted > 0n) rows.push(['  portion paid by allocations', amountText(granted)])
-  if (settled > 0n) rows.push([settledBy, amountText(settled)])
+  if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, credits(amount)])
+  if (granted > 0n) rows.push(['  portion paid by allocations', credits(granted)])
+  if (settled > 0n) rows.push([settledBy, credits(settled)])
   return rows
 }

@@ -3,6 +3,7 @@
 
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import type { Terminal } from './terminal.ts'
 
 export { printable } from '../../protocol/base/printable.ts'
 
@@ -65,6 +66,22 @@ export function table(
   return `${heading}\n${clean.map((row, i) => line(row, i)).join('')}`
 }
 
+/** A column with the function that formats its cell. */
+export interface ItemColumn<Item> extends Column {
+  readonly cell: (item: Item) => string
+}
+
+/** Formats a table for stdout, with one row per item. Columns that are `false` are omitted. */
+export function itemTable<Item>(
+  { terminal, style }: { readonly terminal: Terminal; readonly style: Style },
+  items: readonly Item[],
+  columns: readonly (ItemColumn<Item> | false)[],
+): string {
+  const shown = columns.filter((column) => column !== false)
+  const rows = items.map((item) => shown.map(({ cell }) => cell(item)))
+  return table(shown, rows, { width: terminal.out.columns(), style })
+}
+
 function shrink(columns: readonly Column[], widths: number[], width: number): void {
   const total = (): number => widths.reduce((sum, one) => sum + one, 0) + 2 * (widths.length - 1)
   while (total() > width) {
@@ -87,8 +104,8 @@ function displayWidth(text: string): number {
   return [...text].length
 }
 
-/** Formats a decimal string of microcredits, which may be negative, as credits. */
-export function credits(amount: string): string {
+/** Formats microcredits, which may be negative or a decimal string, as credits. */
+export function credits(amount: string | bigint): string {
   return formatCredits(BigInt(amount)).replace(' cr', '')
 }
 

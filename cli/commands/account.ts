@@ -11,7 +11,7 @@ import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure, type CommandFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
-import { clockText, day, jsonText, plural, printable, table } from '../base/output.ts'
+import { clockText, day, itemTable, jsonText, plural, printable } from '../base/output.ts'
 import { signWithSsh } from '../base/sign-ssh.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { requestAccount } from '../jobs/account-query.ts'
@@ -163,18 +163,14 @@ async function show(
   return exitCodes.done
 }
 
-function keyTable({ terminal, style }: Context, keys: readonly KeyRow[]): string {
-  const own = toHex(openUser(terminal).signer.key.publicKey)
-  return table(
-    [{ title: 'KEY' }, { title: 'HOW' }, { title: 'SINCE' }, { title: 'NOTE', shrinkTo: 10 }],
-    keys.map((row) => [
-      row.key.slice(0, 8),
-      row.isSsh ? 'SSH key' : row.how,
-      day(row.sinceEpochMs),
-      noteOf(row, own),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+function keyTable(context: Context, keys: readonly KeyRow[]): string {
+  const own = toHex(openUser(context.terminal).signer.key.publicKey)
+  return itemTable(context, keys, [
+    { title: 'KEY', cell: (row) => row.key.slice(0, 8) },
+    { title: 'HOW', cell: (row) => (row.isSsh ? 'SSH key' : row.how) },
+    { title: 'SINCE', cell: (row) => day(row.sinceEpochMs) },
+    { title: 'NOTE', shrinkTo: 10, cell: (row) => noteOf(row, own) },
+  ])
 }
 
 function noteOf({ key, about, untilEpochMs }: KeyRow, own: string): string {

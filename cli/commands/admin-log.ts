@@ -3,7 +3,7 @@
 import { rejectWords } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { instant, jsonText, printable, table } from '../base/output.ts'
+import { instant, itemTable, jsonText, printable } from '../base/output.ts'
 
 export const adminLog: Command = {
   usage: ['[options]'],
@@ -25,7 +25,7 @@ export const adminLog: Command = {
 }
 
 async function runAdminLog(context: Context): Promise<number> {
-  const { args, terminal, json, style } = context
+  const { args, terminal, json } = context
   rejectWords(args)
   const limit = args.value('limit') ?? '20'
   if (!/^[1-9][0-9]{0,3}$/.test(limit) || Number(limit) > 1_000) {
@@ -38,15 +38,11 @@ async function runAdminLog(context: Context): Promise<number> {
   else if (rows.length === 0) await terminal.out.write('the admin log is empty\n')
   else {
     await terminal.out.write(
-      table(
-        [{ title: 'WHEN' }, { title: 'WHO' }, { title: 'WHAT', shrinkTo: 20 }],
-        rows.map(({ epochMs, who, what }) => [
-          instant(epochMs),
-          who,
-          `gridnode ${printable(what)}`,
-        ]),
-        { width: terminal.out.columns(), style },
-      ),
+      itemTable(context, rows, [
+        { title: 'WHEN', cell: ({ epochMs }) => instant(epochMs) },
+        { title: 'WHO', cell: ({ who }) => who },
+        { title: 'WHAT', shrinkTo: 20, cell: ({ what }) => `gridnode ${printable(what)}` },
+      ]),
     )
   }
   return exitCodes.done

@@ -6,7 +6,7 @@ import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, plural, table, two } from '../base/output.ts'
+import { credits, itemTable, plural, two } from '../base/output.ts'
 
 export const bids: Command = {
   usage: ['[options]'],
@@ -37,33 +37,29 @@ async function runBids(context: Context): Promise<number> {
   return printResult(context, response, () => listText(context, response))
 }
 
-function listText({ terminal, style }: Context, response: BidsResponse): string {
+function listText(context: Context, response: BidsResponse): string {
   const { calls, total, won, lost, refused, sinceEpochMs = 0 } = response
   if (total === 0) return 'no calls for bids received since the daemon started\n'
-  const now = terminal.nowEpochMs()
-  const text = table(
-    [
-      { title: 'WHEN' },
-      { title: 'HOME', shrinkTo: 8 },
-      { title: 'REQUESTED' },
-      { title: 'ROW', shrinkTo: 7 },
-      { title: 'FACTOR', align: 'right' },
-      { title: 'BY' },
-      { title: 'PER TASK', align: 'right' },
-      { title: 'OUTCOME' },
-    ],
-    calls.map((call) => [
-      when(call.epochMs, now),
-      call.home,
-      requestText(call, now),
-      call.row ?? '-',
-      call.factorPermille === undefined ? '-' : formatPermille(call.factorPermille),
-      call.by === 'nobody' ? 'no response' : call.by,
-      call.taskPrice === undefined ? '-' : credits(call.taskPrice),
-      outcomeText(call),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const now = context.terminal.nowEpochMs()
+  const text = itemTable(context, calls, [
+    { title: 'WHEN', cell: (call) => when(call.epochMs, now) },
+    { title: 'HOME', shrinkTo: 8, cell: (call) => call.home },
+    { title: 'REQUESTED', cell: (call) => requestText(call, now) },
+    { title: 'ROW', shrinkTo: 7, cell: (call) => call.row ?? '-' },
+    {
+      title: 'FACTOR',
+      align: 'right',
+      cell: (call) =>
+        call.factorPermille === undefined ? '-' : formatPermille(call.factorPermille),
+    },
+    { title: 'BY', cell: (call) => (call.by === 'nobody' ? 'no response' : call.by) },
+    {
+      title: 'PER TASK',
+      align: 'right',
+      cell: (call) => (call.taskPrice === undefined ? '-' : credits(call.taskPrice)),
+    },
+    { title: 'OUTCOME', cell: outcomeText },
+  ])
   return (
     `${text}${plural(total, 'call')} since ${when(sinceEpochMs, now)}: ` +
     `${won} won, ${lost} lost, ${refused} refused\n`

@@ -13,7 +13,7 @@ import {
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, instant, plural, table } from '../base/output.ts'
+import { credits, instant, itemTable, plural } from '../base/output.ts'
 import { printIssued } from './ledger/statements.ts'
 
 export const federation: Command = {
@@ -120,8 +120,7 @@ function toleranceText({
 }
 
 function federationText(context: Context, response: FederationResponse): string {
-  const { style, terminal } = context
-  const layout = { width: terminal.out.columns(), style }
+  const { style } = context
   const { policy } = response
   const title = `${style.bold(response.name)}, founded by ${response.founder}`
   const parts = [`${title}\n  ${response.federation}\n`]
@@ -138,50 +137,32 @@ function federationText(context: Context, response: FederationResponse): string 
     const amount = (value: string | undefined): string =>
       value === undefined ? '' : credits(value)
     parts.push(
-      table(
-        [
-          { title: 'ALLOCATION' },
-          { title: 'GRANTEE' },
-          { title: 'AUTHORITY' },
-          { title: 'AMOUNT', align: 'right' },
-          { title: 'RESERVED', align: 'right' },
-          { title: 'SPENT', align: 'right' },
-          { title: 'FREE', align: 'right' },
-          { title: 'UNTIL' },
-        ],
-        response.grants.map((one) => [
-          one.name,
-          one.grantee,
-          one.authority,
-          credits(one.amount),
-          amount(one.held),
-          amount(one.spent),
-          amount(one.free),
-          instant(one.untilEpochMs),
-        ]),
-        layout,
-      ),
+      itemTable(context, response.grants, [
+        { title: 'ALLOCATION', cell: (one) => one.name },
+        { title: 'GRANTEE', cell: (one) => one.grantee },
+        { title: 'AUTHORITY', cell: (one) => one.authority },
+        { title: 'AMOUNT', align: 'right', cell: (one) => credits(one.amount) },
+        { title: 'RESERVED', align: 'right', cell: (one) => amount(one.held) },
+        { title: 'SPENT', align: 'right', cell: (one) => amount(one.spent) },
+        { title: 'FREE', align: 'right', cell: (one) => amount(one.free) },
+        { title: 'UNTIL', cell: (one) => instant(one.untilEpochMs) },
+      ]),
     )
   }
   parts.push(
     response.cosigned.length === 0
       ? 'no witness has cosigned this ledger yet ' +
           `(${plural(response.entries, 'entry', 'entries')})\n`
-      : table(
-          [
-            { title: 'WITNESS' },
-            { title: 'COSIGNED', align: 'right' },
-            { title: 'AT' },
-            { title: 'COSIGNED BY US', align: 'right' },
-          ],
-          response.cosigned.map(({ site, size, seconds }) => [
-            site,
-            `${size} entries`,
-            instant(seconds * 1_000),
-            String(response.held.find((one) => one.site === site)?.size ?? ''),
-          ]),
-          layout,
-        ),
+      : itemTable(context, response.cosigned, [
+          { title: 'WITNESS', cell: ({ site }) => site },
+          { title: 'COSIGNED', align: 'right', cell: ({ size }) => `${size} entries` },
+          { title: 'AT', cell: ({ seconds }) => instant(seconds * 1_000) },
+          {
+            title: 'COSIGNED BY US',
+            align: 'right',
+            cell: ({ site }) => String(response.held.find((one) => one.site === site)?.size ?? ''),
+          },
+        ]),
   )
   return parts.join('\n')
 }

@@ -4,7 +4,7 @@ import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { plural, printable, table } from '../base/output.ts'
+import { itemTable, plural, printable } from '../base/output.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
@@ -79,20 +79,16 @@ async function runFetch(context: Context): Promise<number> {
 }
 
 async function listResults(context: Context, files: readonly ResultFile[]): Promise<void> {
-  const { terminal, style } = context
   const text =
     files.length === 0
       ? 'no results yet\n'
-      : table(
-          [
-            { title: 'SIZE', align: 'right' },
-            { title: 'FILE', shrinkTo: 30 },
-          ],
-          files.map(({ path, sizeBytes, executable, url }) => [
-            formatBytes(sizeBytes),
-            url ?? `${path}${executable ? '*' : ''}`,
-          ]),
-          { width: terminal.out.columns(), style },
-        )
+      : itemTable(context, files, [
+          { title: 'SIZE', align: 'right', cell: ({ sizeBytes }) => formatBytes(sizeBytes) },
+          {
+            title: 'FILE',
+            shrinkTo: 30,
+            cell: ({ path, executable, url }) => url ?? `${path}${executable ? '*' : ''}`,
+          },
+        ])
   await printResult(context, files, () => text)
 }

@@ -7,7 +7,16 @@ import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { age, clockText, credits, day, instant, plural, printable, table } from '../base/output.ts'
+import {
+  age,
+  clockText,
+  credits,
+  day,
+  instant,
+  itemTable,
+  plural,
+  printable,
+} from '../base/output.ts'
 import { showHistory, straysText } from './guests/history.ts'
 import { printIssued } from './ledger/statements.ts'
 
@@ -118,20 +127,18 @@ async function changeBlock(context: Context, action: 'block' | 'unblock'): Promi
 }
 
 async function listBlocks(context: Context): Promise<number> {
-  const { terminal, style } = context
   const rows = await context.client().call('GET /v1/guests/blocked')
   return printResult(context, rows, () =>
     rows.length === 0
       ? 'no sites or users are blocked\n'
-      : table(
-          [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
-          rows.map(({ site, user, reason, sinceEpochMs }) => [
-            user === undefined ? site : `${user}@${site}`,
-            day(sinceEpochMs),
-            printable(reason),
-          ]),
-          { width: terminal.out.columns(), style },
-        ),
+      : itemTable(context, rows, [
+          {
+            title: 'BLOCKED',
+            cell: ({ site, user }) => (user === undefined ? site : `${user}@${site}`),
+          },
+          { title: 'SINCE', cell: ({ sinceEpochMs }) => day(sinceEpochMs) },
+          { title: 'REASON', shrinkTo: 10, cell: ({ reason }) => reason },
+        ]),
   )
 }
 
@@ -148,36 +155,21 @@ async function cancelGuest(context: Context, id: string, reason: string): Promis
 }
 
 function listText(context: Context, { guests: rows, total }: GuestsResponse): string {
-  const { terminal, style } = context
+  const { terminal } = context
   if (rows.length === 0) return 'no guest jobs\n'
   const now = terminal.nowEpochMs()
-  const text = table(
-    [
-      { title: 'HOME', shrinkTo: 8 },
-      { title: 'OWNER', shrinkTo: 6 },
-      { title: 'JOB' },
-      { title: 'NAME', shrinkTo: 6 },
-      { title: 'RUN', align: 'right' },
-      { title: 'WAIT', align: 'right' },
-      { title: 'CORES', align: 'right' },
-      { title: 'SINCE', align: 'right' },
-      { title: 'LOCAL ID', shrinkTo: 8 },
-      { title: 'HELD', align: 'right' },
-    ],
-    rows.map((row) => [
-      row.home,
-      row.owner,
-      row.job,
-      row.name,
-      String(row.running),
-      String(row.waiting),
-      String(row.cores),
-      age(row.sinceEpochMs, now),
-      localText(row),
-      credits(row.held),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const text = itemTable(context, rows, [
+    { title: 'HOME', shrinkTo: 8, cell: (row) => row.home },
+    { title: 'OWNER', shrinkTo: 6, cell: (row) => row.owner },
+    { title: 'JOB', cell: (row) => row.job },
+    { title: 'NAME', shrinkTo: 6, cell: (row) => row.name },
+    { title: 'RUN', align: 'right', cell: (row) => String(row.running) },
+    { title: 'WAIT', align: 'right', cell: (row) => String(row.waiting) },
+    { title: 'CORES', align: 'right', cell: (row) => String(row.cores) },
+    { title: 'SINCE', align: 'right', cell: (row) => age(row.sinceEpochMs, now) },
+    { title: 'LOCAL ID', shrinkTo: 8, cell: localText },
+    { title: 'HELD', align: 'right', cell: (row) => credits(row.held) },
+  ])
   const hidden = total - rows.length
   const more = hidden > 0 ? `and ${hidden} more: --limit ${Math.min(total, 10_000)}\n` : ''
   return `${text}${more}${rows.map((row) => rentalText(row, now)).join('')}`

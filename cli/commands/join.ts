@@ -6,7 +6,7 @@ import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.
 import { readAtMost } from '../base/bounded-read.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { instant, jsonText, plural, printable, table } from '../base/output.ts'
+import { instant, itemTable, jsonText, plural } from '../base/output.ts'
 
 export const invite: Command = {
   usage: ['[options]', 'list', 'revoke ID'],
@@ -81,18 +81,14 @@ async function manageInvites(context: Context): Promise<number> {
   return printResult(context, done, () => `${done.detail}\n`)
 }
 
-function invitesText({ terminal, style }: Context, { invites, total }: InvitesResponse): string {
+function invitesText(context: Context, { invites, total }: InvitesResponse): string {
   if (total === 0) return 'no open invitations\n'
   return (
-    table(
-      [{ title: 'ID' }, { title: 'EXPIRES' }, { title: 'NOTE', shrinkTo: 10 }],
-      invites.map(({ id, expiresEpochMs, note = '-' }) => [
-        id,
-        instant(expiresEpochMs),
-        printable(note),
-      ]),
-      { width: terminal.out.columns(), style },
-    ) + (total > invites.length ? `and ${total - invites.length} more\n` : '')
+    itemTable(context, invites, [
+      { title: 'ID', cell: ({ id }) => id },
+      { title: 'EXPIRES', cell: ({ expiresEpochMs }) => instant(expiresEpochMs) },
+      { title: 'NOTE', shrinkTo: 10, cell: ({ note = '-' }) => note },
+    ]) + (total > invites.length ? `and ${total - invites.length} more\n` : '')
   )
 }
 

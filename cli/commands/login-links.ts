@@ -7,7 +7,7 @@ import { auditSecondsMax } from '../../protocol/rules/jobs/users/login.ts'
 import { durationOption } from '../base/argument-values.ts'
 import { printResult, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { printable, table } from '../base/output.ts'
+import { itemTable } from '../base/output.ts'
 
 export async function issueLink(context: Context, user: string): Promise<number> {
   const { args } = context
@@ -39,23 +39,17 @@ export async function issueLink(context: Context, user: string): Promise<number>
 }
 
 export async function listLinks(context: Context): Promise<number> {
-  const { terminal, style } = context
   const links = await context.client().call('GET /v1/links')
-  const titles = ['ID', 'USER', 'ROLE', 'EXPIRES'].map((title) => ({ title }))
-  const rows = links.map(({ id, user, role, untilEpochMs, issuedBy }) => [
-    id,
-    user,
-    role,
-    minuteText(untilEpochMs),
-    printable(issuedBy),
-  ])
   return printResult(context, links, () =>
     links.length === 0
       ? 'no open login links\n'
-      : table([...titles, { title: 'ISSUED BY', shrinkTo: 10 }], rows, {
-          width: terminal.out.columns(),
-          style,
-        }),
+      : itemTable(context, links, [
+          { title: 'ID', cell: (link) => link.id },
+          { title: 'USER', cell: (link) => link.user },
+          { title: 'ROLE', cell: (link) => link.role },
+          { title: 'EXPIRES', cell: (link) => minuteText(link.untilEpochMs) },
+          { title: 'ISSUED BY', shrinkTo: 10, cell: (link) => link.issuedBy },
+        ]),
   )
 }
 

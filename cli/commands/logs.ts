@@ -7,7 +7,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import { taskIndex } from '../base/argument-values.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { age, plural, printable, table } from '../base/output.ts'
+import { age, itemTable, plural, printable } from '../base/output.ts'
 import { requestFromTask, type JobHome, type JobReader, type LogRequest } from '../jobs/job-home.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { selectTask } from '../jobs/select-task.ts'
@@ -198,16 +198,16 @@ async function printFile(
   }
 }
 
-function listText({ terminal, style }: Context, entries: readonly Entry[]): string {
+function listText(context: Context, entries: readonly Entry[]): string {
   if (entries.length === 0) return 'the directory is empty\n'
-  const now = terminal.nowEpochMs()
-  return table(
-    [{ title: 'SIZE', align: 'right' }, { title: 'CHANGED' }, { title: 'NAME' }],
-    entries.map((entry) => [
-      entry.kind === 'file' ? formatBytes(entry.sizeBytes) : '',
-      `${age(entry.modifiedEpochMs, now)} ago`,
-      entry.name + (entry.kind === 'directory' ? '/' : ''),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const now = context.terminal.nowEpochMs()
+  return itemTable(context, entries, [
+    {
+      title: 'SIZE',
+      align: 'right',
+      cell: (entry) => (entry.kind === 'file' ? formatBytes(entry.sizeBytes) : ''),
+    },
+    { title: 'CHANGED', cell: (entry) => `${age(entry.modifiedEpochMs, now)} ago` },
+    { title: 'NAME', cell: (entry) => entry.name + (entry.kind === 'directory' ? '/' : '') },
+  ])
 }

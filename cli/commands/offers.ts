@@ -8,7 +8,7 @@ import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { clockText, credits, jsonText, printable, table } from '../base/output.ts'
+import { clockText, credits, itemTable, jsonText, printable } from '../base/output.ts'
 
 export const offers: Command = {
   usage: ['[options] [SITE...]'],
@@ -68,7 +68,7 @@ async function runOffers(context: Context): Promise<number> {
 }
 
 function offersText(context: Context, rows: readonly OfferRow[], where?: string): string {
-  const { style, terminal } = context
+  const { terminal } = context
   if (rows.length === 0) {
     return where === undefined
       ? "no offers received yet. Run 'gridnode peers' to see which sites are connected.\n"
@@ -82,33 +82,22 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
     .map((reason) => `${printable(reason)}\n`)
   const rentals = marked.map((row) => row.rentals && `${row.site} ${rentalsText(row.rentals)}\n`)
   return (
-    table(
-      [
-        { title: 'SITE', shrinkTo: 10 },
-        { title: 'FREE', align: 'right' },
-        { title: 'CORES', align: 'right' },
-        { title: 'MEMORY', align: 'right' },
-        { title: 'WAITING', align: 'right' },
-        { title: 'SPEED', align: 'right' },
-        { title: 'CORE-HOUR', align: 'right' },
-        { title: 'NOW', align: 'right' },
-        { title: 'MAXTIME', align: 'right' },
-        { title: 'TYPE', shrinkTo: 5 },
-      ],
-      marked.map((row) => [
-        `${row.site}${row.own ? '*' : ''}`,
-        stateText(row, terminal.nowEpochMs()) ?? String(row.coresFree),
-        String(row.coresTotal),
-        formatBytes(row.memoryMibTotal * 2 ** 20),
-        String(row.tasksQueued),
-        formatMultiplier(row.speedPermille),
-        credits(row.rateCoreHour),
-        credits(row.askedCoreHour),
-        formatDuration(row.walltimeSecondsMax),
-        row.scheduler,
-      ]),
-      { width: terminal.out.columns(), style },
-    ) + [...rentals, ...reasons].join('')
+    itemTable(context, marked, [
+      { title: 'SITE', shrinkTo: 10, cell: (row) => `${row.site}${row.own ? '*' : ''}` },
+      {
+        title: 'FREE',
+        align: 'right',
+        cell: (row) => stateText(row, terminal.nowEpochMs()) ?? String(row.coresFree),
+      },
+      { title: 'CORES', align: 'right', cell: (row) => String(row.coresTotal) },
+      { title: 'MEMORY', align: 'right', cell: (row) => formatBytes(row.memoryMibTotal * 2 ** 20) },
+      { title: 'WAITING', align: 'right', cell: (row) => String(row.tasksQueued) },
+      { title: 'SPEED', align: 'right', cell: (row) => formatMultiplier(row.speedPermille) },
+      { title: 'CORE-HOUR', align: 'right', cell: (row) => credits(row.rateCoreHour) },
+      { title: 'NOW', align: 'right', cell: (row) => credits(row.askedCoreHour) },
+      { title: 'MAXTIME', align: 'right', cell: (row) => formatDuration(row.walltimeSecondsMax) },
+      { title: 'TYPE', shrinkTo: 5, cell: (row) => row.scheduler },
+    ]) + [...rentals, ...reasons].join('')
   )
 }
 
@@ -205,13 +194,12 @@ function mib(count: number): string {
 
 async function listAttributes(context: Context): Promise<number> {
   const { requirementAttributes } = await import('../../protocol/rules/jobs/requirements.ts')
-  const { terminal, style } = context
   const entries = Object.entries(requirementAttributes)
   return printResult(context, requirementAttributes, () =>
-    table(
-      [{ title: 'NAME' }, { title: 'KIND' }, { title: 'MEANING', shrinkTo: 20 }],
-      entries.map(([name, { kind, help }]) => [name, kind, help]),
-      { width: terminal.out.columns(), style },
-    ),
+    itemTable(context, entries, [
+      { title: 'NAME', cell: ([name]) => name },
+      { title: 'KIND', cell: ([, { kind }]) => kind },
+      { title: 'MEANING', shrinkTo: 20, cell: ([, { help }]) => help },
+    ]),
   )
 }

@@ -5,7 +5,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
-import { credits, jsonText, plural, printable, table } from '../base/output.ts'
+import { credits, itemTable, jsonText, plural, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { paintState } from '../jobs/job-text.ts'
 
@@ -46,33 +46,30 @@ async function runPeers(context: Context): Promise<number> {
 }
 
 function peersText(context: Context, rows: readonly PeerRow[], addresses: boolean): string {
-  const { style, terminal } = context
+  const { style } = context
   if (rows.length === 0) {
     return "no other sites yet. Run 'gridnode invite' to create a token for a new site.\n"
   }
-  let text = table(
-    [
-      { title: 'SITE', shrinkTo: 10 },
-      { title: 'STATE', paint: (text) => text.replace(/^\S+/, (word) => paintState(word, style)) },
-      { title: 'OFFER AGE', align: 'right' },
-      { title: 'BALANCE', align: 'right' },
-      { title: 'MAY OWE US', align: 'right' },
-      { title: 'WE MAY OWE', align: 'right' },
-      { title: 'UNSENT', align: 'right' },
-      { title: 'VERSION' },
-    ],
-    rows.map((row) => [
-      row.site,
-      row.retired ? 'retired' : row.via ? `${row.state} via ${row.via}` : row.state,
-      row.offerAgeSeconds === undefined ? 'none' : formatDuration(row.offerAgeSeconds),
-      credits(row.balance),
-      credits(row.creditGiven),
-      credits(row.creditReceived),
-      String(row.undelivered),
-      row.version ?? '-',
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  let text = itemTable(context, rows, [
+    { title: 'SITE', shrinkTo: 10, cell: (row) => row.site },
+    {
+      title: 'STATE',
+      paint: (text) => text.replace(/^\S+/, (word) => paintState(word, style)),
+      cell: (row) =>
+        row.retired ? 'retired' : row.via ? `${row.state} via ${row.via}` : row.state,
+    },
+    {
+      title: 'OFFER AGE',
+      align: 'right',
+      cell: (row) =>
+        row.offerAgeSeconds === undefined ? 'none' : formatDuration(row.offerAgeSeconds),
+    },
+    { title: 'BALANCE', align: 'right', cell: (row) => credits(row.balance) },
+    { title: 'MAY OWE US', align: 'right', cell: (row) => credits(row.creditGiven) },
+    { title: 'WE MAY OWE', align: 'right', cell: (row) => credits(row.creditReceived) },
+    { title: 'UNSENT', align: 'right', cell: (row) => String(row.undelivered) },
+    { title: 'VERSION', cell: (row) => row.version ?? '-' },
+  ])
   for (const row of rows) {
     if (row.received) text += `${row.site}: last received ${transferText(row.received)}\n`
     if (row.sent) text += `${row.site}: last sent ${transferText(row.sent)}\n`

@@ -10,7 +10,7 @@ import {
 import type { PricesResponse } from '../../protocol/api/prices.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, printable, table, two } from '../base/output.ts'
+import { credits, itemTable, printable, two } from '../base/output.ts'
 
 export const prices: Command = {
   usage: ['[SITE]'],
@@ -35,33 +35,25 @@ async function runPrices(context: Context): Promise<number> {
   return printResult(context, response, () => pricesText(context, response))
 }
 
-function pricesText({ terminal, style }: Context, response: PricesResponse): string {
+function pricesText(context: Context, response: PricesResponse): string {
   const { rows, offsetMinutes } = response
   const isOlder = offsetMinutes === undefined
-  const list = table(
-    [
-      { title: 'ROW' },
-      { title: 'WHEN', shrinkTo: 12 },
-      { title: 'FOR', shrinkTo: 10 },
-      { title: 'TASK', align: 'right' },
-      { title: 'CORE-HOUR', align: 'right' },
-      { title: 'GIB-HOUR', align: 'right' },
-      { title: 'GPU-HOUR', align: 'right' },
-      { title: 'UP TO', align: 'right' },
-    ],
-    rows.map((row) => [
-      row.name,
-      row.hours.join(', ') || 'always',
-      describePriceTerms(row),
-      credits(row.task),
-      credits(row.coreHour),
-      credits(row.gibHour),
-      isOlder ? '-' : credits(row.gpuHour),
-      // The load does not affect the price of a rental.
-      isOlder || row.for === 'rentals' ? '-' : formatMultiplier(row.factorPermilleMax),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const list = itemTable(context, rows, [
+    { title: 'ROW', cell: (row) => row.name },
+    { title: 'WHEN', shrinkTo: 12, cell: (row) => row.hours.join(', ') || 'always' },
+    { title: 'FOR', shrinkTo: 10, cell: describePriceTerms },
+    { title: 'TASK', align: 'right', cell: (row) => credits(row.task) },
+    { title: 'CORE-HOUR', align: 'right', cell: (row) => credits(row.coreHour) },
+    { title: 'GIB-HOUR', align: 'right', cell: (row) => credits(row.gibHour) },
+    { title: 'GPU-HOUR', align: 'right', cell: (row) => (isOlder ? '-' : credits(row.gpuHour)) },
+    // The load does not affect the price of a rental.
+    {
+      title: 'UP TO',
+      align: 'right',
+      cell: (row) =>
+        isOlder || row.for === 'rentals' ? '-' : formatMultiplier(row.factorPermilleMax),
+    },
+  ])
   const last = [rows.length > 1 ? 'the first matching row applies' : '', guestsText(response)]
     .filter((part) => part !== '')
     .join('; ')

@@ -5,7 +5,7 @@ import type { ProjectHomesResponse } from '../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../protocol/api/users.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
-import { credits, printable, table } from '../base/output.ts'
+import { credits, itemTable, table } from '../base/output.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 
 export const project: Command = {
@@ -98,7 +98,7 @@ function homesText(context: Context, { months, homes, spent }: ProjectHomesRespo
         home.granted === undefined ? '-' : credits(home.granted),
         home.spent === undefined ? 'not reported' : credits(home.spent),
       ]),
-      [`total, ${period}`, credits(String(granted)), credits(spent)],
+      [`total, ${period}`, credits(granted), credits(spent)],
     ],
     { width: terminal.out.columns(), style },
   )
@@ -108,13 +108,9 @@ function homesText(context: Context, { months, homes, spent }: ProjectHomesRespo
   return users.length === 0 ? sums : `${sums}\n${usersTable(context, users)}`
 }
 
-function usersTable({ terminal, style }: Context, users: ProjectRow['people']): string {
-  return table(
-    [
-      { title: 'USER', shrinkTo: 8 },
-      { title: 'SPENT', align: 'right' },
-    ],
-    users.map(({ user, spent }) => [printable(user) || '(none)', credits(spent)]),
-    { width: terminal.out.columns(), style },
-  )
+function usersTable(context: Context, users: ProjectRow['people']): string {
+  return itemTable(context, users, [
+    { title: 'USER', shrinkTo: 8, cell: ({ user }) => user || '(none)' },
+    { title: 'SPENT', align: 'right', cell: ({ spent }) => credits(spent) },
+  ])
 }

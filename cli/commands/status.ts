@@ -6,7 +6,7 @@ import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { age, credits, jsonText, printable, table } from '../base/output.ts'
+import { age, credits, itemTable, jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
@@ -169,29 +169,19 @@ function listText(context: Context, jobs: readonly JobSummary[]): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const hasUser = context.args.flag('all-users')
-  return table(
-    [
-      { title: 'JOB' },
-      ...(hasUser ? [{ title: 'USER', shrinkTo: 8 }] : []),
-      { title: 'NAME', shrinkTo: 8 },
-      { title: 'STATE', paint: (text) => paintState(text, style) },
-      { title: 'DONE', align: 'right' },
-      { title: 'RUN', align: 'right' },
-      { title: 'COST', align: 'right' },
-      { title: 'TIME', align: 'right' },
-      { title: 'SITES', shrinkTo: 6 },
-    ],
-    jobs.map((job) => [
-      job.job,
-      ...(hasUser ? [job.user] : []),
-      job.name,
-      job.state,
-      `${job.tasks.done}/${job.tasks.total}`,
-      String(job.tasks.running),
-      credits(job.spent),
-      age(job.submittedEpochMs, job.endedEpochMs ?? now),
-      job.sites.join(','),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  return itemTable(context, jobs, [
+    { title: 'JOB', cell: (job) => job.job },
+    hasUser && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
+    { title: 'NAME', shrinkTo: 8, cell: (job) => job.name },
+    { title: 'STATE', paint: (text) => paintState(text, style), cell: (job) => job.state },
+    { title: 'DONE', align: 'right', cell: ({ tasks }) => `${tasks.done}/${tasks.total}` },
+    { title: 'RUN', align: 'right', cell: ({ tasks }) => String(tasks.running) },
+    { title: 'COST', align: 'right', cell: (job) => credits(job.spent) },
+    {
+      title: 'TIME',
+      align: 'right',
+      cell: (job) => age(job.submittedEpochMs, job.endedEpochMs ?? now),
+    },
+    { title: 'SITES', shrinkTo: 6, cell: (job) => job.sites.join(',') },
+  ])
 }

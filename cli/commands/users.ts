@@ -6,7 +6,7 @@ import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
-import { day, jsonText, plural, printable, table } from '../base/output.ts'
+import { day, itemTable, plural } from '../base/output.ts'
 import { issueLink, listLinks } from './login-links.ts'
 
 export const users: Command = {
@@ -105,7 +105,7 @@ async function printDone(context: Context, done: Done): Promise<number> {
 }
 
 async function removeUser(context: Context, user: string): Promise<number> {
-  const { terminal, style, json, args } = context
+  const { terminal, json, args } = context
   // An older daemon does not list the open jobs.
   const done: Partial<ForgetResponse> = await context.client().call('POST /v1/people/forget', {
     body: { user, ...(args.flag('cancel') && { cancel: 1 }) },
@@ -115,11 +115,12 @@ async function removeUser(context: Context, user: string): Promise<number> {
   if (json || openJobsTotal === 0) return exitCodes.done
   const count = plural(openJobsTotal, 'unfinished job')
   await terminal.out.write(
-    table(
-      [{ title: 'JOB' }, { title: 'NAME', shrinkTo: 8 }, { title: 'STATE' }, { title: 'PROJECT' }],
-      openJobs.map(({ job, name, state, project = '-' }) => [job, printable(name), state, project]),
-      { width: terminal.out.columns(), style },
-    ) +
+    itemTable(context, openJobs, [
+      { title: 'JOB', cell: ({ job }) => job },
+      { title: 'NAME', shrinkTo: 8, cell: ({ name }) => name },
+      { title: 'STATE', cell: ({ state }) => state },
+      { title: 'PROJECT', cell: ({ project = '-' }) => project },
+    ]) +
       (cancelled
         ? `cancelled ${count}\n`
         : `${user} has ${count}; to cancel: ` +
@@ -129,35 +130,24 @@ async function removeUser(context: Context, user: string): Promise<number> {
 }
 
 async function list(context: Context, user: string | undefined): Promise<number> {
-  const { terminal, style, json } = context
   const found = await context.client().call('GET /v1/people', { query: { user } })
-  if (json) await terminal.out.write(jsonText(found))
-  else if (found.length === 0) {
-    await terminal.out.write(`no keys are registered${user === undefined ? '' : ` for ${user}`}\n`)
-  } else {
-    await terminal.out.write(
-      table(
-        [
-          { title: 'NAME', shrinkTo: 8 },
-          { title: 'ACCOUNT', align: 'right' },
-          { title: 'KEY' },
-          { title: 'HOW' },
-          { title: 'SINCE' },
-          { title: 'NOTE', shrinkTo: 10 },
-        ],
-        found.flatMap((user) =>
-          user.keys.map((one, at) => [
-            at === 0 ? user.user : '',
-            at === 0 ? String(user.account ?? '-') : '',
-            one.key.slice(0, 8),
-            one.isSsh ? 'SSH key' : one.how,
-            day(one.sinceEpochMs),
-            printable(one.about) || '-',
-          ]),
-        ),
-        { width: terminal.out.columns(), style },
-      ),
-    )
-  }
-  return exitCodes.done
+  const keys = found.flatMap((owner) =>
+    owner.keys.map((key, at) => ({ ...key, owner: at === 0 ? owner : undefined })),
+  )
+  return printResult(context, found, () =>
+    found.length === 0
+      ? `no keys are registered${user === undefined ? '' : ` for ${user}`}\n`
+      : itemTable(context, keys, [
+          { title: 'NAME', shrinkTo: 8, cell: ({ owner }) => owner?.user ?? '' },
+          {
+            title: 'ACCOUNT',
+            align: 'right',
+            cell: ({ owner }) => (owner ? String(owner.account ?? '-') : ''),
+          },
+          { title: 'KEY', cell: (row) => row.key.slice(0, 8) },
+          { title: 'HOW', cell: (row) => (row.isSsh ? 'SSH key' : row.how) },
+          { title: 'SINCE', cell: (row) => day(row.sinceEpochMs) },
+          { title: 'NOTE', shrinkTo: 10, cell: (row) => row.about || '-' },
+        ]),
+  )
 }

@@ -29,7 +29,7 @@ export async function showAccounting(demo: Demo, jobs: readonly string[]): Promi
   for (const job of jobs) {
     spent += BigInt((await user.json<JobDetail>(home, ['status', job])).spent)
   }
-  const [debt, cost] = [owed, spent].map((amount) => credits(String(amount)))
+  const [debt, cost] = [owed, spent].map((amount) => credits(amount))
   if (owed !== spent) throw new Error(`${home} owes ${debt} credits, but its jobs cost ${cost}`)
   await screen.check(`All ledgers agree: ${home} owes ${debt} credits, the cost of its jobs.`)
 }
@@ -46,7 +46,7 @@ function formatBalances(ledgers: readonly LedgerSummary[], style: Style): string
       const pair = pairs.find((candidate) => candidate.site === other)
       return other === site ? '' : credits(pair?.balance ?? '0')
     })
-    return [site, ...cells, credits(String(total))]
+    return [site, ...cells, credits(total)]
   })
   return table(columns, rows, { width: 80, style })
 }

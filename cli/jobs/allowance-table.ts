@@ -2,38 +2,28 @@
 
 import type { AllowanceRow } from '../../protocol/api/users.ts'
 import type { Context } from '../base/command.ts'
-import { credits, table } from '../base/output.ts'
+import { credits, itemTable } from '../base/output.ts'
 import { exhaustedText, lastDay } from './allowance-text.ts'
 
-export function allowanceTable(
-  { terminal, style }: Context,
-  allowances: readonly AllowanceRow[],
-): string {
-  const right = { align: 'right' } as const
+export function allowanceTable(context: Context, allowances: readonly AllowanceRow[]): string {
   const isShared = allowances.some(({ granted }) => granted !== undefined)
-  return table(
-    [
-      { title: 'ALLOWANCE', shrinkTo: 9 },
-      { title: 'LIMIT', ...right },
-      { title: isShared ? 'SPENT HERE' : 'SPENT', ...right },
-      { title: 'RESERVED', ...right },
-      ...(isShared ? [{ title: 'GRANTED', ...right }] : []),
-      { title: 'LEFT', ...right },
-      { title: 'UNTIL' },
-      { title: 'IF SPENT' },
-    ],
-    allowances.map((one) => [
-      one.project ?? 'personal',
-      limitText(one),
-      credits(one.spent),
-      credits(one.held),
-      ...(isShared ? [credits(one.granted ?? '0')] : []),
-      one.left === undefined ? '-' : credits(one.left),
-      lastDay(one),
-      one.of === undefined ? exhaustedText[one.beyond] : 'requests more',
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  return itemTable(context, allowances, [
+    { title: 'ALLOWANCE', shrinkTo: 9, cell: (row) => row.project ?? 'personal' },
+    { title: 'LIMIT', align: 'right', cell: limitText },
+    { title: isShared ? 'SPENT HERE' : 'SPENT', align: 'right', cell: (row) => credits(row.spent) },
+    { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },
+    isShared && { title: 'GRANTED', align: 'right', cell: (row) => credits(row.granted ?? '0') },
+    {
+      title: 'LEFT',
+      align: 'right',
+      cell: ({ left }) => (left === undefined ? '-' : credits(left)),
+    },
+    { title: 'UNTIL', cell: lastDay },
+    {
+      title: 'IF SPENT',
+      cell: ({ of, beyond }) => (of === undefined ? exhaustedText[beyond] : 'requests more'),
+    },
+  ])
 }
 
 function limitText({ of, gets, period }: AllowanceRow): string {

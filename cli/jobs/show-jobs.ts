@@ -26,10 +26,10 @@ import {
   cut,
   inLocalTime,
   instant,
+  itemTable,
   jsonText,
   plural,
   printable,
-  table,
 } from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
@@ -201,30 +201,22 @@ function requestsText(context: Context, requests: readonly AskedRow[]): string {
 }
 
 function contractsText(context: Context, contracts: readonly ContractRow[]): string {
-  const { style, terminal } = context
-  return table(
-    [
-      { title: 'CONTRACT' },
-      { title: 'SITE', shrinkTo: 8 },
-      { title: 'STATE', paint: (text) => paintState(text, style), shrinkTo: 6 },
-      { title: 'SLOTS', align: 'right' },
-      { title: 'TASKS', align: 'right' },
-      { title: 'RESERVED', align: 'right' },
-      { title: 'CLAIMED', align: 'right' },
-      { title: 'PAID', align: 'right' },
-    ],
-    contracts.map((row) => [
-      row.contract,
-      row.site,
-      row.state,
-      String(row.slots),
-      String(row.tasks),
-      credits(row.held),
-      credits(row.claimed),
-      credits(row.accepted),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const { style } = context
+  return itemTable(context, contracts, [
+    { title: 'CONTRACT', cell: (row) => row.contract },
+    { title: 'SITE', shrinkTo: 8, cell: (row) => row.site },
+    {
+      title: 'STATE',
+      paint: (text) => paintState(text, style),
+      shrinkTo: 6,
+      cell: (row) => row.state,
+    },
+    { title: 'SLOTS', align: 'right', cell: (row) => String(row.slots) },
+    { title: 'TASKS', align: 'right', cell: (row) => String(row.tasks) },
+    { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },
+    { title: 'CLAIMED', align: 'right', cell: (row) => credits(row.claimed) },
+    { title: 'PAID', align: 'right', cell: (row) => credits(row.accepted) },
+  ])
 }
 
 interface TaskGroup {
@@ -246,24 +238,21 @@ function taskRowsText(context: Context, detail: JobDetail): string {
     if (group) group.tasks.push(row.task)
     else groups.set(key, { tasks: [row.task], row, ran })
   }
-  return table(
+  return itemTable(
+    context,
+    [...groups.values()],
     [
-      { title: 'TASKS' },
-      { title: 'STATE', paint: (text) => paintState(text, style) },
-      { title: 'SITE', shrinkTo: 8 },
-      { title: 'EXIT', align: 'right' },
-      { title: 'RAN', align: 'right' },
-      { title: 'DETAIL', shrinkTo: 10 },
+      { title: 'TASKS', cell: ({ tasks }) => tasksCell(tasks) },
+      { title: 'STATE', paint: (text) => paintState(text, style), cell: ({ row }) => row.state },
+      { title: 'SITE', shrinkTo: 8, cell: ({ row }) => row.site },
+      {
+        title: 'EXIT',
+        align: 'right',
+        cell: ({ row }) => (row.exitCode === undefined ? '' : String(row.exitCode)),
+      },
+      { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
+      { title: 'DETAIL', shrinkTo: 10, cell: ({ row }) => inLocalTime(detailOf(row), now) },
     ],
-    [...groups.values()].map(({ tasks, row, ran }) => [
-      tasksCell(tasks),
-      row.state,
-      row.site,
-      row.exitCode === undefined ? '' : String(row.exitCode),
-      ran,
-      inLocalTime(detailOf(row), now),
-    ]),
-    { width: terminal.out.columns(), style },
   )
 }
 

@@ -6,7 +6,7 @@ import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { PairReport } from '../../protocol/rules/audit/pairs.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { instant, plural, printable, table } from '../base/output.ts'
+import { credits, instant, itemTable, plural, printable, type ItemColumn } from '../base/output.ts'
 
 const shownMax = 50
 
@@ -14,12 +14,10 @@ const shownMax = 50
  * With `all`, lists every error and credit hold; otherwise only root causes and the first holds.
  */
 export function reportText(context: Context, report: VerifyReport, all: boolean): string {
-  const { style, terminal } = context
-  const layout = { width: terminal.out.columns(), style }
-  const width = Math.min(layout.width, 100)
+  const width = Math.min(context.terminal.out.columns(), 100)
   const parts: string[] = []
-  if (report.logs.length > 0) parts.push(logsText(report, layout))
-  if (report.pairs.length > 0) parts.push(pairsText(report, layout))
+  if (report.logs.length > 0) parts.push(logsText(context, report))
+  if (report.pairs.length > 0) parts.push(pairsText(context, report))
   const findings = findingLines(report, all)
   const lines = [
     ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
@@ -49,24 +47,14 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
   return parts.join('\n')
 }
 
-function logsText(report: VerifyReport, layout: Parameters<typeof table>[2]): string {
-  return table(
-    [
-      { title: 'LEDGER OF', shrinkTo: 10 },
-      { title: 'ENTRIES', align: 'right' },
-      { title: 'ERRORS', align: 'right' },
-      { title: 'NEWEST ENTRY' },
-      { title: 'ROOT HASH', shrinkTo: 12 },
-    ],
-    report.logs.map((log) => [
-      log.site,
-      String(log.entries),
-      String(log.findings),
-      log.newestEpochMs === 0 ? '' : instant(log.newestEpochMs),
-      log.root,
-    ]),
-    layout,
-  )
+function logsText(context: Context, report: VerifyReport): string {
+  return itemTable(context, report.logs, [
+    { title: 'LEDGER OF', shrinkTo: 10, cell: (log) => log.site },
+    { title: 'ENTRIES', align: 'right', cell: (log) => String(log.entries) },
+    { title: 'ERRORS', align: 'right', cell: (log) => String(log.findings) },
+    { title: 'NEWEST ENTRY', cell: ({ newestEpochMs: at }) => (at === 0 ? '' : instant(at)) },
+    { title: 'ROOT HASH', shrinkTo: 12, cell: (log) => log.root },
+  ])
 }
 
 /** Lists the root causes with the number of errors that each one caused, or all errors. */
@@ -106,58 +94,47 @@ function holdLines({ openHolds, asOfEpochMs }: VerifyReport, all: boolean): stri
 }
 
 function hanging(text: string, width: number): string {
-  const [first = '', ...more] = wrap(text, width - 2)
-  return [first, ...more.map((line) => `  ${line}`)].map((line) => `${line}\n`).join('')
+  return `${wrap(text, width - 2).join('\n  ')}\n`
 }
 
 /** If the table is too wide, omits the year and seconds from times rather than truncating them. */
-function pairsText(report: VerifyReport, layout: Parameters<typeof table>[2]): string {
-  const text = pairsTable(report, layout, instant)
+function pairsText(context: Context, report: VerifyReport): string {
+  const text = pairsTable(context, report, instant)
   return !text.includes('…')
     ? text
-    : pairsTable(report, layout, (ms) => `${instant(ms).slice(5, 16)}Z`)
+    : pairsTable(context, report, (ms) => `${instant(ms).slice(5, 16)}Z`)
 }
 
 function pairsTable(
+  context: Context,
   report: VerifyReport,
-  layout: Parameters<typeof table>[2],
   timeText: (epochMs: number) => string,
 ): string {
-  const amount = (value: bigint): string => formatCredits(value).replace(' cr', '')
   const { pairs } = report
   // Columns that contain only zeros are omitted.
-  const sums = (
-    [
-      ['DISPUTED', (pair) => pair.disputed],
-      ['BY CLAUSE', (pair) => pair.byClause],
-      ['SETTLED', (pair) => pair.settled],
-    ] as const satisfies readonly (readonly [string, (pair: PairReport) => bigint])[]
-  ).filter(([, of]) => pairs.some((pair) => of(pair) !== 0n))
-  return table(
-    [
-      { title: 'DEBTOR', shrinkTo: 8 },
-      { title: 'OWES', shrinkTo: 8 },
-      { title: 'AGREED', align: 'right' },
-      { title: 'CLAIMED', align: 'right' },
-      ...sums.map(([title]) => ({ title, align: 'right' as const })),
-      { title: 'HELD', align: 'right' },
-      { title: 'LIMIT', align: 'right' },
-      { title: 'SEEN BY', shrinkTo: 4 },
-      { title: 'COMPLETE UP TO', shrinkTo: 11 },
-    ],
-    pairs.map((pair) => [
-      pair.debtor,
-      pair.creditor,
-      amount(pair.agreed),
-      amount(pair.claimed),
-      ...sums.map(([, of]) => amount(of(pair))),
-      amount(pair.held),
-      amount(pair.limit),
-      pair.seen,
-      pair.completeUntilEpochMs === 0 ? '' : timeText(pair.completeUntilEpochMs),
-    ]),
-    layout,
-  )
+  const sum = (title: string, of: (pair: PairReport) => bigint): ItemColumn<PairReport> | false =>
+    pairs.some((pair) => of(pair) !== 0n) && {
+      title,
+      align: 'right',
+      cell: (pair) => credits(of(pair)),
+    }
+  return itemTable(context, pairs, [
+    { title: 'DEBTOR', shrinkTo: 8, cell: (pair) => pair.debtor },
+    { title: 'OWES', shrinkTo: 8, cell: (pair) => pair.creditor },
+    { title: 'AGREED', align: 'right', cell: (pair) => credits(pair.agreed) },
+    { title: 'CLAIMED', align: 'right', cell: (pair) => credits(pair.claimed) },
+    sum('DISPUTED', (pair) => pair.disputed),
+    sum('BY CLAUSE', (pair) => pair.byClause),
+    sum('SETTLED', (pair) => pair.settled),
+    { title: 'HELD', align: 'right', cell: (pair) => credits(pair.held) },
+    { title: 'LIMIT', align: 'right', cell: (pair) => credits(pair.limit) },
+    { title: 'SEEN BY', shrinkTo: 4, cell: (pair) => pair.seen },
+    {
+      title: 'COMPLETE UP TO',
+      shrinkTo: 11,
+      cell: ({ completeUntilEpochMs: at }) => (at === 0 ? '' : timeText(at)),
+    },
+  ])
 }
 
 function verdictText(context: Context, report: VerifyReport, shown: number): string {

@@ -12,7 +12,6 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import { allocationText } from '../../accounting/allocation-text.ts'
 import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
-import { amountText } from '../../accounting/invoice-text.ts'
 import {
   fromDirectories,
   openLedgers,
@@ -24,7 +23,7 @@ import {
 import { siteArgument } from '../../base/argument-values.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
-import { plural, table } from '../../base/output.ts'
+import { credits, plural, table } from '../../base/output.ts'
 
 export const balance: Command = {
   usage: ['[options] [SITE]', '[options] --from DIR... [SITE]', '--netting --from DIR...'],
@@ -151,7 +150,7 @@ function balanceText(context: Context, us: SiteName, rows: readonly Balance[]): 
   const { style, terminal } = context
   if (rows.length === 0) return `${us} has no balances with other sites.\n`
   const cells = (name: string, row: Omit<Balance, 'site'>): string[][] => [
-    [name, 'owed to us', ...amountCells(row.owedToUs), amountText(row.net)],
+    [name, 'owed to us', ...amountCells(row.owedToUs), credits(row.net)],
     ['', 'owed by us', ...amountCells(row.owedByUs), ''],
   ]
   const all = rows.flatMap((row) => cells(row.site, row))
@@ -174,7 +173,7 @@ function balanceText(context: Context, us: SiteName, rows: readonly Balance[]): 
 }
 
 function amountCells({ agreed, claimed, disputed, settled }: Amounts): string[] {
-  return [agreed, claimed, disputed, settled].map(amountText)
+  return [agreed, claimed, disputed, settled].map(credits)
 }
 
 /**
@@ -205,11 +204,11 @@ function nettingText(context: Context, netting: Netting, debts: readonly Debt[])
   }
   const parts = netting.circles.map(
     ({ sites, amount, reference, settlements }) =>
-      `${style.bold(`${amountText(amount)} cr`)}  ${[...sites, sites[0]].join(' owes ')}\n` +
+      `${style.bold(`${credits(amount)} cr`)}  ${[...sites, sites[0]].join(' owes ')}\n` +
       settlements
         .map(
           ({ debtor, creditor }) =>
-            `  ${debtor}: settle, offer, to ${creditor}: ${amountText(amount)} cr, payer author, ` +
+            `  ${debtor}: settle, offer, to ${creditor}: ${credits(amount)} cr, payer author, ` +
             `reference "${reference}"\n  ${creditor}: settle, agree\n`,
         )
         .join(''),
@@ -220,7 +219,7 @@ function nettingText(context: Context, netting: Netting, debts: readonly Debt[])
     'total balance is unchanged.'
   return (
     `${parts.join('\n')}\n${plural(netting.circles.length, 'cycle')} would clear ` +
-    `${amountText(netting.cleared)} cr of ${plural(debts.length, 'debt')}\n` +
+    `${credits(netting.cleared)} cr of ${plural(debts.length, 'debt')}\n` +
     `${wrap(caution, 80).join('\n')}\n`
   )
 }

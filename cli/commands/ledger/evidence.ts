@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/rules/ledger/evidence.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
-import { instant, printable, table } from '../../base/output.ts'
+import { instant, itemTable, printable } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
 
@@ -74,30 +74,18 @@ async function list(context: Context, arg: string | undefined): Promise<number> 
 }
 
 function rowsText(context: Context, rows: readonly EvidenceRow[]): string {
-  const { style, terminal } = context
+  const { terminal } = context
   if (rows.length === 0) return 'no evidence against any site\n'
   const width = Math.min(terminal.out.columns(), 100)
-  const head = table(
-    [
-      { title: 'ID' },
-      { title: 'SITE', shrinkTo: 10 },
-      { title: 'EPOCH', align: 'right' },
-      { title: 'PROOF' },
-      { title: 'SINCE' },
-      { title: 'FOUND BY', shrinkTo: 8 },
-      { title: 'CREDIT' },
-    ],
-    rows.map((row) => [
-      row.id.slice(0, 12),
-      row.accused,
-      String(row.epoch),
-      row.kind,
-      instant(row.epochMs),
-      row.from || 'this site',
-      row.frozen ? 'frozen' : 'granted',
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const head = itemTable(context, rows, [
+    { title: 'ID', cell: (row) => row.id.slice(0, 12) },
+    { title: 'SITE', shrinkTo: 10, cell: (row) => row.accused },
+    { title: 'EPOCH', align: 'right', cell: (row) => String(row.epoch) },
+    { title: 'PROOF', cell: (row) => row.kind },
+    { title: 'SINCE', cell: (row) => instant(row.epochMs) },
+    { title: 'FOUND BY', shrinkTo: 8, cell: (row) => row.from || 'this site' },
+    { title: 'CREDIT', cell: (row) => (row.frozen ? 'frozen' : 'granted') },
+  ])
   const lines = rows.flatMap((row) =>
     wrap(printable(`${row.id.slice(0, 12)}: ${row.accused} ${row.what}`), width),
   )

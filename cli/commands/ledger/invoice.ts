@@ -131,7 +131,7 @@ function formatOf({ args, json }: Context): Format {
 }
 
 function documentOf(
-  { terminal, style }: Context,
+  context: Context,
   {
     format,
     book: ledger,
@@ -147,7 +147,7 @@ function documentOf(
 ): string {
   switch (format) {
     case 'text':
-      return invoiceText(found, period, { width: terminal.out.columns(), style }, head)
+      return invoiceText(found, period, context, head)
     case 'json':
       return invoiceJson(found, period, head)
     case 'csv':
@@ -159,7 +159,7 @@ function documentOf(
         {
           ledger: ledger.name,
           entries: ledger.entries,
-          generatedEpochMs: terminal.nowEpochMs(),
+          generatedEpochMs: context.terminal.nowEpochMs(),
         },
         head,
       )

@@ -9,7 +9,7 @@ import { creditsArgument, expectArguments, siteArgument } from '../../base/argum
 import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { credits, cut, jsonText, plural, printable, table } from '../../base/output.ts'
+import { credits, cut, itemTable, jsonText, plural, printable } from '../../base/output.ts'
 import { receipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
@@ -166,25 +166,14 @@ async function summary(context: Context, _positionals: readonly string[]): Promi
   await terminal.out.write(
     pairs.length === 0
       ? head
-      : `${head}\n${table(
-          [
-            { title: 'WITH', shrinkTo: 8 },
-            { title: 'BALANCE', align: 'right' },
-            { title: 'WE RESERVE', align: 'right' },
-            { title: 'THEY RESERVE', align: 'right' },
-            { title: 'WE CLAIM', align: 'right' },
-            { title: 'THEY CLAIM', align: 'right' },
-          ],
-          pairs.map((pair) => [
-            pair.site,
-            credits(pair.balance),
-            credits(pair.heldByUs),
-            credits(pair.heldByThem),
-            credits(pair.claimedByUs),
-            credits(pair.claimedByThem),
-          ]),
-          { width: terminal.out.columns(), style },
-        )}\na positive balance is owed to this site; 'gridnode peers' shows the limits\n`,
+      : `${head}\n${itemTable(context, pairs, [
+          { title: 'WITH', shrinkTo: 8, cell: (pair) => pair.site },
+          { title: 'BALANCE', align: 'right', cell: (pair) => credits(pair.balance) },
+          { title: 'WE RESERVE', align: 'right', cell: (pair) => credits(pair.heldByUs) },
+          { title: 'THEY RESERVE', align: 'right', cell: (pair) => credits(pair.heldByThem) },
+          { title: 'WE CLAIM', align: 'right', cell: (pair) => credits(pair.claimedByUs) },
+          { title: 'THEY CLAIM', align: 'right', cell: (pair) => credits(pair.claimedByThem) },
+        ])}\na positive balance is owed to this site; 'gridnode peers' shows the limits\n`,
   )
   return exitCodes.done
 }
@@ -202,30 +191,18 @@ async function entries(context: Context, _positionals: readonly string[]): Promi
 }
 
 function entriesText(context: Context, rows: readonly LedgerEntryRow[]): string {
-  const { args, style, terminal } = context
+  const { args } = context
   if (rows.length === 0) return 'no entries\n'
   if (args.flag('full')) return rows.map((row) => fullEntryText(context, row)).join('')
-  return table(
-    [
-      { title: 'INDEX', align: 'right' },
-      { title: 'KIND' },
-      { title: 'FROM', shrinkTo: 8 },
-      { title: 'TO', shrinkTo: 8 },
-      { title: 'NO', align: 'right' },
-      { title: 'STATEMENT' },
-      { title: 'CONTENT', shrinkTo: 10 },
-    ],
-    rows.map((row) => [
-      String(row.index),
-      row.kind,
-      row.from,
-      row.to,
-      String(row.number),
-      row.sid.slice(0, 12),
-      bodyText(row.body),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  return itemTable(context, rows, [
+    { title: 'INDEX', align: 'right', cell: (row) => String(row.index) },
+    { title: 'KIND', cell: (row) => row.kind },
+    { title: 'FROM', shrinkTo: 8, cell: (row) => row.from },
+    { title: 'TO', shrinkTo: 8, cell: (row) => row.to },
+    { title: 'NO', align: 'right', cell: (row) => String(row.number) },
+    { title: 'STATEMENT', cell: (row) => row.sid.slice(0, 12) },
+    { title: 'CONTENT', shrinkTo: 10, cell: (row) => bodyText(row.body) },
+  ])
 }
 
 /** Fields that are common to all statements or already shown in the row. */

@@ -24,7 +24,7 @@ import { siteArgument } from '../../base/argument-values.ts'
 import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
-import { credits, instant, plural, table } from '../../base/output.ts'
+import { credits, instant, itemTable, plural } from '../../base/output.ts'
 
 export const reputation: Command = {
   usage: ['[options] SITE', '[options] SITE --from DIR...'],
@@ -152,14 +152,12 @@ async function isChallenged(context: Context, subject: SiteName): Promise<boolea
 }
 
 function reputationText(context: Context, found: Reputation, shown: number): string {
-  const { style, terminal } = context
-  const layout = { width: terminal.out.columns(), style }
+  const { style } = context
   const { total, counterparties, evidence } = found
-  const amount = (value: bigint): string => formatCredits(value).replace(' cr', '')
   const head =
     `${style.bold(found.subject)} as seen by ${found.observer}, ` +
     `${instant(found.asOfEpochMs)}\n  score   ${style.bold(String(found.scorePermille))} of ` +
-    `1000\n  honored ${amount(total.kept)} cr\n  failed  ${amount(total.failed)} cr\n  every ` +
+    `1000\n  honored ${credits(total.kept)} cr\n  failed  ${credits(total.failed)} cr\n  every ` +
     `site starts with ${formatCredits(priorMicrocredits)} of each\n`
   const parts = [head]
   if (found.challenged) {
@@ -170,67 +168,50 @@ function reputationText(context: Context, found: Reputation, shown: number): str
   }
   if (counterparties.length > 0) {
     parts.push(
-      table(
-        [
-          { title: 'COUNTERPARTY', shrinkTo: 8 },
-          { title: 'HONORED', align: 'right' },
-          { title: 'FAILED', align: 'right' },
-          { title: 'CREDIT', align: 'right' },
-          { title: 'HONORED USED', align: 'right' },
-          { title: 'FAILED USED', align: 'right' },
-        ],
-        counterparties.map(({ site, weighed, counted, credit }) => [
-          site,
-          amount(weighed.kept),
-          amount(weighed.failed),
-          credit === undefined ? 'itself' : amount(credit),
-          amount(counted.kept),
-          amount(counted.failed),
-        ]),
-        layout,
-      ),
+      itemTable(context, counterparties, [
+        { title: 'COUNTERPARTY', shrinkTo: 8, cell: ({ site }) => site },
+        { title: 'HONORED', align: 'right', cell: ({ weighed }) => credits(weighed.kept) },
+        { title: 'FAILED', align: 'right', cell: ({ weighed }) => credits(weighed.failed) },
+        {
+          title: 'CREDIT',
+          align: 'right',
+          cell: ({ credit }) => (credit === undefined ? 'itself' : credits(credit)),
+        },
+        { title: 'HONORED USED', align: 'right', cell: ({ counted }) => credits(counted.kept) },
+        { title: 'FAILED USED', align: 'right', cell: ({ counted }) => credits(counted.failed) },
+      ]),
     )
   }
   if (found.entries.length === 0) {
     parts.push(
       wrap('These ledgers contain no closed credit holds of this site.', 80).join('\n') + '\n',
     )
-  } else if (shown > 0) parts.push(entriesText(found, shown, layout))
+  } else if (shown > 0) parts.push(entriesText(found, shown, context))
   return parts.join('\n')
 }
 
 function entriesText(
   { entries, entriesMore, asOfEpochMs }: Reputation,
   shown: number,
-  layout: Parameters<typeof table>[2],
+  context: Context,
 ): string {
   const rows = entries.slice(0, shown)
   const more = entries.length - rows.length + entriesMore
   return (
-    table(
-      [
-        { title: 'LEDGER', shrinkTo: 8 },
-        { title: 'ENTRY', align: 'right' },
-        { title: 'STATEMENT' },
-        { title: 'HOLD' },
-        { title: 'ROLE' },
-        { title: 'OUTCOME' },
-        { title: 'VALUE', align: 'right' },
-        { title: 'DAYS', align: 'right' },
-        { title: 'WEIGHT', align: 'right' },
-      ],
-      rows.map((row) => [
-        row.log,
-        String(row.index),
-        row.sid.slice(0, 12),
-        row.hold.slice(0, 12),
-        row.role,
-        row.how,
-        credits(String(row.value)),
-        String(Math.max(0, Math.floor((asOfEpochMs - row.endedEpochMs) / dayMs))),
-        credits(String(row.weight)),
-      ]),
-      layout,
-    ) + (more > 0 ? `and ${plural(more, 'older entry', 'older entries')}\n` : '')
+    itemTable(context, rows, [
+      { title: 'LEDGER', shrinkTo: 8, cell: (row) => row.log },
+      { title: 'ENTRY', align: 'right', cell: (row) => String(row.index) },
+      { title: 'STATEMENT', cell: (row) => row.sid.slice(0, 12) },
+      { title: 'HOLD', cell: (row) => row.hold.slice(0, 12) },
+      { title: 'ROLE', cell: (row) => row.role },
+      { title: 'OUTCOME', cell: (row) => row.how },
+      { title: 'VALUE', align: 'right', cell: (row) => credits(row.value) },
+      {
+        title: 'DAYS',
+        align: 'right',
+        cell: (row) => String(Math.max(0, Math.floor((asOfEpochMs - row.endedEpochMs) / dayMs))),
+      },
+      { title: 'WEIGHT', align: 'right', cell: (row) => credits(row.weight) },
+    ]) + (more > 0 ? `and ${plural(more, 'older entry', 'older entries')}\n` : '')
   )
 }

@@ -10,7 +10,7 @@ import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
-import { jsonText, plural, table } from '../../base/output.ts'
+import { itemTable, jsonText, plural } from '../../base/output.ts'
 import { jobArgument } from '../../jobs/job-name.ts'
 import { writeFailure } from './receipt.ts'
 
@@ -54,7 +54,7 @@ export async function prune(context: Context): Promise<number> {
 }
 
 export async function digest(context: Context, arg: string): Promise<number> {
-  const { terminal, json, style } = context
+  const { terminal, json } = context
   const day = dayNumber(arg)
   const response = await context.client().call('GET /v1/ledger/digest', { query: { day } })
   if (json) {
@@ -64,24 +64,18 @@ export async function digest(context: Context, arg: string): Promise<number> {
   }
   const rows = response.records.flatMap(({ record }) => {
     const read = readDigestRecord(record)
-    if (!read.ok) return []
-    const { job, user, task, cores, core_s, how, exit_code } = read.value
-    return [[job, user, String(task), String(cores), String(core_s), `${how} ${exit_code}`]]
+    return read.ok ? [read.value] : []
   })
   await terminal.out.write(
     `${plural(response.count, 'local task')} on ${dayText(response.day)}, root\n` +
-      `  ${response.root}\n  statement ${response.sid}\n\n${table(
-        [
-          { title: 'JOB' },
-          { title: 'USER', shrinkTo: 8 },
-          { title: 'TASK', align: 'right' },
-          { title: 'CORES', align: 'right' },
-          { title: 'CORE SECONDS', align: 'right' },
-          { title: 'END' },
-        ],
-        rows,
-        { width: terminal.out.columns(), style },
-      )}`,
+      `  ${response.root}\n  statement ${response.sid}\n\n${itemTable(context, rows, [
+        { title: 'JOB', cell: (row) => row.job },
+        { title: 'USER', shrinkTo: 8, cell: (row) => row.user },
+        { title: 'TASK', align: 'right', cell: (row) => String(row.task) },
+        { title: 'CORES', align: 'right', cell: (row) => String(row.cores) },
+        { title: 'CORE SECONDS', align: 'right', cell: (row) => String(row.core_s) },
+        { title: 'END', cell: (row) => `${row.how} ${row.exit_code}` },
+      ])}`,
   )
   return exitCodes.done
 }

@@ -11,7 +11,7 @@ import { creditsArgument, expectArguments, siteArgument } from '../../base/argum
 import type { OptionTable } from '../../base/arguments.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
-import { age, credits, day, jsonText, plural, printable, table } from '../../base/output.ts'
+import { age, credits, day, itemTable, jsonText, plural, printable } from '../../base/output.ts'
 
 export const statementOptions: OptionTable = {
   contest: { kind: 'value', value: 'CREDITS', help: 'dispute: the contested part of the claim' },
@@ -235,31 +235,21 @@ function openText(context: Context, rows: readonly OpenRow[]): string {
   if (rows.length === 0) return 'no open items\n'
   const now = terminal.nowEpochMs()
   const late = rows.filter(({ pastDue }) => pastDue).length
-  const text = table(
-    [
-      { title: 'KIND' },
-      { title: 'ID' },
-      { title: 'WITH', shrinkTo: 8 },
-      { title: 'OUR ROLE' },
-      { title: 'AMOUNT', align: 'right' },
-      { title: 'CLAIMED', align: 'right' },
-      { title: 'ACCEPTED', align: 'right' },
-      { title: 'AGE', align: 'right' },
-      { title: 'DUE', paint: (text) => (text === pastDueText ? style.red(text) : text) },
-    ],
-    rows.map((row) => [
-      row.kind,
-      row.sid.slice(0, 16),
-      row.site,
-      row.role,
-      credits(row.amount),
-      credits(row.claimed),
-      credits(row.accepted),
-      age(row.sinceEpochMs, now),
-      dueText(row, now),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
+  const text = itemTable(context, rows, [
+    { title: 'KIND', cell: (row) => row.kind },
+    { title: 'ID', cell: (row) => row.sid.slice(0, 16) },
+    { title: 'WITH', shrinkTo: 8, cell: (row) => row.site },
+    { title: 'OUR ROLE', cell: (row) => row.role },
+    { title: 'AMOUNT', align: 'right', cell: (row) => credits(row.amount) },
+    { title: 'CLAIMED', align: 'right', cell: (row) => credits(row.claimed) },
+    { title: 'ACCEPTED', align: 'right', cell: (row) => credits(row.accepted) },
+    { title: 'AGE', align: 'right', cell: (row) => age(row.sinceEpochMs, now) },
+    {
+      title: 'DUE',
+      paint: (text) => (text === pastDueText ? style.red(text) : text),
+      cell: (row) => dueText(row, now),
+    },
+  ])
   const notes = rows
     .map((row) => {
       const todo = row.todo.map((command) => `    gridnode ledger ${command}\n`).join('')

@@ -22,7 +22,15 @@ import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { signVouch, vouchOutlastsMs } from '../../../protocol/rules/jobs/users/vouch.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { clockText, credits, day, jsonText, plural, table } from '../../base/output.ts'
+import {
+  clockText,
+  credits,
+  day,
+  itemTable,
+  jsonText,
+  plural,
+  type ItemColumn,
+} from '../../base/output.ts'
 import { freshSeed, openUser } from '../../base/user-key.ts'
 import { requestKeys } from '../../jobs/key-requests.ts'
 
@@ -268,30 +276,27 @@ async function remove(context: Context, name: string, owner: Owner): Promise<voi
 }
 
 async function list(context: Context, owner: Owner): Promise<void> {
-  const { terminal, style, json } = context
+  const { terminal, json } = context
   const rows = await requestKeys(context, { kind: 'list_tokens', ...owner })
   if (json) return terminal.out.write(jsonText(rows))
   if (rows.length === 0) {
     return terminal.out.write(`no tokens; create one: ${context.suggest('token', 'add', 'NAME')}\n`)
   }
-  const numbers = ['BUDGET', 'SPENT', 'RESERVED', 'ACTIVE JOBS']
+  // A token that only reads has no budget and no jobs.
+  const usage = (title: string, text: (row: TokenRow) => string): ItemColumn<TokenRow> => ({
+    title,
+    align: 'right',
+    cell: (row) => (row.scope === 'read' ? '-' : text(row)),
+  })
   await terminal.out.write(
-    table(
-      [
-        { title: 'NAME', shrinkTo: 12 },
-        { title: 'SCOPE' },
-        ...numbers.map((title) => ({ title, align: 'right' as const })),
-        { title: 'EXPIRES' },
-      ],
-      rows.map(({ name, scope, budget, spent, held, openJobs, untilEpochMs }) => [
-        name,
-        scope,
-        ...(scope === 'read'
-          ? numbers.map(() => '-')
-          : [...[budget, spent, held].map(credits), String(openJobs)]),
-        day(untilEpochMs),
-      ]),
-      { width: terminal.out.columns(), style },
-    ),
+    itemTable(context, rows, [
+      { title: 'NAME', shrinkTo: 12, cell: (row) => row.name },
+      { title: 'SCOPE', cell: (row) => row.scope },
+      usage('BUDGET', (row) => credits(row.budget)),
+      usage('SPENT', (row) => credits(row.spent)),
+      usage('RESERVED', (row) => credits(row.held)),
+      usage('ACTIVE JOBS', (row) => String(row.openJobs)),
+      { title: 'EXPIRES', cell: (row) => day(row.untilEpochMs) },
+    ]),
   )
 }
