@@ -23,6 +23,7 @@ import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { bar, liveLine } from '../base/progress.ts'
+import { openInterrupt } from '../base/terminal.ts'
 import { findLogs } from '../verify/log-files.ts'
 import { verifyLogs } from '../verify/verify.ts'
 
@@ -66,17 +67,14 @@ export async function interruptible<T>(
   context: Context,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const stop = new AbortController()
-  const undo = context.terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
+  using interrupt = openInterrupt(context.terminal)
   try {
-    return await work(stop.signal)
+    return await work(interrupt.signal)
   } catch (error) {
-    if (stop.signal.aborted) {
+    if (interrupt.signal.aborted) {
       throw new CommandFailure(exitCodes.interrupted, 'interrupted', 'interrupted')
     }
     throw error
-  } finally {
-    undo()
   }
 }
 

@@ -5,13 +5,13 @@ import { formatDuration, parseCredits, parseDurationSeconds } from '../../protoc
 import type { Arguments } from './arguments.ts'
 import { usageFailure } from './failure.ts'
 
-/** Parses a site name. Throws a usage failure if it is invalid. */
-export function siteArgument(arg: string | undefined): SiteName {
+/** Parses a site name. Throws a usage failure, which starts with `label`, if it is invalid. */
+export function siteArgument(arg: string | undefined, label?: string): SiteName {
   const site = parseSiteName(arg ?? '')
   if (site) return site
-  throw usageFailure(
-    `expected a site name such as b.example, got ${arg === undefined ? 'nothing' : `'${arg}'`}`,
-  )
+  const got = arg === undefined ? 'nothing' : `'${arg}'`
+  const message = `expected a site name such as b.example, got ${got}`
+  throw usageFailure(label === undefined ? message : `${label}: ${message}`)
 }
 
 /** Returns the amount in the wire format, a decimal string of microcredits. */

@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
+import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import {
   requestFor,
   type Abortable,
@@ -155,5 +156,15 @@ function callOf(route: Route, args: (AnyArgs & Abortable) | undefined): Call {
     ...call,
     body: Buffer.from(isText ? body : JSON.stringify(body)),
     headers: { 'content-type': isText ? 'text/plain; charset=utf-8' : 'application/json' },
+  }
+}
+
+/** Returns undefined if the daemon is unreachable. */
+export async function infoIfRunning(client: Client): Promise<DaemonInfo | undefined> {
+  try {
+    return await client.call('GET /v1/info')
+  } catch (error) {
+    if (isUnreachable(error)) return undefined
+    throw error
   }
 }

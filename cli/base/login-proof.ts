@@ -11,7 +11,7 @@ import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import type { Client } from './client.ts'
 import { failure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
-import { openUser } from './user-key.ts'
+import { openUser, userName } from './user-key.ts'
 
 /** Proves the login on the daemon's machine [NAME-2]. */
 export async function proveLogin(client: Client, terminal: Terminal): Promise<void> {
@@ -35,25 +35,25 @@ export async function proveSharedLogin(
   )
 }
 
+/** Signs the note that asks a site to register the user's key. */
+export function signOwnKey(
+  terminal: Terminal,
+  { site, nonce }: Pick<NonceResponse, 'site' | 'nonce'>,
+): string {
+  const { name: user, signer } = openUser(terminal)
+  const key = toHex(signer.key.publicKey)
+  const [at, about] = [terminal.nowEpochMs(), hostname().slice(0, 100)]
+  return signUser({ user, key, site: site as SiteName, nonce, at, about }, signer)
+}
+
 async function withProof(
   { site, nonce, directory }: Pick<NonceResponse, 'site' | 'nonce' | 'directory'>,
   terminal: Terminal,
   submit: () => Promise<unknown>,
 ): Promise<void> {
   if (!/^[\w-]+$/.test(nonce)) throw failure('malformed', `${site} sent an invalid nonce`)
-  const { name: user, signer } = openUser(terminal)
   const path = join(directory, nonce)
-  const note = signUser(
-    {
-      user,
-      key: toHex(signer.key.publicKey),
-      site: site as SiteName,
-      nonce,
-      at: terminal.nowEpochMs(),
-      about: hostname().slice(0, 100),
-    },
-    signer,
-  )
+  const note = signOwnKey(terminal, { site, nonce })
   try {
     writeFileSync(path, note, { flag: 'wx', mode: 0o644 })
     // Overrides the umask.
@@ -62,5 +62,5 @@ async function withProof(
   } finally {
     rmSync(path, { force: true })
   }
-  await terminal.err.write(`your key is now registered at ${site} for user ${user}\n`)
+  await terminal.err.write(`your key is now registered at ${site} for user ${userName(terminal)}\n`)
 }

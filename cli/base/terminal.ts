@@ -151,3 +151,10 @@ export async function sleep(milliseconds: number, signal?: AbortSignal): Promise
     throw signal?.reason ?? cause
   }
 }
+
+/** Returns a signal that Ctrl-C aborts. Disposing of the result removes the listener. */
+export function openInterrupt(terminal: Terminal): { readonly signal: AbortSignal } & Disposable {
+  const stop = new AbortController()
+  const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
+  return { signal: stop.signal, [Symbol.dispose]: undo }
+}

@@ -1,17 +1,15 @@
 // `gridnode account`: shows the user's name and allowance at a site, and manages their keys.
 
-import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { AccountResponse, KeyRow } from '../../protocol/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
-import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { exitCodes, usageFailure, type CommandFailure } from '../base/failure.ts'
+import { usageFailure, type CommandFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
-import { clockText, day, itemTable, jsonText, plural, printable } from '../base/output.ts'
+import { signOwnKey } from '../base/login-proof.ts'
+import { clockText, day, itemTable, plural, printable } from '../base/output.ts'
 import { signWithSsh } from '../base/sign-ssh.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { requestAccount } from '../jobs/account-query.ts'
@@ -70,7 +68,7 @@ async function runAccount(context: Context): Promise<number> {
   if (isLogin) throw usageFailure(`a login key must be added at ${site} itself, without @SITE`)
   const keys = what === undefined ? undefined : changeOf(context, what, value)
   const response = await requestAccount(context, site, keys && { keys })
-  return show(context, response, action === 'keys')
+  return printResult(context, response, () => accountText(context, response, action === 'keys'))
 }
 
 function invalidUsage(): CommandFailure {
@@ -112,55 +110,29 @@ async function approveLogin(context: Context, word: string): Promise<number> {
 async function claim(context: Context, site: string, ssh: string | undefined): Promise<number> {
   if (site === '' || ssh === undefined) throw invalidUsage()
   const { terminal } = context
-  const { name: user, signer } = openUser(terminal)
-  const person = signUser(
-    {
-      user,
-      key: toHex(signer.key.publicKey),
-      site: site as SiteName,
-      nonce: freshNonce(),
-      at: terminal.nowEpochMs(),
-      about: hostname().slice(0, 100),
-    },
-    signer,
-  )
+  const person = signOwnKey(terminal, { site, nonce: freshNonce() })
   const signature = signWithSsh(person, resolve(terminal.cwd, ssh))
   const params = { claim: { person, signature } }
-  const response = await requestValue(context, {
-    site,
-    verb: 'claim',
-    job: '',
-    params,
-  })
-  return show(context, response, true)
+  const response = await requestValue(context, { site, verb: 'claim', job: '', params })
+  return printResult(context, response, () => accountText(context, response, true))
 }
 
-async function show(
-  context: Context,
-  response: AccountResponse,
-  isAboutKeys: boolean,
-): Promise<number> {
-  const { terminal, json } = context
-  if (json) {
-    await terminal.out.write(jsonText(response))
-    return exitCodes.done
-  }
+function accountText(context: Context, response: AccountResponse, isAboutKeys: boolean): string {
   const { user, site, keys, allowances, share } = response
-  await terminal.out.write(`${user} at ${site}, ${plural(keys.length, 'key')}\n`)
+  let text = `${user} at ${site}, ${plural(keys.length, 'key')}\n`
   if (!isAboutKeys && share && share.openJobs + share.resultBytes > 0) {
-    await terminal.out.write(
+    text +=
       `open jobs: ${share.openJobs} of ${share.openJobsMax}; ` +
-        (share.inputBytes ? `inputs: ${formatBytes(share.inputBytes)}; ` : '') +
-        `results: ${formatBytes(share.resultBytes)} of ${formatBytes(share.resultBytesMax)}\n`,
-    )
+      (share.inputBytes ? `inputs: ${formatBytes(share.inputBytes)}; ` : '') +
+      `results: ${formatBytes(share.resultBytes)} of ${formatBytes(share.resultBytesMax)}\n`
   }
   if (!isAboutKeys && allowances.length > 0) {
     const nearly = allowances
       .filter((row) => row.nearlySpent)
       .map((row) => `nearly exhausted: ${printable(allowanceText(row, user))}\n`)
-    await terminal.out.write(allowanceTable(context, allowances) + nearly.join(''))
-  } else if (keys.length > 0) await terminal.out.write(keyTable(context, keys))
-  return exitCodes.done
+    return text + allowanceTable(context, allowances) + nearly.join('')
+  }
+  return keys.length > 0 ? text + keyTable(context, keys) : text
 }
 
 function keyTable(context: Context, keys: readonly KeyRow[]): string {

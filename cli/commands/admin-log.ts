@@ -1,9 +1,8 @@
 // `gridnode admin-log`: lists administrative actions with their time and user.
 
-import { rejectWords } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { instant, itemTable, jsonText, printable } from '../base/output.ts'
+import { numberOption, rejectWords } from '../base/arguments.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { instant, itemTable } from '../base/output.ts'
 
 export const adminLog: Command = {
   usage: ['[options]'],
@@ -25,25 +24,17 @@ export const adminLog: Command = {
 }
 
 async function runAdminLog(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   rejectWords(args)
-  const limit = args.value('limit') ?? '20'
-  if (!/^[1-9][0-9]{0,3}$/.test(limit) || Number(limit) > 1_000) {
-    throw usageFailure(`--limit: expected a number from 1 to 1000, got '${limit}'`)
-  }
-  const { rows, more } = await context
-    .client()
-    .call('GET /v1/acts', { query: { limit: Number(limit) } })
-  if (json) await terminal.out.write(jsonText({ rows, more }))
-  else if (rows.length === 0) await terminal.out.write('the admin log is empty\n')
-  else {
-    await terminal.out.write(
-      itemTable(context, rows, [
-        { title: 'WHEN', cell: ({ epochMs }) => instant(epochMs) },
-        { title: 'WHO', cell: ({ who }) => who },
-        { title: 'WHAT', shrinkTo: 20, cell: ({ what }) => `gridnode ${printable(what)}` },
-      ]),
-    )
-  }
-  return exitCodes.done
+  const limit = numberOption(args, 'limit', { max: 1_000 }) ?? 20
+  const { rows, more } = await context.client().call('GET /v1/acts', { query: { limit } })
+  return printResult(context, { rows, more }, () =>
+    rows.length === 0
+      ? 'the admin log is empty\n'
+      : itemTable(context, rows, [
+          { title: 'WHEN', cell: ({ epochMs }) => instant(epochMs) },
+          { title: 'WHO', cell: ({ who }) => who },
+          { title: 'WHAT', shrinkTo: 20, cell: ({ what }) => `gridnode ${what}` },
+        ]),
+  )
 }

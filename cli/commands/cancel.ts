@@ -4,9 +4,8 @@ import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, plural, printable } from '../base/output.ts'
-import { freshNonce } from '../base/user-key.ts'
 import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
-import { cancelOwnJob, homeOf, requestControl } from '../jobs/job-home.ts'
+import { cancelOwnJob, homeOf, requestValue } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
 import { paintState, tasksText } from '../jobs/job-text.ts'
 
@@ -82,19 +81,12 @@ async function runCancel(context: Context): Promise<number> {
 async function cancelOne(context: Context, jobArg: string): Promise<JobDetail> {
   const isOperator = context.args.flag('operator')
   const home = await homeOf(context, jobArg, isOperator)
-  const {
-    job,
-    name: { tasks },
-  } = home
+  const { site, job } = home
+  const { tasks } = home.name
   const children = context.args.flag('children') && { children: 1 }
-  if (home.site !== '' || tasks !== undefined || isOperator || children) {
-    const params = {
-      nonce: freshNonce(),
-      isOperator,
-      ...children,
-      ...(tasks !== undefined && { tasks }),
-    }
-    return (await requestControl(context, home, { verb: 'cancel', ...params })).job
+  if (site !== '' || tasks !== undefined || isOperator || children) {
+    const params = { ...children, ...(tasks !== undefined && { tasks }) }
+    return (await requestValue(context, { site, job, verb: 'cancel', isOperator, params })).job
   }
   return cancelOwnJob(context, job)
 }

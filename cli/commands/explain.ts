@@ -183,17 +183,11 @@ function jsonOf(
   refused: readonly DirectiveError[] = [],
 ) {
   const { merged } = options
-  const plain = Object.fromEntries(
-    Object.entries(merged).map(([key, value]) => [
-      key,
-      typeof value === 'bigint' ? String(value) : value,
-    ]),
-  )
   return {
     script: file,
     dialect: directives.dialect ?? 'none',
     understood: rows,
-    options: plain,
+    options: merged,
     size: sizeOf(merged),
     settings: directives.settings,
     ignored: directives.ignored,

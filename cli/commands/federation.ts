@@ -3,13 +3,13 @@
 // allocations.
 
 import type { FederationResponse } from '../../protocol/api/jobs.ts'
-import { parseSiteName } from '../../protocol/base/ids.ts'
 import {
   formatCredits,
   parseCredits,
   parseDurationSeconds,
   type Microcredits,
 } from '../../protocol/base/units.ts'
+import { siteArgument } from '../base/argument-values.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
@@ -81,20 +81,14 @@ async function runFederation(context: Context): Promise<number> {
 async function retire(context: Context, positionals: readonly string[]): Promise<number> {
   if (positionals.length !== 1)
     throw usageFailure(`expected one SITE, got '${positionals.join(' ')}'`)
-  const site = siteOf(positionals[0]!, 'SITE')
+  const site = siteArgument(positionals[0]!, 'SITE')
   const [undo, forgive] = [context.args.flag('undo'), context.args.flag('forgive')]
   if (undo && forgive) throw usageFailure('--undo and --forgive are mutually exclusive')
-  return undo
-    ? printIssued(
-        context,
-        await context.client().call('POST /v1/federation/reinstate', { body: { site } }),
-      )
-    : printIssued(
-        context,
-        await context
-          .client()
-          .call('POST /v1/federation/retire', { body: { site, forgive: forgive ? 1 : 0 } }),
-      )
+  const client = context.client()
+  const response = undo
+    ? await client.call('POST /v1/federation/reinstate', { body: { site } })
+    : await client.call('POST /v1/federation/retire', { body: { site, forgive: forgive ? 1 : 0 } })
+  return printIssued(context, response)
 }
 
 async function show(context: Context): Promise<number> {
@@ -170,8 +164,8 @@ function federationText(context: Context, response: FederationResponse): string 
 async function setPolicy(context: Context, positionals: readonly string[]): Promise<number> {
   const { args } = context
   if (positionals.length > 0) throw usageFailure(`unexpected argument '${positionals[0]}'`)
-  const witnesses = args.list('witness').map((name) => siteOf(name, '--witness'))
-  const authorities = args.list('authority').map((name) => siteOf(name, '--authority'))
+  const witnesses = args.list('witness').map((name) => siteArgument(name, '--witness'))
+  const authorities = args.list('authority').map((name) => siteArgument(name, '--authority'))
   if (witnesses.length === 0 && args.value('quorum') !== '0') {
     throw usageFailure(
       '--witness SITE is required, preferably four times; use --quorum 0 for a policy without ' +
@@ -207,7 +201,7 @@ async function grant(context: Context, positionals: readonly string[]): Promise<
   if (positionals.length < 3 || more.length > 0) {
     throw usageFailure(`expected SITE NAME CREDITS, got '${positionals.join(' ')}'`)
   }
-  const grantee = siteOf(name, 'SITE')
+  const grantee = siteArgument(name, 'SITE')
   const amount = parseCredits(text)
   if (amount === undefined) {
     throw usageFailure(`expected credits such as 5000 or 0.5, got '${text}'`)
@@ -238,9 +232,4 @@ function grantText(
     `granted ${body.grantee} the allocation ${body.name}: ${formatCredits(amount)} until ` +
     `${instant(body.until)}\n  statement ${sid}\n`
   )
-}
-
-function siteOf(name: string, what: string): string {
-  if (parseSiteName(name) !== undefined) return name
-  throw usageFailure(`${what}: expected a site name such as b.example, got '${name}'`)
 }

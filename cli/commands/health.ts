@@ -8,7 +8,14 @@ import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import { rejectWords } from '../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, hasCode, messageOf, usageFailure } from '../base/failure.ts'
+import {
+  CommandFailure,
+  exitCodes,
+  hasCode,
+  isUnreachable,
+  messageOf,
+  usageFailure,
+} from '../base/failure.ts'
 import { age, jsonText, plural, printable } from '../base/output.ts'
 import type { Terminal } from '../base/terminal.ts'
 
@@ -85,11 +92,8 @@ async function requestHealth(
         `the daemon of ${directory} did not respond within ${seconds} s`,
       )
     }
-    const isUnreachable =
-      error instanceof CommandFailure &&
-      error.exitCode === exitCodes.unreachable &&
-      error.code !== 'led_elsewhere'
-    if (!isUnreachable || !(client().remote || isAccessibleSite(directory))) throw error
+    if (!isUnreachable(error) || error.code === 'led_elsewhere') throw error
+    if (!client().remote && !isAccessibleSite(directory)) throw error
     throw new DaemonDown(codes.critical, error.code, error.message)
   }
 }

@@ -9,9 +9,8 @@ import {
 import { accountPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { slurmAliases } from '../../protocol/scripts/options/table/resources.ts'
 import type { Arguments } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { jsonText } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
 
 export const init: Command = {
   usage: ['[options] --found FEDERATION SITE', '[options] SITE'],
@@ -70,7 +69,7 @@ export const init: Command = {
 }
 
 async function runInit(context: Context): Promise<number> {
-  const { args, directory, json, terminal } = context
+  const { args, directory } = context
   const [site, ...more] = args.words
   if (site === undefined || more.length > 0) {
     throw usageFailure(
@@ -81,10 +80,6 @@ async function runInit(context: Context): Promise<number> {
   }
   const enroll = await import('../../node/site/enroll.ts')
   const created = await enroll.init({ directory, site, ...configOptions(args) })
-  if (json) {
-    await terminal.out.write(jsonText(created))
-    return exitCodes.done
-  }
   const next =
     created.federation === undefined
       ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode invite)`]
@@ -100,8 +95,7 @@ async function runInit(context: Context): Promise<number> {
     ...created.notes.map((note) => `note: ${note}`),
     `next:\n${next.map((line) => `  ${line}`).join('\n')}`,
   ]
-  await terminal.out.write(`${lines.join('\n')}\n`)
-  return exitCodes.done
+  return printResult(context, created, () => `${lines.join('\n')}\n`)
 }
 
 /**

@@ -154,34 +154,28 @@ async function runPeek(context: Context): Promise<number> {
   const home = await homeByIdOrName(context, jobArg)
   const task = selectTask(context, home)
   const clean = path.replace(/^\.?\/+/, '').replace(/\/+$/, '')
-  const response = await requestPeek(context, home, { task, path: clean, offset: 0 })
+  const read = (offset: number): Promise<PeekResponse> =>
+    requestFromTask(context, home, { verb: 'peek', args: { task, path: clean, offset } })
+  const response = await read(0)
   if (response.kind === 'directory') {
     const entries = JSON.parse(response.entries) as Entry[]
     return printResult(context, entries, () => listText(context, entries))
   }
-  return printFile(context, home, { task, path: clean, first: response })
-}
-
-function requestPeek(
-  context: Context,
-  home: JobHome,
-  args: { readonly task: number; readonly path: string; readonly offset: number },
-): Promise<PeekResponse> {
-  return requestFromTask(context, home, { verb: 'peek', args })
+  return printFile(context, home, { path: clean, first: response, read })
 }
 
 async function printFile(
   context: Context,
   home: JobHome,
   {
-    task,
     path,
     first,
-  }: { task: number; path: string; first: Extract<PeekResponse, { kind: 'file' }> },
+    read,
+  }: { path: string; first: PeekResponse; read: (offset: number) => Promise<PeekResponse> },
 ): Promise<number> {
   const { args, terminal } = context
   if (args.flag('follow')) context.client().awaitJob()
-  let response: PeekResponse = first
+  let response = first
   for (let offset = 0; ;) {
     if (response.kind !== 'file') throw failure('conflict', `${path} is now a directory`)
     const bytes = fromBase64(response.bytes) ?? new Uint8Array()
@@ -194,7 +188,7 @@ async function printFile(
       const { state } = await home.status()
       if (!['active', 'waiting', 'auctioning'].includes(state)) return exitCodes.done
     }
-    response = await requestPeek(context, home, { task, path, offset })
+    response = await read(offset)
   }
 }
 

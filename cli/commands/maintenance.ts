@@ -5,8 +5,8 @@ import type { BackupResponse } from '../../protocol/api/site.ts'
 import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
 import { rejectWords } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
-import { inLocalTime, jsonText, plural } from '../base/output.ts'
+import { hasCode, usageFailure } from '../base/failure.ts'
+import { inLocalTime, plural } from '../base/output.ts'
 import { futureTime } from '../submit/constraints.ts'
 
 export const reload: Command = {
@@ -22,23 +22,15 @@ export const reload: Command = {
 }
 
 async function runReload(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   rejectWords(args)
   const response = await context.client().call('POST /v1/reload', { body: {} })
   const { live, restart, programs = [] } = response
-  if (json) {
-    await terminal.out.write(jsonText({ live, restart, programs }))
-    return exitCodes.done
-  }
-  if (live.length > 0) await terminal.out.write(`applied: ${live.join(', ')}\n`)
-  if (restart.length > 0) {
-    await terminal.out.write(`requires a restart of the daemon: ${restart.join(', ')}\n`)
-  }
-  if (programs.length > 0) await terminal.out.write(`restarted: ${programs.join(', ')}\n`)
-  if (live.length + restart.length + programs.length === 0) {
-    await terminal.out.write('no changes\n')
-  }
-  return exitCodes.done
+  let text = ''
+  if (live.length > 0) text += `applied: ${live.join(', ')}\n`
+  if (restart.length > 0) text += `requires a restart of the daemon: ${restart.join(', ')}\n`
+  if (programs.length > 0) text += `restarted: ${programs.join(', ')}\n`
+  return printResult(context, { live, restart, programs }, () => text || 'no changes\n')
 }
 
 export const backup: Command = {

@@ -7,8 +7,8 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { clockText, credits, itemTable, jsonText, printable } from '../base/output.ts'
+import { failure, usageFailure } from '../base/failure.ts'
+import { clockText, credits, itemTable, printable } from '../base/output.ts'
 
 export const offers: Command = {
   usage: ['[options] [SITE...]'],
@@ -41,7 +41,7 @@ export const offers: Command = {
 }
 
 async function runOffers(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   if (args.flag('attributes')) return listAttributes(context)
   const where = args.value('where')
   if (where?.trim() === '') throw usageFailure('--where: the expression is empty')
@@ -60,11 +60,11 @@ async function runOffers(context: Context): Promise<number> {
     const known = all.map((row) => row.site).join(', ') || 'none'
     throw failure('not_found', `no offer from '${unknown}'; sites with offers: ${known}`)
   }
-  if (json) await terminal.out.write(jsonText(rows))
-  else if (args.words.length > 0) {
-    await terminal.out.write(rows.map((row) => offerText(context, row)).join('\n'))
-  } else await terminal.out.write(offersText(context, rows, where))
-  return exitCodes.done
+  return printResult(context, rows, () =>
+    args.words.length > 0
+      ? rows.map((row) => offerText(context, row)).join('\n')
+      : offersText(context, rows, where),
+  )
 }
 
 function offersText(context: Context, rows: readonly OfferRow[], where?: string): string {
@@ -90,7 +90,7 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
         cell: (row) => stateText(row, terminal.nowEpochMs()) ?? String(row.coresFree),
       },
       { title: 'CORES', align: 'right', cell: (row) => String(row.coresTotal) },
-      { title: 'MEMORY', align: 'right', cell: (row) => formatBytes(row.memoryMibTotal * 2 ** 20) },
+      { title: 'MEMORY', align: 'right', cell: (row) => mib(row.memoryMibTotal) },
       { title: 'WAITING', align: 'right', cell: (row) => String(row.tasksQueued) },
       { title: 'SPEED', align: 'right', cell: (row) => formatMultiplier(row.speedPermille) },
       { title: 'CORE-HOUR', align: 'right', cell: (row) => credits(row.rateCoreHour) },

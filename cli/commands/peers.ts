@@ -3,9 +3,8 @@
 import type { PeerRow, PeerTransfer } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes } from '../base/failure.ts'
-import { credits, itemTable, jsonText, plural, printable } from '../base/output.ts'
+import { printResult, type Command, type Context } from '../base/command.ts'
+import { credits, itemTable, plural, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { paintState } from '../jobs/job-text.ts'
 
@@ -31,18 +30,18 @@ export const peers: Command = {
 }
 
 async function runPeers(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const rows = await context.client().call('GET /v1/peers')
   await warnOfQuarantine(context)
   const sorted = rows.toSorted((a, b) => compareBytes(a.site, b.site))
-  if (json) await terminal.out.write(jsonText(sorted))
-  else {
-    const shown = args.flag('all') ? sorted : sorted.filter(({ closed }) => !closed)
-    const hidden = sorted.length - shown.length
-    const more = hidden === 0 ? '' : `and ${plural(hidden, 'closed site')}: --all\n`
-    await terminal.out.write(peersText(context, shown, args.flag('addresses')) + more)
-  }
-  return exitCodes.done
+  const shown = args.flag('all') ? sorted : sorted.filter(({ closed }) => !closed)
+  const hidden = sorted.length - shown.length
+  const more = hidden === 0 ? '' : `and ${plural(hidden, 'closed site')}: --all\n`
+  return printResult(
+    context,
+    sorted,
+    () => peersText(context, shown, args.flag('addresses')) + more,
+  )
 }
 
 function peersText(context: Context, rows: readonly PeerRow[], addresses: boolean): string {

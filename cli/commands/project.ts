@@ -32,11 +32,7 @@ export const project: Command = {
 }
 
 async function runProject(context: Context): Promise<number> {
-  const {
-    args: {
-      words: [name, ...more],
-    },
-  } = context
+  const [name, ...more] = context.args.words
   if (more.length > 0) throw usageFailure(`expected one NAME, got '${name} ${more.join(' ')}'`)
   const month = context.args.value('month')
   if (month !== undefined && name === undefined) throw usageFailure('--month requires a NAME')

@@ -4,10 +4,10 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import { rejectWords } from '../base/arguments.ts'
+import { infoIfRunning } from '../base/client.ts'
 import type { Command, Context } from '../base/command.ts'
-import { exitCodes, failure, isUnreachable } from '../base/failure.ts'
+import { exitCodes, failure } from '../base/failure.ts'
 
 export const start: Command = {
   usage: ['[options]'],
@@ -159,7 +159,7 @@ async function startAndWait(context: Context): Promise<number> {
       return exitCodes.done
     }
     // A leader on another machine may respond, but that does not start a daemon here.
-    const info = role.kind === 'none' ? undefined : await infoIfRunning(context)
+    const info = role.kind === 'none' ? undefined : await infoIfRunning(context.client())
     if (info) {
       const { site, pid } = info
       await terminal.out.write(
@@ -197,12 +197,3 @@ function inBackground({ directory, terminal }: Context): ChildProcess {
 
 const isRunning = ({ exitCode, signalCode }: ChildProcess): boolean =>
   exitCode === null && signalCode === null
-
-async function infoIfRunning(context: Context): Promise<DaemonInfo | undefined> {
-  try {
-    return await context.client().call('GET /v1/info')
-  } catch (error) {
-    if (!isUnreachable(error)) throw error
-    return undefined
-  }
-}

@@ -1,8 +1,8 @@
 // Maps each scheduler's batch commands to their implementations. `gridnode compat` creates its
 // wrapper directories from this table.
 
+import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import type { Context } from '../base/command.ts'
-import type { Dialect } from './batch/records.ts'
 import type { Flavor } from './batch/version-help.ts'
 import type { PbsFlavor } from './pbs/fields.ts'
 

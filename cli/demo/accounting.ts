@@ -29,7 +29,7 @@ export async function showAccounting(demo: Demo, jobs: readonly string[]): Promi
   for (const job of jobs) {
     spent += BigInt((await user.json<JobDetail>(home, ['status', job])).spent)
   }
-  const [debt, cost] = [owed, spent].map((amount) => credits(amount))
+  const [debt, cost] = [owed, spent].map(credits)
   if (owed !== spent) throw new Error(`${home} owes ${debt} credits, but its jobs cost ${cost}`)
   await screen.check(`All ledgers agree: ${home} owes ${debt} credits, the cost of its jobs.`)
 }

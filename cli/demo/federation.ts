@@ -2,9 +2,8 @@
 // that differ in size, speed and price.
 
 import { readFileSync } from 'node:fs'
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../protocol/api/site.ts'
-import { isUnreachable } from '../base/failure.ts'
+import { infoIfRunning } from '../base/client.ts'
 import { cut, printable } from '../base/output.ts'
 import type { DemoUser } from './demo-user.ts'
 import type { Daemon, Processes } from './processes.ts'
@@ -129,16 +128,8 @@ async function runInSubprocess(demo: Demo, args: readonly string[], stdin = ''):
 async function startSite(demo: Demo, site: string): Promise<void> {
   demo.processes.startDaemon(site)
   const what = `the daemon of ${site} to respond`
-  await pollUntil({ what, seconds: startSeconds, signal: demo.signal }, () => probe(demo, site))
-}
-
-async function probe(demo: Demo, site: string): Promise<DaemonInfo | undefined> {
-  try {
-    return await demo.user.client(site).call('GET /v1/info')
-  } catch (error) {
-    if (isUnreachable(error)) return undefined
-    throw error
-  }
+  const probe = () => infoIfRunning(demo.user.client(site))
+  await pollUntil({ what, seconds: startSeconds, signal: demo.signal }, probe)
 }
 
 async function allConnected(demo: Demo): Promise<true | undefined> {

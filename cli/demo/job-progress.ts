@@ -2,9 +2,11 @@
 // they arrive, with the task and its site before each line of output.
 
 import type { JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
+import { rangesValues } from '../../protocol/base/ranges.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
 import { plural, printable, type Style } from '../base/output.ts'
+import { taskRanges } from '../jobs/task-rows.ts'
 import { siteNames } from './federation.ts'
 import type { Screen } from './screen.ts'
 import { withTimeout } from './waiting.ts'
@@ -91,10 +93,7 @@ function colorBySite(style: Style, site: string, text: string): string {
 
 /** Expands task ranges: `0-2,5` → 0, 1, 2, 5. */
 function expandTasks(ranges: string): number[] {
-  return ranges.split(',').flatMap((range) => {
-    const [first = 0, last = first] = range.split('-').map(Number)
-    return Array.from({ length: last - first + 1 }, (_, i) => first + i)
-  })
+  return [...rangesValues(taskRanges(ranges))]
 }
 
 async function showOutput(

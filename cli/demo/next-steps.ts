@@ -7,7 +7,7 @@ import { userVariables } from './demo-user.ts'
 import { home, type Demo } from './federation.ts'
 import type { Invocation } from './invocation.ts'
 import { program } from './processes.ts'
-import { type Screen } from './screen.ts'
+import type { Screen } from './screen.ts'
 import { serveConsole } from './web-console.ts'
 
 type Suggestion = readonly [command: string, description: string]

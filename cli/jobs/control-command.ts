@@ -9,7 +9,7 @@ import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
 import { allJobs, stateOption, type Filter } from './job-filter.ts'
-import { homeOf, requestControl, type JobHome, type RequestParams } from './job-home.ts'
+import { homeOf, requestValue, type JobHome, type RequestParams } from './job-home.ts'
 
 export const filterOptions: OptionTable = {
   name: { kind: 'value', value: 'NAME', help: 'select unfinished jobs with this name' },
@@ -32,8 +32,7 @@ export const controlOptions: OptionTable = {
   },
 }
 
-function filterOf(context: Context): Filter {
-  const { args } = context
+function filterOf({ args }: Context): Filter {
   return {
     name: args.value('name'),
     user: args.value('user'),
@@ -132,12 +131,13 @@ async function requestOne(
   if (!isOperator) await prepare?.(home)
   const nonce = freshNonce()
   const { tasks } = home.name
-  const response = await requestControl(context, home, {
+  const response = await requestValue(context, {
+    site: home.site,
+    job: home.job,
     verb,
     nonce,
     isOperator,
-    ...params,
-    ...(tasks !== undefined && { tasks }),
+    params: { ...params, ...(tasks !== undefined && { tasks }) },
   })
   const now = await awaitSites(context, home, { now: response.job, nonce, untilMs })
   return { job: home.job, detail: response.detail, sites: sitesOf(now, nonce), now }

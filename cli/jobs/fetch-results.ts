@@ -16,6 +16,7 @@ import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
 import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
 import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
+import { openInterrupt } from '../base/terminal.ts'
 import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
 import { orWithEarlierVersion } from './job-filter.ts'
 import type { JobReader } from './job-home.ts'
@@ -68,8 +69,7 @@ export async function fetchResults(
   }
   const line = liveLine(terminal)
   const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
-  const stop = new AbortController()
-  const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
+  using interrupt = openInterrupt(terminal)
   let done = 0
   try {
     await mkdir(directory, { recursive: true })
@@ -85,30 +85,21 @@ export async function fetchResults(
     const bundles = inBundles(groups.filter(isLone).flat())
     const queue = [...bundles, ...groups.filter((group) => !isLone(group))]
     await inParallel(queue, concurrentFetches, async (next) => {
-      const location = { directory, signal: stop.signal }
+      const location = { directory, signal: interrupt.signal }
       if (bundles.includes(next) && (await fetchSmall(job, next, location))) {
         onBytes(next.reduce((sum, file) => sum + file.sizeBytes, 0))
         return
       }
-      for (const file of next) {
-        const target = join(directory, file.target)
-        await fetchFile(job, file, {
-          directory,
-          target,
-          signal: stop.signal,
-          onBytes,
-        })
-      }
+      for (const file of next) await fetchFile(job, file, { ...location, onBytes })
     })
     for (const { target, modifiedEpochUs: time } of files) {
       if (time !== undefined) await utimes(join(directory, target), utimeOf(time), utimeOf(time))
     }
   } catch (error) {
-    if (!stop.signal.aborted) throw error
+    if (!interrupt.signal.aborted) throw error
     const detail = `interrupted; the completed files are in ${directory}`
     throw new CommandFailure(exitCodes.interrupted, 'interrupted', detail)
   } finally {
-    undo()
     line.clear()
   }
   // Two streams with the same target count as one file.
@@ -216,7 +207,6 @@ let partNumber = 0
 
 interface OneFile {
   readonly directory: string
-  readonly target: string
   readonly signal: AbortSignal
   onBytes(bytes: number): void
 }
@@ -224,8 +214,9 @@ interface OneFile {
 async function fetchFile(
   job: JobReader,
   file: PlacedFile,
-  { directory, target, signal, onBytes }: OneFile,
+  { directory, signal, onBytes }: OneFile,
 ): Promise<void> {
+  const target = join(directory, file.target)
   // Uses the top directory, so that no subdirectory is created for a file that fails to download.
   const part = join(directory, `.part-${process.pid}-${(partNumber += 1)}`)
   try {

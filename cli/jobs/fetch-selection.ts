@@ -1,13 +1,7 @@
 // Selects the results that `gridnode fetch` downloads, by task and by pattern.
 
 import type { ResultFile } from '../../protocol/api/jobs.ts'
-import { limits } from '../../protocol/base/limits.ts'
-import {
-  formatRanges,
-  parseRanges,
-  rangesHave,
-  subtractRanges,
-} from '../../protocol/base/ranges.ts'
+import { formatRanges, rangesHave, subtractRanges } from '../../protocol/base/ranges.ts'
 import { describeStageRefusal } from '../../protocol/rules/jobs/manifest.ts'
 import {
   matchOutputs,
@@ -16,6 +10,7 @@ import {
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import type { JobHome } from './job-home.ts'
+import { taskRanges } from './task-rows.ts'
 
 export function onlyPatterns(texts: readonly string[]): readonly OutputPattern[] {
   const patterns = parseOutputPatterns(texts.map((text) => text.replace(/^(\.\/)+(?=.)/, '')))
@@ -29,9 +24,8 @@ export function selectResults(
   { job, name, detail }: Pick<JobHome, 'job' | 'name' | 'detail'>,
   patterns: readonly OutputPattern[],
 ): { readonly files: readonly ResultFile[]; readonly unmatched: readonly string[] } {
-  const bounds = { last: limits.taskNumberMax }
-  const all = parseRanges(detail.taskNumbers, bounds) ?? []
-  const tasks = name.tasks === undefined ? all : (parseRanges(name.tasks, bounds) ?? [])
+  const all = taskRanges(detail.taskNumbers)
+  const tasks = name.tasks === undefined ? all : taskRanges(name.tasks)
   const unknown = formatRanges(subtractRanges(tasks, all))
   if (unknown !== '') {
     throw failure(

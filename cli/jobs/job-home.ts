@@ -9,14 +9,13 @@ import type {
   AskResponse,
   AskValues,
   Located,
-  VerbResponse,
 } from '../../protocol/api/requests.ts'
 import type { QueryOf, RouteArgs } from '../../protocol/api/route-request.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import { seal } from '../../protocol/base/envelope.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
-import { signRequest, type JobAction, type JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { signRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Client } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
@@ -119,6 +118,7 @@ interface HomeRequest {
   readonly job: string
   readonly params?: RequestParams
   readonly args?: AskArgs
+  /** Repeating a control request with the same nonce has no effect. */
   readonly nonce?: string
   readonly isOperator?: boolean
 }
@@ -180,21 +180,6 @@ function malformed(site: string): CommandFailure {
     'malformed',
     `unexpected response from ${site}; it may be running a different version`,
   )
-}
-
-/** Sends a control request to the job's home. Repeating it with the same nonce has no effect. */
-export async function requestControl(
-  context: Context,
-  home: Pick<JobHome, 'job' | 'site'>,
-  params: RequestParams & {
-    readonly verb: JobAction
-    readonly nonce: string
-    readonly isOperator: boolean
-  },
-): Promise<VerbResponse> {
-  const { verb, nonce, isOperator, ...rest } = params
-  const { job, site } = home
-  return requestValue(context, { site, verb, job, nonce, isOperator, params: rest })
 }
 
 /** Sends a request to a running task, to read its files or run a process in its environment. */

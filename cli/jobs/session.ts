@@ -16,7 +16,7 @@ import {
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, failure, hasCode } from '../base/failure.ts'
+import { CommandFailure, exitCodes, failure, hasCode, unreachable } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
 import { signForHome, type JobHome } from './job-home.ts'
@@ -190,7 +190,7 @@ export function startSession(
 }
 
 function broken(why: string): CommandFailure {
-  return new CommandFailure(exitCodes.unreachable, 'unreachable', `the session has ended: ${why}`)
+  return unreachable(`the session has ended: ${why}`)
 }
 
 function invalid(why: string): CommandFailure {

@@ -17,8 +17,7 @@ import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
 import { preemptionText } from '../../protocol/rules/jobs/preemption-text.ts'
-import { wrap, type Context } from '../base/command.ts'
-import { exitCodes } from '../base/failure.ts'
+import { printResult, wrap, type Context } from '../base/command.ts'
 import {
   age,
   clockText,
@@ -27,7 +26,6 @@ import {
   inLocalTime,
   instant,
   itemTable,
-  jsonText,
   plural,
   printable,
 } from '../base/output.ts'
@@ -42,16 +40,16 @@ import { taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
 
 export async function showJobs(context: Context): Promise<number> {
-  const { args, terminal, json } = context
+  const { args } = context
   const details: JobDetail[] = []
   for (const jobArg of args.words) {
     const home = await homeByIdOrName(context, jobArg)
     const { detail, name } = home
     details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
   }
-  if (json) await terminal.out.write(jsonText(details.length === 1 ? details[0] : details))
-  else await terminal.out.write(details.map((detail) => detailText(context, detail)).join('\n'))
-  return exitCodes.done
+  return printResult(context, details.length === 1 ? details[0] : details, () =>
+    details.map((detail) => detailText(context, detail)).join('\n'),
+  )
 }
 
 /** Returns the job with the rows and failures of the given tasks only. */
@@ -220,7 +218,7 @@ function contractsText(context: Context, contracts: readonly ContractRow[]): str
 }
 
 interface TaskGroup {
-  readonly tasks: number[]
+  readonly tasks: TaskRow[]
   readonly row: TaskRow
   readonly ran: string
 }
@@ -235,32 +233,25 @@ function taskRowsText(context: Context, detail: JobDetail): string {
       row.startedEpochMs === undefined ? '' : age(row.startedEpochMs, row.endedEpochMs ?? now)
     const key = JSON.stringify([row.state, row.site, row.exitCode, detailOf(row), ran])
     const group = groups.get(key)
-    if (group) group.tasks.push(row.task)
-    else groups.set(key, { tasks: [row.task], row, ran })
+    if (group) group.tasks.push(row)
+    else groups.set(key, { tasks: [row], row, ran })
   }
-  return itemTable(
-    context,
-    [...groups.values()],
-    [
-      { title: 'TASKS', cell: ({ tasks }) => tasksCell(tasks) },
-      { title: 'STATE', paint: (text) => paintState(text, style), cell: ({ row }) => row.state },
-      { title: 'SITE', shrinkTo: 8, cell: ({ row }) => row.site },
-      {
-        title: 'EXIT',
-        align: 'right',
-        cell: ({ row }) => (row.exitCode === undefined ? '' : String(row.exitCode)),
-      },
-      { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
-      { title: 'DETAIL', shrinkTo: 10, cell: ({ row }) => inLocalTime(detailOf(row), now) },
-    ],
-  )
+  const rows = [...groups.values()]
+  return itemTable(context, rows, [
+    { title: 'TASKS', cell: ({ tasks }) => cut(tasksRanges(tasks), 24) },
+    { title: 'STATE', paint: (text) => paintState(text, style), cell: ({ row }) => row.state },
+    { title: 'SITE', shrinkTo: 8, cell: ({ row }) => row.site },
+    {
+      title: 'EXIT',
+      align: 'right',
+      cell: ({ row }) => (row.exitCode === undefined ? '' : String(row.exitCode)),
+    },
+    { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
+    { title: 'DETAIL', shrinkTo: 10, cell: ({ row }) => inLocalTime(detailOf(row), now) },
+  ])
 }
 
 function detailOf({ detail, preempted, recalled }: TaskRow): string {
   const text = detail ?? (preempted && preemptionText(preempted))
   return [text, recalled && recallText(recalled)].filter(Boolean).join('; ')
-}
-
-function tasksCell(tasks: readonly number[]): string {
-  return cut(formatRanges(rangesOf(tasks)), 24)
 }

@@ -21,8 +21,8 @@ export async function taskRowsOf(
   detail: JobDetail,
   tasks?: string,
 ): Promise<readonly TaskRow[]> {
-  const all = rangesIn(detail.taskNumbers)
-  let left: Ranges = tasks === undefined ? all : commonRanges(all, rangesIn(tasks))
+  const all = taskRanges(detail.taskNumbers)
+  let left: Ranges = tasks === undefined ? all : commonRanges(all, taskRanges(tasks))
   if (left.length === 0) {
     const has = detail.taskNumbers.slice(0, 80)
     throw failure('not_found', `job ${detail.job} has no task ${tasks}; its tasks are ${has}`)
@@ -38,6 +38,6 @@ export async function taskRowsOf(
   return rows
 }
 
-function rangesIn(text: string): Ranges {
+export function taskRanges(text: string): Ranges {
   return parseRanges(text, { last: limits.taskNumberMax }) ?? []
 }

@@ -3,6 +3,7 @@
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
+import { buffer } from 'node:stream/consumers'
 import type { EvidenceRow } from '../../../protocol/api/evidence.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import {
@@ -13,6 +14,7 @@ import {
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { instant, itemTable, printable } from '../../base/output.ts'
+import { openInterrupt } from '../../base/terminal.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
 
@@ -124,10 +126,9 @@ async function check(context: Context, positionals: readonly string[]): Promise<
   }
   const document = await readDocument(resolve(terminal.cwd, file))
   const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
-  const stop = new AbortController()
-  const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
+  using interrupt = openInterrupt(terminal)
   try {
-    const keys = await keysFrom(inputs, stop.signal)
+    const keys = await keysFrom(inputs, interrupt.signal)
     const checked = checkEvidence(document, keys)
     if (!checked.ok) {
       const { reason, detail } = checked.refusal
@@ -139,11 +140,9 @@ async function check(context: Context, positionals: readonly string[]): Promise<
     }
     return await printResult(context, checked.value, () => proofText(context, checked.value))
   } catch (error) {
-    if (stop.signal.aborted) return exitCodes.interrupted
+    if (interrupt.signal.aborted) return exitCodes.interrupted
     if (error instanceof CommandFailure) throw error
     throw failure('unverified', messageOf(error))
-  } finally {
-    undo()
   }
 }
 
@@ -160,16 +159,6 @@ async function readDocument(path: string): Promise<string> {
   const handle = await open(path).catch((error: unknown) => {
     throw failure('not_found', `cannot read ${path}: ${messageOf(error)}`)
   })
-  try {
-    const bytes = Buffer.alloc(evidenceBytesMax + 2)
-    let filled = 0
-    for (;;) {
-      const { bytesRead } = await handle.read(bytes, filled, bytes.length - filled, filled)
-      filled += bytesRead
-      if (bytesRead === 0 || filled === bytes.length) break
-    }
-    return bytes.subarray(0, filled).toString('utf8').replace(/\n$/, '')
-  } finally {
-    await handle.close()
-  }
+  const bytes = await buffer(handle.createReadStream({ end: evidenceBytesMax + 1 }))
+  return bytes.toString().replace(/\n$/, '')
 }

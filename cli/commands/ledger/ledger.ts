@@ -8,8 +8,8 @@ import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { creditsArgument, expectArguments, siteArgument } from '../../base/argument-values.ts'
 import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { credits, cut, itemTable, jsonText, plural, printable } from '../../base/output.ts'
+import { usageFailure } from '../../base/failure.ts'
+import { credits, cut, itemTable, plural, printable } from '../../base/output.ts'
 import { receipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
@@ -121,9 +121,11 @@ async function runLedger(context: Context): Promise<number> {
   switch (action) {
     case undefined:
     case 'summary':
-      return summary(context, expectArguments(positionals, []))
+      expectArguments(positionals, [])
+      return summary(context)
     case 'entries':
-      return entries(context, expectArguments(positionals, []))
+      expectArguments(positionals, [])
+      return entries(context)
     case 'export':
       return exportLedger(context, expectArguments(positionals, ['DIR']))
     case 'credit':
@@ -151,19 +153,15 @@ async function runLedger(context: Context): Promise<number> {
   }
 }
 
-async function summary(context: Context, _positionals: readonly string[]): Promise<number> {
-  const { terminal, json, style } = context
+async function summary(context: Context): Promise<number> {
+  const { style } = context
   const response = await context.client().call('GET /v1/ledger')
-  if (json) {
-    await terminal.out.write(jsonText(response))
-    return exitCodes.done
-  }
   const count = plural(response.entries, 'entry', 'entries')
   const head =
     `ledger of ${style.bold(response.site)}: ${count}\n` +
     `  federation ${response.federation}\n  root hash  ${response.rootHash}\n`
   const pairs = response.pairs.toSorted((a, b) => compareBytes(a.site, b.site))
-  await terminal.out.write(
+  return printResult(context, response, () =>
     pairs.length === 0
       ? head
       : `${head}\n${itemTable(context, pairs, [
@@ -175,10 +173,9 @@ async function summary(context: Context, _positionals: readonly string[]): Promi
           { title: 'THEY CLAIM', align: 'right', cell: (pair) => credits(pair.claimedByThem) },
         ])}\na positive balance is owed to this site; 'gridnode peers' shows the limits\n`,
   )
-  return exitCodes.done
 }
 
-async function entries(context: Context, _positionals: readonly string[]): Promise<number> {
+async function entries(context: Context): Promise<number> {
   const { args } = context
   const limit = numberOption(args, 'limit', {}) ?? 20
   let from = numberOption(args, 'from', { min: 0 })

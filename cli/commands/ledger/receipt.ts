@@ -1,7 +1,7 @@
 // `gridnode ledger receipt`: retrieves the proof that a statement of this site is in its
 // recipient's ledger, or verifies such a proof offline.
 
-import { open, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { readHead } from '../../../protocol/accounting/verify/log-head.ts'
@@ -18,9 +18,9 @@ import {
 } from '../../../protocol/base/tlog-proof.ts'
 import { logVerifier } from '../../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
+import { readAtMost } from '../../base/bounded-read.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
-import { jsonText } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
 
@@ -76,34 +76,26 @@ interface Checked {
 }
 
 async function check(context: Context, file: string): Promise<number> {
-  const { args, terminal, json } = context
+  const { args, terminal } = context
   const ledgers = args.list('ledger')
   if (ledgers.length === 0) {
     throw usageFailure('--ledger DIR is required: an exported ledger that contains the keys')
   }
   const path = resolve(terminal.cwd, file)
-  const [proof, entry] = await Promise.all([
-    readSmall(path, proofFileBounds.bytesMax),
-    readSmall(`${path}${entrySuffix}`, limits.statementBytes),
-  ])
+  const proof = readSmall(path, proofFileBounds.bytesMax)
+  const entry = readSmall(`${path}${entrySuffix}`, limits.statementBytes)
   const inputs = await findLogs(ledgers.map((each) => resolve(terminal.cwd, each)))
   const checked = await checkReceipt({ proof, entry }, inputs)
-  if (json) {
-    const { ok: isProof } = checked
-    await terminal.out.write(
-      jsonText({
-        holds: isProof,
-        ...(isProof ? checked.value : { detail: checked.refusal.detail }),
-      }),
-    )
-  } else if (checked.ok) {
-    const { kind, sid, site, index, size, compared } = checked.value
-    await terminal.out.write(
-      `${kind} ${sid}\n  is entry ${index} of ${site}, under its signed head of ${size} entries\n` +
-        (compared ? "  the head is consistent with the site's exported ledger\n" : ''),
-    )
-  } else await terminal.out.write(`invalid receipt: ${checked.refusal.detail}\n`)
-  return checked.ok ? exitCodes.done : exitCodes.failed
+  if (!checked.ok) {
+    const { detail } = checked.refusal
+    await printResult(context, { holds: false, detail }, () => `invalid receipt: ${detail}\n`)
+    return exitCodes.failed
+  }
+  const { kind, sid, site, index, size, compared } = checked.value
+  const text =
+    `${kind} ${sid}\n  is entry ${index} of ${site}, under its signed head of ${size} entries\n` +
+    (compared ? "  the head is consistent with the site's exported ledger\n" : '')
+  return printResult(context, { holds: true, ...checked.value }, () => text)
 }
 
 export async function checkReceipt(
@@ -158,21 +150,18 @@ async function compare(
   return 'unknown'
 }
 
-async function readSmall(path: string, bytesMax: number): Promise<string> {
-  const file = await open(path).catch((cause: unknown) => {
+function readSmall(path: string, bytesMax: number): string {
+  let read
+  try {
+    read = readAtMost(path, bytesMax)
+  } catch (cause) {
     const why = messageOf(cause)
     throw failure(
       'not_found',
       `cannot read ${path}: ${why}; a receipt consists of FILE and FILE${entrySuffix}, as ` +
         "written by 'gridnode ledger receipt --out FILE'",
     )
-  })
-  try {
-    const bytes = Buffer.alloc(bytesMax + 1)
-    const { bytesRead } = await file.read(bytes, 0, bytes.length, 0)
-    if (bytesRead > bytesMax) throw failure('too_large', `${path} is too large for a receipt`)
-    return bytes.toString('utf8', 0, bytesRead)
-  } finally {
-    await file.close()
   }
+  if ('tooLarge' in read) throw failure('too_large', `${path} is too large for a receipt`)
+  return read.bytes.toString()
 }

@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
-import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { jsonText, plural } from '../../base/output.ts'
+import { usageFailure } from '../../base/failure.ts'
+import { plural } from '../../base/output.ts'
 import { requireLocal } from '../../base/site-selection.ts'
 
 interface Recovered {
@@ -99,11 +99,6 @@ async function printRecovered(
   done: Recovered,
   notes: readonly string[],
 ): Promise<number> {
-  const { json, terminal } = context
-  if (json) {
-    await terminal.out.write(jsonText(done))
-    return exitCodes.done
-  }
   const { from: source } = done
   const lines = [
     `${done.site} is now in epoch ${done.epoch}: new statement, log and witness keys in ` +
@@ -125,8 +120,7 @@ async function printRecovered(
     backupReminder(context, done.keys),
     `next: ${context.suggest('start')}`,
   ]
-  await terminal.out.write(`${lines.join('\n')}\n`)
-  return exitCodes.done
+  return printResult(context, done, () => `${lines.join('\n')}\n`)
 }
 
 export async function rotateKeys(context: Context): Promise<number> {

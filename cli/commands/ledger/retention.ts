@@ -3,9 +3,10 @@
 
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
+import { dayText } from '../../../protocol/accounting/invoice-document.ts'
 import type { DigestResponse } from '../../../protocol/api/ledger.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import { parseDurationSeconds } from '../../../protocol/base/units.ts'
+import { dayMs, parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
 import { printResult, type Context } from '../../base/command.ts'
@@ -67,7 +68,7 @@ export async function digest(context: Context, arg: string): Promise<number> {
     return read.ok ? [read.value] : []
   })
   await terminal.out.write(
-    `${plural(response.count, 'local task')} on ${dayText(response.day)}, root\n` +
+    `${plural(response.count, 'local task')} on ${dayText(response.day * dayMs)}, root\n` +
       `  ${response.root}\n  statement ${response.sid}\n\n${itemTable(context, rows, [
         { title: 'JOB', cell: (row) => row.job },
         { title: 'USER', shrinkTo: 8, cell: (row) => row.user },
@@ -103,12 +104,8 @@ function digestLines({ day, count, root, records }: DigestResponse): string[] {
 function dayNumber(arg: string): number {
   if (/^[0-9]{1,6}$/.test(arg)) return Number(arg)
   const epochMs = /^\d{4}-\d{2}-\d{2}$/.test(arg) ? Date.parse(`${arg}T00:00:00Z`) : Number.NaN
-  if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs / 86_400_000
+  if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs / dayMs
   throw usageFailure(`expected a UTC date such as 2025-11-20, got '${arg}'`)
-}
-
-function dayText(day: number): string {
-  return new Date(day * 86_400_000).toISOString().slice(0, 10)
 }
 
 export async function documents(context: Context, arg: string): Promise<number> {

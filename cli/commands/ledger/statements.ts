@@ -10,8 +10,8 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { creditsArgument, expectArguments, siteArgument } from '../../base/argument-values.ts'
 import type { OptionTable } from '../../base/arguments.ts'
 import { printResult, type Context } from '../../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
-import { age, credits, day, itemTable, jsonText, plural, printable } from '../../base/output.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
+import { age, credits, day, itemTable, plural, printable } from '../../base/output.ts'
 
 export const statementOptions: OptionTable = {
   contest: { kind: 'value', value: 'CREDITS', help: 'dispute: the contested part of the claim' },
@@ -203,25 +203,16 @@ export async function requestStatement(context: Context, body: StatementBody): P
 }
 
 /** Prints the result of an operator's request, and the items that remain open. */
-export async function printIssued(
-  { terminal, json }: Context,
-  response: IssuedResponse,
-): Promise<number> {
-  if (json) {
-    await terminal.out.write(jsonText(response))
-    return exitCodes.done
-  }
+export function printIssued(context: Context, response: IssuedResponse): Promise<number> {
+  return printResult(context, response, () => issuedText(response))
+}
+
+function issuedText(response: IssuedResponse): string {
   // The output of a ruling is redirected to a file, so nothing else may be printed.
-  if (response.note !== '') {
-    await terminal.out.write(response.note)
-    return exitCodes.done
-  }
+  if (response.note !== '') return response.note
   const issued = response.sids.map((sid) => `  statement ${sid}\n`).join('')
   const left = response.left.map((line) => `  ${printable(line)}\n`).join('')
-  await terminal.out.write(
-    `${printable(response.detail)}\n${issued}${left === '' ? '' : `still open:\n${left}`}`,
-  )
-  return exitCodes.done
+  return `${printable(response.detail)}\n${issued}${left === '' ? '' : `still open:\n${left}`}`
 }
 
 async function listOpen(context: Context, positionals: readonly string[]): Promise<number> {

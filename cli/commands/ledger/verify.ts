@@ -11,6 +11,7 @@ import { formatDuration } from '../../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { bar, liveLine } from '../../base/progress.ts'
+import { openInterrupt } from '../../base/terminal.ts'
 import { readDocumentFiles } from '../../verify/document-files.ts'
 import { findLogs } from '../../verify/log-files.ts'
 import { reportText } from '../../verify/report-text.ts'
@@ -69,16 +70,17 @@ export async function checkLogs(
   const { terminal } = context
   const { adjust = (report) => report, all = false, documents = [] } = options
   const line = liveLine(terminal)
-  const stop = new AbortController()
-  const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
+  using interrupt = openInterrupt(terminal)
   const sinceEpochMs = terminal.nowEpochMs()
   try {
-    const inputs = await find(stop.signal)
+    const inputs = await find(interrupt.signal)
     const report = adjust(
       await verifyLogs(inputs, {
-        signal: stop.signal,
+        signal: interrupt.signal,
         findingsMax: all ? findingsMaxWithAll : findingsMax,
-        ...(documents.length > 0 && { documents: await readDocumentFiles(documents, stop.signal) }),
+        ...(documents.length > 0 && {
+          documents: await readDocumentFiles(documents, interrupt.signal),
+        }),
         onProgress: (at) => line.show(progressText(at, terminal.nowEpochMs() - sinceEpochMs)),
       }),
     )
@@ -87,10 +89,8 @@ export async function checkLogs(
     return verifyExitCode(report)
   } catch (error) {
     line.clear()
-    if (stop.signal.aborted) return exitCodes.interrupted
+    if (interrupt.signal.aborted) return exitCodes.interrupted
     throw error
-  } finally {
-    undo()
   }
 }
 

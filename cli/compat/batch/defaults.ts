@@ -4,6 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import {
   directiveNamed,
@@ -15,7 +16,6 @@ import {
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import { usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import type { Dialect } from './records.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>
 

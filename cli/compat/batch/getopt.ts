@@ -2,7 +2,7 @@
 // unambiguous abbreviations of long options), and the single-dash long options of Grid Engine and
 // LSF (`-terse`, `-o F`).
 
-import { CommandFailure } from '../../base/failure.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
 
 export interface Given {
   readonly name: string
@@ -36,7 +36,7 @@ interface Spec {
 
 /** Creates a usage error with the exit code that the batch commands use. */
 export function badUsage(command: string, message: string): CommandFailure {
-  return new CommandFailure(1, 'usage', `${command}: error: ${message}`)
+  return failure('usage', `${command}: error: ${message}`)
 }
 
 export function getopt(args: readonly string[], rules: GetoptRules): Parsed {

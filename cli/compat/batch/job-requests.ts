@@ -9,9 +9,8 @@ import {
 } from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
-import { freshNonce } from '../../base/user-key.ts'
-import { requestControl, type RequestParams } from '../../jobs/job-home.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
+import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
@@ -26,17 +25,8 @@ export async function sendJobRequest(
 ): Promise<void> {
   const { job, tasks } = named
   if (verb === 'release') await rescanHeld(context, job)
-  await requestControl(
-    context,
-    { job, site: '' },
-    {
-      verb,
-      nonce: freshNonce(),
-      isOperator: false,
-      ...constraint,
-      ...(tasks && { tasks: formatRanges(tasks) }),
-    },
-  )
+  const params = { ...constraint, ...(tasks && { tasks: formatRanges(tasks) }) }
+  await requestValue(context, { site: '', job, verb, params })
 }
 
 export interface ControlRequest {
@@ -63,7 +53,7 @@ export async function sendToEachJob(
   for (const text of ids) {
     const named = readId(text)
     try {
-      if (!named) throw new CommandFailure(1, 'not_found', '')
+      if (!named) throw failure('not_found', '')
       await sendJobRequest(context, named, request.verb, request.params)
       if (request.done) await out.write(`${request.done(text)}\n`)
     } catch (error) {

@@ -23,12 +23,11 @@ import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { isStale, lock } from '../../base/lock-file.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { Destination, Share } from '../../submit/share/share.ts'
-
-export type Dialect = 'slurm' | 'pbs' | 'torque' | 'lsf' | 'grid_engine'
 
 export interface JobRecord extends Destination {
   readonly job: string

@@ -11,8 +11,7 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { noLine } from '../../base/progress.ts'
-import { freshNonce } from '../../base/user-key.ts'
-import { requestControl } from '../../jobs/job-home.ts'
+import { requestValue } from '../../jobs/job-home.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
 import { digestOf } from '../../submit/share/file-hashes.ts'
 import { listShare, selectAgain, type Listing } from '../../submit/share/list-share.ts'
@@ -122,19 +121,11 @@ async function rescanDirectory(
     let reason = problem
     if (keepsBegin && !hasChanged) return reportStale(records, job, reason)
     try {
-      await requestControl(
-        context,
-        { job, site: '' },
-        {
-          verb: 'alter',
-          nonce: freshNonce(),
-          isOperator: false,
-          change: {
-            ...(!keepsBegin && { begin_ms: beginEpochMs }),
-            ...(hasChanged && { inputs: now!.tree, inputs_bytes: now!.bytes }),
-          },
-        },
-      )
+      const change = {
+        ...(!keepsBegin && { begin_ms: beginEpochMs }),
+        ...(hasChanged && { inputs: now!.tree, inputs_bytes: now!.bytes }),
+      }
+      await requestValue(context, { site: '', job, verb: 'alter', params: { change } })
       const record = records.get(job)
       if (hasChanged && record && !record.whole) records.put(record, listingOf(now!.listing))
     } catch (error) {

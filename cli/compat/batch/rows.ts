@@ -5,13 +5,11 @@ import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../../protocol/api/route-request.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import { limits } from '../../../protocol/base/limits.ts'
 import {
   addRanges,
   commonRanges,
   emptyRanges,
   formatRanges,
-  parseRanges,
   rangesHave,
   rangesSize,
   rangesValues,
@@ -23,9 +21,11 @@ import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
 import { copyBack, isCopiedBack } from './copy-back.ts'
 import { readId, type NamedJob } from './job-ids.ts'
 import { openRecords, type JobRecord, type Records } from './records.ts'
+import { streamFiles } from './stream-files.ts'
 
 /**
  * `parked`: waiting for a dependency or a begin time. `returning`: finished, but not yet copied
@@ -181,15 +181,11 @@ function selectLines(lines: readonly Line[], named: readonly NamedJob[]): readon
   return lines.flatMap((line): Line | [] => {
     if (!line.row.array) return line
     if (line.task !== undefined) return rangesHave(tasks, line.task) ? line : []
-    const common = commonRanges(rangesIn(line), tasks)
+    const common = commonRanges(taskRanges(line.waiting), tasks)
     const size = rangesSize(common)
     if (size === 1) return { ...line, waiting: '', task: common[0]![0] }
     return size === 0 ? [] : { ...line, waiting: formatRanges(common) }
   })
-}
-
-function rangesIn({ waiting }: Line): Ranges {
-  return parseRanges(waiting, { last: limits.taskNumberMax }) ?? emptyRanges
 }
 
 /** Returns whether the job depends on jobs that are not yet copied back, which must go first. */
@@ -337,7 +333,7 @@ export function isPending({ state }: Line): boolean {
   return state === 'waiting' || state === 'parked' || state === 'held'
 }
 
-export const endedStates: ReadonlySet<LineState> = new Set<LineState>([
+const endedStates: ReadonlySet<LineState> = new Set<LineState>([
   'done',
   'failed',
   'cancelled',
@@ -346,12 +342,30 @@ export const endedStates: ReadonlySet<LineState> = new Set<LineState>([
   'lost',
 ])
 
+export function hasEnded({ state }: Line): boolean {
+  return endedStates.has(state)
+}
+
+/** Returns the job's working directory. */
+export function directoryOf({ record, row }: Line): string {
+  return record?.directory ?? row.seenAt
+}
+
+/** Returns the paths of the output files. They are empty if the job has no local record. */
+export function filesOf({ record, row, task }: Line): ReturnType<typeof streamFiles> {
+  return record ? streamFiles(record, row, task ?? 0) : { out: '', error: '' }
+}
+
 /** Expands each group of pending tasks into one line per task. */
 export function eachTask(lines: readonly Line[]): readonly Line[] {
   return lines.flatMap((line) =>
     line.waiting === ''
       ? line
-      : Array.from(rangesValues(rangesIn(line)), (task): Line => ({ ...line, waiting: '', task })),
+      : Array.from(rangesValues(taskRanges(line.waiting)), (task): Line => ({
+          ...line,
+          waiting: '',
+          task,
+        })),
   )
 }
 
@@ -373,7 +387,10 @@ export function idsOfLines(selected: readonly Line[], all: readonly Line[]): rea
     if (lines.length === (open.get(id)?.length ?? 0)) return id
     const tasks = lines.reduce<Ranges>(
       (ranges, line) =>
-        addRanges(ranges, line.task === undefined ? rangesIn(line) : [[line.task, line.task]]),
+        addRanges(
+          ranges,
+          line.task === undefined ? taskRanges(line.waiting) : [[line.task, line.task]],
+        ),
       emptyRanges,
     )
     return `${id}[${formatRanges(tasks)}]`

@@ -7,6 +7,7 @@ import { basename, isAbsolute, join, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   formatDirectiveError,
   readArguments,
@@ -22,12 +23,12 @@ import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
 import { readAtMost, type BoundedRead } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
 import { scriptText, type ScriptText } from '../../submit/script-text.ts'
 import { defaultOptions, fallbackOptions, overridingOptions } from './defaults.ts'
 import { ignoredNotes } from './ignored-options.ts'
-import { emptyDirectory, type Dialect, type JobRecord } from './records.ts'
+import { emptyDirectory, type JobRecord } from './records.ts'
 import { sequence } from './stream-files.ts'
 import type { BatchJob } from './submission.ts'
 
@@ -181,7 +182,7 @@ function exportsAll(dialect: Dialect, { settings }: Directives): boolean {
 
 export function refused(command: string, errors: readonly string[]): CommandFailure {
   const text = errors.map((error) => `${command}: error: ${error}`).join('\n')
-  return new CommandFailure(1, 'usage', text)
+  return failure('usage', text)
 }
 
 interface FoundScript {

@@ -6,7 +6,12 @@ import { isAbsolute, join, relative, resolve } from 'node:path'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
-import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import {
+  jobIdOf,
+  signJob,
+  type Dialect,
+  type JobDocument,
+} from '../../../protocol/rules/jobs/job.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
@@ -37,7 +42,7 @@ import { readBatchInputs } from './batch-inputs.ts'
 import { helperMayRun, startHelper } from './copy-back-helper.ts'
 import { defaultOptions } from './defaults.ts'
 import { readId } from './job-ids.ts'
-import { openRecords, type Dialect, type JobRecord } from './records.ts'
+import { openRecords, type JobRecord } from './records.ts'
 import { listingOf, startDelayMs } from './rescan.ts'
 import { variableOptions } from './variables.ts'
 

@@ -22,3 +22,21 @@ export function ctime(epochMs: number): string {
 export function escaped(text: string): string {
   return text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
 }
+
+/** Formats a local time as `11/20/2026 18:00:00`. */
+export function usInstant(epochMs: number): string {
+  const at = new Date(epochMs)
+  const date = `${two(at.getMonth() + 1)}/${two(at.getDate())}/${at.getFullYear()}`
+  return `${date} ${at.toTimeString().slice(0, 8)}`
+}
+
+/** Formats a duration as `HH:MM:SS`. The hours may exceed 23. */
+export function hoursText(seconds: number): string {
+  const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor(seconds / 60) % 60]
+  return `${two(hours)}:${two(minutes)}:${two(seconds % 60)}`
+}
+
+/** Fits text into a column as one word, because callers split the line at spaces. */
+export function cell(text: string, width: number): string {
+  return text.replace(/\s+/g, '_').slice(0, width).padEnd(width)
+}

@@ -1,5 +1,6 @@
 // Builds the environment options of a job that a batch command submits.
 
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   encodeProcessSettings,
   processVariable,
@@ -11,7 +12,7 @@ import type {
 } from '../../../protocol/scripts/options/job-options.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { propagatedLimits } from '../../submit/resource-limits.ts'
-import type { Dialect, JobRecord } from './records.ts'
+import type { JobRecord } from './records.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 

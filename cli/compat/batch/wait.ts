@@ -4,7 +4,7 @@ import type { Context } from '../../base/command.ts'
 import { helperMayRun } from './copy-back-helper.ts'
 import { openFollower } from './follow-streams.ts'
 import { openRecords } from './records.ts'
-import { endedStates, findLines, type Line } from './rows.ts'
+import { findLines, hasEnded, type Line } from './rows.ts'
 
 const firstMs = 250
 const lastMs = 5_000
@@ -24,7 +24,7 @@ export async function waitForJob(
     const { lines, unknown } = await findLines(context, { ids: [id], state: 'all' })
     if (unknown.length > 0) return 1
     await onLines(lines)
-    if (lines.length > 0 && lines.every(({ state }) => endedStates.has(state))) {
+    if (lines.length > 0 && lines.every(hasEnded)) {
       return Math.max(...lines.map(exitOf))
     }
     follower?.track([...new Set(lines.map(({ row }) => row))])

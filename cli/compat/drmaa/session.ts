@@ -4,14 +4,14 @@
 
 import { BoundedMap } from '../../../node/system/bounded-map.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { ignoredNotes } from '../batch/ignored-options.ts'
 import { readId } from '../batch/job-ids.ts'
 import { sendJobRequest } from '../batch/job-requests.ts'
-import type { Dialect } from '../batch/records.ts'
-import { eachTask, endedStates, findLines, type Line, type LineState } from '../batch/rows.ts'
+import { eachTask, findLines, hasEnded, type Line, type LineState } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { DrmaaError, drmaaErrors } from './errors.ts'
@@ -183,9 +183,7 @@ async function wait(
   if (reaped.has(id)) throw new DrmaaError(drmaaErrors.invalidJob, `job ${id} was already reaped`)
   const ids = id === anyJob ? [...open] : [id]
   if (ids.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, 'the session has no jobs')
-  const ended = (await tasksOf(context, over, ids)).find(({ lines }) =>
-    lines.every(({ state }) => endedStates.has(state)),
-  )
+  const ended = (await tasksOf(context, over, ids)).find(({ lines }) => lines.every(hasEnded))
   if (!ended) throw new DrmaaError(drmaaErrors.timeout, 'the job has not finished yet')
   const worst = worstOf(ended.lines)
   const stat = await statOf(context, worst)
@@ -206,7 +204,7 @@ async function synchronize(
   const { open, over } = request
   const all = ids.includes(everyJob) ? [...open] : ids
   const found = await tasksOf(context, over, all)
-  if (!found.every(({ lines }) => lines.every(({ state }) => endedStates.has(state)))) {
+  if (!found.every(({ lines }) => lines.every(hasEnded))) {
     throw new DrmaaError(drmaaErrors.timeout, 'not all jobs have finished yet')
   }
   if (isLast) for (const id of all) reap(request, id)
@@ -258,7 +256,7 @@ async function tasksOf(
   for (const [job, own] of Map.groupBy(lines, ({ row }) => row.job)) {
     const tasks = Map.groupBy(own, ({ row, task }) => (row.array ? task : undefined))
     byJob.set(job, tasks)
-    if (own.every(({ state }) => endedStates.has(state))) over.set(job, tasks)
+    if (own.every(hasEnded)) over.set(job, tasks)
   }
   return requested.map(({ id, named }) => {
     const own = named && byJob.get(named.job)
@@ -277,7 +275,7 @@ async function tasksOf(
  */
 function worstOf(lines: readonly Line[]): Line {
   return (
-    lines.find(({ state }) => !endedStates.has(state)) ??
+    lines.find((line) => !hasEnded(line)) ??
     lines.find(({ state }) => state !== 'done') ??
     lines[0]!
   )

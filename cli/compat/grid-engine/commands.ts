@@ -4,25 +4,26 @@
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
-import { printable, two } from '../../base/output.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { splitIds, withTasks } from '../batch/job-ids.ts'
 import { alterJobs, sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
 import { namedIds } from '../batch/named-ids.ts'
 import {
+  directoryOf,
   elapsedSeconds,
-  endedStates,
+  filesOf,
   findLines,
+  hasEnded,
   isPending,
   type Line,
   type LineState,
 } from '../batch/rows.ts'
 import { readBatchScript, refused } from '../batch/script.ts'
-import { streamFiles } from '../batch/stream-files.ts'
 import { submitBatch } from '../batch/submission.ts'
-import { ctime, escaped, slurmInstant } from '../batch/value-text.ts'
+import { cell, ctime, escaped, slurmInstant, usInstant } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
 
 const queueName = 'gridnode'
@@ -123,8 +124,9 @@ export async function qstat(context: Context, args: readonly string[]): Promise<
 }
 
 /** Applies the `-s` filter: `p`ending, `r`unning, `s`uspended, `h`eld, `z` finished, `a`ll. */
-function isOfKind({ state }: Line, kinds: string): boolean {
-  if (endedStates.has(state)) return kinds.includes('z')
+function isOfKind(line: Line, kinds: string): boolean {
+  const { state } = line
+  if (hasEnded(line)) return kinds.includes('z')
   const is = (letter: string): boolean => kinds.includes(letter) || kinds.includes('a')
   if (state === 'running' || state === 'returning') return is('r')
   if (state === 'suspended') return is('s')
@@ -144,10 +146,10 @@ function table(lines: readonly Line[]): string {
     return [
       line.id.padStart(7),
       (row.priority / 2_048).toFixed(5),
-      word(row.name, 10),
-      word(row.user, 12),
+      cell(row.name, 10),
+      cell(row.user, 12),
       states[line.state].padEnd(5),
-      instant(since),
+      usInstant(since),
       queue.padEnd(30),
       String(row.cores).padStart(5),
       task,
@@ -191,30 +193,17 @@ function xmlOf(lines: readonly Line[]): string {
   )
 }
 
-function word(text: string, width: number): string {
-  return text.replace(/\s+/g, '_').slice(0, width).padEnd(width)
-}
-
-/** Formats a time as `11/20/2026 18:00:00`, in the local time zone. */
-function instant(epochMs: number): string {
-  const at = new Date(epochMs)
-  return (
-    `${two(at.getMonth() + 1)}/${two(at.getDate())}/${at.getFullYear()} ` +
-    at.toTimeString().slice(0, 8)
-  )
-}
-
 /** Implements `qstat -j` for unfinished jobs. qacct shows finished jobs. */
 async function showJobs(context: Context, ids: readonly string[]): Promise<number> {
   const { lines } = await findLines(context, {
     ...(ids.length > 0 && { ids }),
     state: 'open',
   })
-  const open = lines.filter(({ state }) => !endedStates.has(state))
+  const open = lines.filter((line) => !hasEnded(line))
   const byJob = Map.groupBy(open, ({ id }) => id)
   const missing = ids.filter((id) => !byJob.has(id.replace(/\..*/, '')))
   if (missing.length > 0) {
-    throw new CommandFailure(1, 'not_found', `Following jobs do not exist: \n${missing.join(', ')}`)
+    throw failure('not_found', `Following jobs do not exist: \n${missing.join(', ')}`)
   }
   const now = context.terminal.nowEpochMs()
   for (const [id, own] of byJob) {
@@ -226,9 +215,9 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<numbe
       ['submission_time', ctime(row.submittedEpochMs)],
       ['owner', row.user],
       ['uid', String(process.getuid?.() ?? 0)],
-      ['sge_o_workdir', record?.directory ?? row.seenAt],
+      ['sge_o_workdir', directoryOf(first!)],
       ['account', 'sge'],
-      ['cwd', record?.directory ?? row.seenAt],
+      ['cwd', directoryOf(first!)],
       ['hard resource_list', `h_rt=${row.walltimeSeconds},h_vmem=${row.memoryMib}M`],
       ['job_name', row.name],
       ['stdout_path_list', record?.streams.out ?? ''],
@@ -264,10 +253,10 @@ export async function qacct(context: Context, args: readonly string[]): Promise<
     ids: ids.map((one) => withTasks(one, parsed.value('t'))),
     state: 'all',
   })
-  const ended = lines.filter((line) => endedStates.has(line.state))
+  const ended = lines.filter(hasEnded)
   if (ended.length === 0) {
     const open = lines.length > 0 ? ' (it has not ended)' : ''
-    throw new CommandFailure(1, 'not_found', `error: job id ${id} not found${open}`)
+    throw failure('not_found', `error: job id ${id} not found${open}`)
   }
   for (const line of ended) await context.terminal.out.write(account(line))
   return exitCodes.done
@@ -285,7 +274,6 @@ function account(line: Line): string {
   const code =
     state === 'cancelled' || state === 'walltime' || state === 'memory' ? 137 : line.exitCode
   const seconds = elapsedSeconds(line, line.endedEpochMs ?? 0)
-  const files = record && streamFiles(record, row, line.task ?? 0)
   const at = (epochMs: number | undefined): string =>
     epochMs === undefined ? '-/-' : ctime(epochMs)
   const facts: readonly (readonly [string, string])[] = [
@@ -300,7 +288,7 @@ function account(line: Line): string {
     ['taskid', line.task === undefined ? 'undefined' : String(line.task)],
     ['account', 'sge'],
     ['priority', String(row.priority - 1_024)],
-    ['cwd', record?.directory ?? row.seenAt],
+    ['cwd', directoryOf(line)],
     ['submit_cmd', record?.command ?? ''],
     ['qsub_time', at(row.submittedEpochMs)],
     ['start_time', at(line.startedEpochMs)],
@@ -314,7 +302,7 @@ function account(line: Line): string {
       ? []
       : [['ru_maxrss', String(Math.ceil(line.memoryBytesPeak / 1_024))] as const]),
     ...(line.cpuMs === undefined ? [] : [['cpu', (line.cpuMs / 1_000).toFixed(3)] as const]),
-    ['stdout_path', files?.out ?? ''],
+    ['stdout_path', filesOf(line).out],
   ]
   return `${'='.repeat(62)}\n${facts
     .map(([name, value]) => `${name.padEnd(13)}${value}\n`)

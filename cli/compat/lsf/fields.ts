@@ -2,8 +2,14 @@
 // value.
 
 import { two } from '../../base/output.ts'
-import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
-import { streamFiles } from '../batch/stream-files.ts'
+import {
+  directoryOf,
+  elapsedSeconds,
+  filesOf,
+  isPending,
+  type Line,
+  type LineState,
+} from '../batch/rows.ts'
 
 export interface LsfField {
   readonly name: string
@@ -121,9 +127,7 @@ export const lsfFields: readonly LsfField[] = [
   ),
   field('exit_code', 'EXIT_CODE', 10, lsfExit),
   field('exit_reason', 'EXIT_REASON', 50, lsfReason),
-  field('pend_reason', 'PEND_REASON', 11, ({ state, detail }) =>
-    state === 'waiting' || state === 'parked' || state === 'held' ? detail : '',
-  ),
+  field('pend_reason', 'PEND_REASON', 11, (line) => (isPending(line) ? line.detail : '')),
   field('job_description', 'JOB_DESCRIPTION', 17, () => ''),
   field('proj_name', 'PROJ_NAME', 11, ({ row }) => row.project || 'default', 'project'),
   field('user_group', 'USER_GROUP', 15, () => ''),
@@ -138,10 +142,10 @@ export const lsfFields: readonly LsfField[] = [
   field('runtimelimit', 'RUNTIMELIMIT', 15, ({ row }) => `${row.walltimeSeconds / 60} min`),
   field('priority', 'PRIORITY', 10, ({ row }) => String(row.priority)),
   field('command', 'COMMAND', 15, ({ record, row }) => record?.command ?? row.name, 'cmd'),
-  field('exec_cwd', 'EXEC_CWD', 10, directory),
-  field('sub_cwd', 'SUB_CWD', 10, directory),
-  field('output_file', 'OUTPUT_FILE', 15, (line) => file(line, 'out')),
-  field('error_file', 'ERROR_FILE', 15, (line) => file(line, 'error')),
+  field('exec_cwd', 'EXEC_CWD', 10, directoryOf),
+  field('sub_cwd', 'SUB_CWD', 10, directoryOf),
+  field('output_file', 'OUTPUT_FILE', 15, (line) => filesOf(line).out),
+  field('error_file', 'ERROR_FILE', 15, (line) => filesOf(line).error),
   field('input_file', 'INPUT_FILE', 10, () => '/dev/null'),
   field('dependency', 'DEPENDENCY', 15, () => ''),
   field('job_group', 'JOB_GROUP', 10, () => ''),
@@ -160,14 +164,6 @@ function field(
 export function findLsfField(name: string): LsfField | undefined {
   const lowerName = name.toLowerCase()
   return lsfFields.find((one) => one.name === lowerName || one.alias === lowerName)
-}
-
-function directory({ record, row }: Line): string {
-  return record?.directory ?? row.seenAt
-}
-
-function file({ record, row, task }: Line, which: 'out' | 'error'): string {
-  return record ? streamFiles(record, row, task ?? 0)[which] : ''
 }
 
 /** Formats a time as `Nov 20 18:00`, in the local time zone. */

@@ -9,10 +9,11 @@ import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { readTasks } from '../batch/job-ids.ts'
 import {
+  directoryOf,
   eachTask,
   elapsedSeconds,
-  endedStates,
   findLines,
+  hasEnded,
   isPending,
   type Line,
 } from '../batch/rows.ts'
@@ -100,7 +101,7 @@ export function rejectGroups(command: string, parsed: Parsed): void {
 }
 
 function matchesFilters(line: Line, parsed: Parsed, named: boolean): boolean {
-  const ended = endedStates.has(line.state)
+  const ended = hasEnded(line)
   const stat = lsfStat(line)
   const filters: readonly (readonly [string, boolean])[] = [
     ['r', stat === 'RUN'],
@@ -269,8 +270,7 @@ function longText(line: Line, { home }: LsfView): string {
     `Job <${lsfId(line)}>, Job Name <${row.name}>, User <${row.user}>, ` +
       `Project <${row.project || 'default'}>, Status <${lsfStat(line)}>, ` +
       `Queue <${row.queue || lsfQueue}>, Command <${record?.command ?? row.name}>`,
-    `${at(row.submittedEpochMs)}: Submitted from host <${home}>, ` +
-      `CWD <${record?.directory ?? row.seenAt}>;`,
+    `${at(row.submittedEpochMs)}: Submitted from host <${home}>, ` + `CWD <${directoryOf(line)}>;`,
     ...(line.startedEpochMs === undefined
       ? []
       : [`${at(line.startedEpochMs)}: Started ${row.cores} Task(s) on Host(s) <${line.site}>;`]),
@@ -353,7 +353,7 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
   const lines = found.filter((line) => {
     const isDone = line.state === 'done'
     const matchesOutcome = parsed.has('d') === parsed.has('e') || isDone === parsed.has('d')
-    return endedStates.has(line.state) && matchesOutcome && matchesAttributes(line, parsed)
+    return hasEnded(line) && matchesOutcome && matchesAttributes(line, parsed)
   })
   if (lines.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')

@@ -3,21 +3,21 @@
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
-import { badUsage, getopt } from '../batch/getopt.ts'
+import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { readId } from '../batch/job-ids.ts'
 import { eachTask, elapsedSeconds, findLines } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
-import { escaped } from '../batch/value-text.ts'
+import { cell, escaped, hoursText } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
 import {
+  holdTypes,
   isPbsJobFinished,
   pbsAttributes,
   pbsId,
   pbsJobs,
   pbsQueue,
   pbsState,
-  pbsTime,
   type PbsFlavor,
   type PbsJob,
   type PbsView,
@@ -153,7 +153,7 @@ export function qstatOf(flavor: PbsFlavor) {
  * Returns whether the job is only in the history, so that qstat reports an error for it. Callers
  * use that error to detect completion.
  */
-function isHistory(job: PbsJob, view: PbsView, parsed: ReturnType<typeof getopt>): boolean {
+function isHistory(job: PbsJob, view: PbsView, parsed: Parsed): boolean {
   // An array task exists as long as its array does.
   if (!isPbsJobFinished(job) || job.line.row.endedEpochMs === undefined) return false
   if (view.flavor === 'pbs') return !parsed.has('history') && !parsed.has('finished')
@@ -161,7 +161,7 @@ function isHistory(job: PbsJob, view: PbsView, parsed: ReturnType<typeof getopt>
 }
 
 interface Selection {
-  readonly parsed: ReturnType<typeof getopt>
+  readonly parsed: Parsed
   /** True if no job id was specified. */
   readonly whole: boolean
   readonly finished: boolean
@@ -184,18 +184,18 @@ function ageOf({ line }: PbsJob, { nowEpochMs }: PbsView): number {
   return nowEpochMs - (line.row.endedEpochMs ?? nowEpochMs)
 }
 
-function cell(text: string, width: number): string {
-  return text.replace(/\s+/g, '_').slice(0, width).padEnd(width)
-}
-
 /** Formats the default table: id, name, user, time used, state and queue. */
 function table(jobs: readonly PbsJob[], view: PbsView): string {
   if (jobs.length === 0) return ''
   const widths = view.flavor === 'torque' ? [25, 16, 15, 8, 1, 5] : [26, 16, 16, 8, 1, 5]
-  const head =
-    view.flavor === 'torque'
-      ? ['Job ID', 'Name', 'User', 'Time Use', 'S', 'Queue']
-      : ['Job id', 'Name', 'User', 'Time Use', 'S', 'Queue']
+  const head = [
+    view.flavor === 'torque' ? 'Job ID' : 'Job id',
+    'Name',
+    'User',
+    'Time Use',
+    'S',
+    'Queue',
+  ]
   const rows = jobs.map((job) => {
     const seconds = elapsedSeconds(job.line, view.nowEpochMs)
     const id = pbsId(job, view)
@@ -203,7 +203,7 @@ function table(jobs: readonly PbsJob[], view: PbsView): string {
       id.padEnd(widths[0]!),
       cell(job.line.row.name, widths[1]!),
       cell(job.line.row.user, widths[2]!),
-      job.line.startedEpochMs === undefined ? '0'.padStart(8) : pbsTime(seconds).padStart(8),
+      job.line.startedEpochMs === undefined ? '0'.padStart(8) : hoursText(seconds).padStart(8),
       pbsState(job, view),
       (job.line.row.queue || pbsQueue).padEnd(5),
     ]
@@ -222,11 +222,7 @@ function table(jobs: readonly PbsJob[], view: PbsView): string {
  * Formats the table for -a, -u, -n and -s. -n prints the site below each job; -1 prints it on the
  * same line.
  */
-function alternative(
-  jobs: readonly PbsJob[],
-  view: PbsView,
-  parsed: ReturnType<typeof getopt>,
-): string {
+function alternative(jobs: readonly PbsJob[], view: PbsView, parsed: Parsed): string {
   if (jobs.length === 0) return ''
   const where = ({ line: { site } }: PbsJob): string =>
     `${parsed.has('one') ? '' : '\n'}   ${site === '' ? '--' : `${site}/0`}`
@@ -242,11 +238,11 @@ function alternative(
         String(row.nodes).padStart(3),
         String(row.cores).padStart(3),
         `${row.memoryMib}mb`.padStart(6),
-        pbsTime(row.walltimeSeconds).slice(0, -3).padStart(5),
+        hoursText(row.walltimeSeconds).slice(0, -3).padStart(5),
         pbsState(job, view),
         job.line.startedEpochMs === undefined
           ? '   -- '
-          : pbsTime(elapsedSeconds(job.line, view.nowEpochMs)).slice(0, -3),
+          : hoursText(elapsedSeconds(job.line, view.nowEpochMs)).slice(0, -3),
       ].join(' ') + (parsed.has('nodes') ? where(job) : '')
     )
   })
@@ -267,11 +263,7 @@ function fullText(job: PbsJob, view: PbsView): string {
 }
 
 /** Formats the structured output of OpenPBS (`-F json`, `-F dsv`) and Torque (`-x`). */
-function structured(
-  jobs: readonly PbsJob[],
-  view: PbsView,
-  parsed: ReturnType<typeof getopt>,
-): string {
+function structured(jobs: readonly PbsJob[], view: PbsView, parsed: Parsed): string {
   const nested = jobs.map((job) => {
     const all: Record<string, string | Record<string, string>> = {}
     for (const [name, value] of pbsAttributes(job, view)) {
@@ -392,14 +384,13 @@ export function qselectOf(flavor: PbsFlavor) {
       ?.split(',')
       .map((word) => word.split('@')[0])
     const ids = pbsJobs(lines, () => parsed.has('subjobs')).filter((job) => {
-      const { row, state } = job.line
-      const held = state === 'held' ? 'u' : state === 'parked' ? 's' : 'n'
+      const { row } = job.line
       return (
         (states === undefined || states.includes(pbsState(job, view))) &&
         (!users || users.includes(row.user)) &&
         (!parsed.has('name') || row.name === parsed.value('name')) &&
         (!parsed.has('project') || isSameProject(row.project, parsed.value('project')!)) &&
-        (!parsed.has('holds') || (parsed.value('holds') ?? '').includes(held)) &&
+        (!parsed.has('holds') || (parsed.value('holds') ?? '').includes(holdTypes(job))) &&
         (!parsed.has('queue') || (row.queue || pbsQueue) === parsed.value('queue')?.split('@')[0])
       )
     })

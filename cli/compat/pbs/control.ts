@@ -4,7 +4,7 @@
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
 import { formatDirectiveError, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { failure } from '../../base/failure.ts'
 import type { RequestParams } from '../../jobs/job-home.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
@@ -118,11 +118,7 @@ export function qrerunOf(flavor: PbsFlavor) {
 }
 
 export async function qmsg(): Promise<number> {
-  throw new CommandFailure(
-    1,
-    'unsupported',
-    'qmsg: writing a message to the output of a job is not supported',
-  )
+  throw failure('unsupported', 'qmsg: writing a message to the output of a job is not supported')
 }
 
 export function qalterOf(flavor: PbsFlavor) {

@@ -1,10 +1,8 @@
 // Defines the job attributes of `qstat -f`: their names in OpenPBS and Torque and their values, in
 // the order in which both print them.
 
-import { two } from '../../base/output.ts'
-import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
-import { streamFiles } from '../batch/stream-files.ts'
-import { ctime } from '../batch/value-text.ts'
+import { directoryOf, elapsedSeconds, filesOf, type Line, type LineState } from '../batch/rows.ts'
+import { ctime, hoursText } from '../batch/value-text.ts'
 
 export type PbsFlavor = 'pbs' | 'torque'
 
@@ -118,21 +116,19 @@ const attributes: readonly Attribute[] = [
   both('Job_Name', ({ line }) => line.row.name),
   both('Job_Owner', ({ line }, { server }) => `${line.row.user}@${server}`),
   both('resources_used.cput', ({ line: { cpuMs } }) =>
-    cpuMs === undefined ? undefined : pbsTime(Math.floor(cpuMs / 1_000)),
+    cpuMs === undefined ? undefined : hoursText(Math.floor(cpuMs / 1_000)),
   ),
   both('resources_used.mem', ({ line: { memoryBytesPeak } }) =>
     memoryBytesPeak === undefined ? undefined : `${Math.ceil(memoryBytesPeak / 1_024)}kb`,
   ),
-  both('resources_used.walltime', (job, view) => used(job, view)),
+  both('resources_used.walltime', used),
   both('job_state', pbsState),
   both('queue', ({ line }) => line.row.queue || pbsQueue),
   both('server', (_, { server }) => server),
   both('ctime', ({ line }) => ctime(line.row.submittedEpochMs)),
   both('Error_Path', (job, view) => path(job, view, 'error')),
   both('exec_host', ({ line }) => (line.site === '' ? undefined : `${line.site}/0`)),
-  both('Hold_Types', ({ line }) =>
-    line.state === 'held' ? 'u' : line.state === 'parked' ? 's' : 'n',
-  ),
+  both('Hold_Types', holdTypes),
   both('Join_Path', ({ line }) => (line.record?.streams.join ? 'oe' : 'n')),
   both('mtime', ({ line }) =>
     ctime(line.endedEpochMs ?? line.startedEpochMs ?? line.row.submittedEpochMs),
@@ -149,7 +145,7 @@ const attributes: readonly Attribute[] = [
     pbs: 'Resource_List.select',
     value: ({ line: { row } }) => `1:ncpus=${row.cores}:mem=${row.memoryMib}mb`,
   },
-  both('Resource_List.walltime', ({ line }) => pbsTime(line.row.walltimeSeconds)),
+  both('Resource_List.walltime', ({ line }) => hoursText(line.row.walltimeSeconds)),
   both('stime', ({ line }) =>
     line.startedEpochMs === undefined ? undefined : ctime(line.startedEpochMs),
   ),
@@ -159,8 +155,7 @@ const attributes: readonly Attribute[] = [
   both('etime', ({ line }) => ctime(line.row.submittedEpochMs)),
   both(
     'Variable_List',
-    ({ line }, { server }) =>
-      `PBS_O_WORKDIR=${line.record?.directory ?? line.row.seenAt},PBS_O_HOST=${server}`,
+    ({ line }, { server }) => `PBS_O_WORKDIR=${directoryOf(line)},PBS_O_HOST=${server}`,
   ),
   both('comment', ({ line }) => (line.detail === '' ? undefined : line.detail)),
   {
@@ -190,18 +185,15 @@ function oneLine(text: string): string {
 }
 
 function used({ line }: PbsJob, { nowEpochMs }: PbsView): string | undefined {
-  return line.startedEpochMs === undefined ? undefined : pbsTime(elapsedSeconds(line, nowEpochMs))
+  return line.startedEpochMs === undefined ? undefined : hoursText(elapsedSeconds(line, nowEpochMs))
 }
 
 function path({ line }: PbsJob, { server }: PbsView, which: 'out' | 'error'): string | undefined {
   if (!line.record) return undefined
-  const file = streamFiles(line.record, line.row, line.task ?? 0)[which]
+  const file = filesOf(line)[which]
   return `${server}:${file.startsWith('/') ? file : `${line.record.directory}/${file}`}`
 }
 
-/** Formats a duration as `HH:MM:SS`; the hours may exceed 24. */
-export function pbsTime(seconds: number): string {
-  return (
-    `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:` + two(seconds % 60)
-  )
+export function holdTypes({ line: { state } }: PbsJob): string {
+  return state === 'held' ? 'u' : state === 'parked' ? 's' : 'n'
 }

@@ -3,10 +3,11 @@
 
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { findLines, type Line } from '../batch/rows.ts'
-import { pbsQueue, pbsTime } from './fields.ts'
+import { hoursText, usInstant } from '../batch/value-text.ts'
+import { pbsQueue } from './fields.ts'
 
 /** Counts the jobs in each state, for the server and queue tables. */
 async function countsOf(context: Context): Promise<{ total: number; all: readonly number[] }> {
@@ -69,7 +70,7 @@ export async function showLimits(context: Context, server: string): Promise<numb
     `\nserver: ${server}\n\n` +
       'Queue            Memory CPU Time Walltime Node   Run   Que   Lm  State\n' +
       '---------------- ------ -------- -------- ---- ----- ----- ----  -----\n' +
-      `${pbsQueue.padEnd(16)}   --      --    ${pbsTime(longest).padStart(8)}  --  ${counts}` +
+      `${pbsQueue.padEnd(16)}   --      --    ${hoursText(longest).padStart(8)}  --  ${counts}` +
       `   --   E R\n${' '.repeat(47)}----- -----\n${' '.repeat(47)}${counts}\n`,
   )
   return exitCodes.done
@@ -97,7 +98,7 @@ export async function pbsnodes(context: Context, args: readonly string[]): Promi
     .filter(({ site }) => names.length === 0 || names.includes(site))
     .filter((row) => !parsed.has('list') || stateOf(row) === 'down')
   if (rows.length === 0 && !parsed.has('list')) {
-    throw new CommandFailure(1, 'not_found', `pbsnodes: Unknown node  ${names.join(' ')}`)
+    throw failure('not_found', `pbsnodes: Unknown node  ${names.join(' ')}`)
   }
   const { out } = context.terminal
   if (parsed.has('json')) {
@@ -213,15 +214,7 @@ export async function tracejob(context: Context, args: readonly string[]): Promi
   if (id === undefined || others.length > 0) throw badUsage('tracejob', 'expected a job id')
   const { lines } = await findLines(context, { ids: [id], state: 'all' })
   if (lines.length === 0) {
-    throw new CommandFailure(1, 'not_found', `tracejob: Couldn't find Job Id ${id}`)
-  }
-  const at = (epochMs: number): string => {
-    const [, time] = new Date(epochMs).toTimeString().match(/^(\S+)/)!
-    return `${new Date(epochMs).toLocaleDateString('en-US', {
-      month: '2-digit',
-      day: '2-digit',
-      year: 'numeric',
-    })} ${time}`
+    throw failure('not_found', `tracejob: Couldn't find Job Id ${id}`)
   }
   const { row } = lines[0]!
   const events: (readonly [number, string])[] = [
@@ -242,7 +235,7 @@ export async function tracejob(context: Context, args: readonly string[]): Promi
     `\nJob: ${id}\n\n` +
       events
         .toSorted(([a], [b]) => a - b)
-        .map(([epochMs, text]) => `${at(epochMs)}  ${text}\n`)
+        .map(([epochMs, text]) => `${usInstant(epochMs)}  ${text}\n`)
         .join(''),
   )
   return exitCodes.done

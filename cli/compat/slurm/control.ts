@@ -6,25 +6,27 @@ import { isAbsolute, join } from 'node:path'
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
 import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import {
+  directoryOf,
   elapsedSeconds,
-  endedStates,
+  filesOf,
   findLines,
+  hasEnded,
   idsOfLines,
   isOwn,
   type Line,
 } from '../batch/rows.ts'
-import { streamFiles } from '../batch/stream-files.ts'
 import { slurmInstant } from '../batch/value-text.ts'
 import { aboutText } from '../batch/version-help.ts'
 import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
 import {
   eligibleTime,
+  endTime,
   exitCode,
   partition,
   partitionDefault,
@@ -32,9 +34,11 @@ import {
   reason,
   sacctTime,
   slurmStates,
+  startTime,
   uid,
 } from './fields.ts'
 import { hostlist, hostnames } from './hostlist.ts'
+import { tres } from './long-names.ts'
 import { minJobAgeMs } from './queries.ts'
 import { gres, nodeState, offersOf } from './sinfo.ts'
 
@@ -112,7 +116,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
   const selected = atSites(lines, ids.length > 0 ? undefined : sites).filter((line) => {
     const { short, long } = slurmStates[line.state]
     return (
-      !endedStates.has(line.state) &&
+      !hasEnded(line) &&
       (!parsed.has('me') || isOwn(context, line)) &&
       (name === undefined || line.row.name === name) &&
       (!states || states.includes(short) || states.includes(long)) &&
@@ -263,7 +267,7 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<reado
     since: context.terminal.nowEpochMs() - minJobAgeMs,
   })
   if (unknown.length > 0) {
-    throw new CommandFailure(1, 'not_found', 'slurm_load_jobs error: Invalid job id specified')
+    throw failure('not_found', 'slurm_load_jobs error: Invalid job id specified')
   }
   if (lines.length === 0) return ['No jobs in the system']
   const now = context.terminal.nowEpochMs()
@@ -272,18 +276,13 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<reado
 
 function jobBlock(line: Line, now: number): string {
   const { row, record, id, task } = line
-  const instant = (epochMs: number | undefined): string =>
-    epochMs === undefined ? 'Unknown' : slurmInstant(epochMs)
-  const files =
-    (record && task !== undefined) || !row.array
-      ? record && streamFiles(record, row, task ?? 0)
-      : undefined
+  const files = task !== undefined || !row.array ? filesOf(line) : undefined
   const number = task === undefined ? line.waiting : String(task)
   const array = number === '' ? '' : ` ArrayJobId=${id} ArrayTaskId=${number}`
   const submitted = slurmInstant(row.submittedEpochMs)
   const { deadlineEpochMs: due } = row
   const absolute = (path = ''): string =>
-    path === '' || isAbsolute(path) ? path : join(record?.directory ?? row.seenAt, path)
+    path === '' || isAbsolute(path) ? path : join(directoryOf(line), path)
   const [ran, limit] = [elapsedSeconds(line, now), row.walltimeSeconds].map(sacctTime)
   return [
     `JobId=${id}${array} JobName=${row.name}`,
@@ -293,19 +292,19 @@ function jobBlock(line: Line, now: number): string {
     `Requeue=1 Restarts=0 BatchFlag=1 Reboot=0 ExitCode=${exitCode(line)}`,
     `RunTime=${ran} TimeLimit=${limit} TimeMin=N/A`,
     `SubmitTime=${submitted} EligibleTime=${eligibleTime(line)}`,
-    `StartTime=${instant(line.startedEpochMs)} EndTime=${instant(line.endedEpochMs)} ` +
+    `StartTime=${startTime(line)} EndTime=${endTime(line)} ` +
       `Deadline=${due === undefined ? 'N/A' : slurmInstant(due)}`,
     `Partition=${partition(line)} AllocNode:Sid=gridnode:0`,
     'ReqNodeList=(null) ExcNodeList=(null)',
     `NodeList=${line.site || '(null)'}`,
     `BatchHost=${line.site || '(null)'}`,
     `NumNodes=${row.nodes} NumCPUs=${row.cores} NumTasks=1 CPUs/Task=${row.cores}`,
-    `TRES=cpu=${row.cores},mem=${row.memoryMib}M,node=${row.nodes},billing=${row.cores}`,
+    `TRES=${tres(line)}`,
     `MinCPUsNode=${row.cores} MinMemoryNode=${row.memoryMib}M MinTmpDiskNode=0`,
     `Features=(null) DelayBoot=00:00:00`,
     'OverSubscribe=OK Contiguous=0 Licenses=(null) Network=(null)',
     `Command=${record?.command ?? '(null)'}`,
-    `WorkDir=${record?.directory ?? row.seenAt}`,
+    `WorkDir=${directoryOf(line)}`,
     `StdErr=${absolute(files?.error)}`,
     'StdIn=/dev/null',
     `StdOut=${absolute(files?.out)}`,
@@ -353,7 +352,7 @@ async function showNodes(context: Context, names: readonly string[]): Promise<re
     ({ site }) => requested.size === 0 || requested.has(site),
   )
   if (offers.length === 0) {
-    throw new CommandFailure(1, 'not_found', `Node ${names.join(',')} not found`)
+    throw failure('not_found', `Node ${names.join(',')} not found`)
   }
   return offers.map((row) =>
     [

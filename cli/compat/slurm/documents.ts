@@ -1,8 +1,7 @@
 // Builds the JSON output of `squeue --json` and `sacct --json`, with the keys of Slurm 22.05. Times
 // are in seconds since the epoch, or 0 if not yet known.
 
-import { elapsedSeconds, type Line } from '../batch/rows.ts'
-import { streamFiles } from '../batch/stream-files.ts'
+import { directoryOf, elapsedSeconds, filesOf, type Line } from '../batch/rows.ts'
 import {
   account,
   eligibleEpochMs,
@@ -10,6 +9,7 @@ import {
   partition,
   qos,
   reason,
+  sacctState,
   slurmStates,
   uid,
 } from './fields.ts'
@@ -25,10 +25,6 @@ function document(jobs: readonly unknown[]): string {
 
 function seconds(epochMs: number | undefined): number {
   return epochMs === undefined ? 0 : Math.floor(epochMs / 1_000)
-}
-
-function filesOf({ record, row, task }: Line) {
-  return record ? streamFiles(record, row, task ?? 0) : { out: '', error: '' }
 }
 
 export function squeueDocument(lines: readonly Line[], now: number): string {
@@ -47,7 +43,7 @@ export function squeueDocument(lines: readonly Line[], now: number): string {
         command: record?.command ?? '',
         comment: '',
         cpus: row.cores,
-        current_working_directory: record?.directory ?? row.seenAt,
+        current_working_directory: directoryOf(line),
         eligible_time: seconds(eligibleEpochMs(line)),
         end_time: seconds(line.endedEpochMs),
         exit_code: line.exitCode,
@@ -116,10 +112,7 @@ export function sacctDocument(lines: readonly Line[], now: number): string {
         priority: row.priority,
         qos,
         required: { CPUs: row.cores, memory: row.memoryMib },
-        state: {
-          current: line.state === 'returning' ? 'RUNNING' : slurmStates[line.state].long,
-          reason: reason(line),
-        },
+        state: { current: sacctState(line), reason: reason(line) },
         steps: [],
         time: {
           elapsed: elapsedSeconds(line, now),
@@ -132,7 +125,7 @@ export function sacctDocument(lines: readonly Line[], now: number): string {
         },
         tres: { allocated: tres, requested: tres },
         user: row.user,
-        working_directory: line.record?.directory ?? row.seenAt,
+        working_directory: directoryOf(line),
       }
     }),
   )

@@ -3,8 +3,8 @@
 
 import { two } from '../../base/output.ts'
 import { plainTaskId } from '../batch/job-ids.ts'
-import { elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
-import { slurmInstant } from '../batch/value-text.ts'
+import { directoryOf, elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
+import { hoursText, slurmInstant } from '../batch/value-text.ts'
 import { federationCluster } from './clusters.ts'
 import { pendingReasons } from './pending-reasons.ts'
 
@@ -93,12 +93,7 @@ export const slurmFields: readonly SlurmField[] = [
   field('QOS', 'q', 'QOS', 10, () => qos),
   {
     ...field('State', 'T', 'STATE', 10, (line) =>
-      line.state === 'cancelled'
-        ? `CANCELLED by ${uid()}`
-        : // sacct has no state for a job whose files are being copied back.
-          line.state === 'returning'
-          ? 'RUNNING'
-          : slurmStates[line.state].long,
+      line.state === 'cancelled' ? `CANCELLED by ${uid()}` : sacctState(line),
     ),
     squeueValue: (line) => slurmStates[line.state].long,
   },
@@ -158,7 +153,7 @@ export const slurmFields: readonly SlurmField[] = [
     String(row.effectivePriority ?? row.priority),
   ),
   field('PriorityFraction', 'p', 'PRIORITY', 10, priorityFraction),
-  field('WorkDir', 'Z', 'WORK_DIR', 20, ({ row, record }) => record?.directory ?? row.seenAt),
+  field('WorkDir', 'Z', 'WORK_DIR', 20, directoryOf),
   field('Command', 'o', 'COMMAND', 20, ({ record }) => record?.command ?? ''),
   field('Comment', 'k', 'COMMENT', 14, () => ''),
   field('Cluster', undefined, undefined, 10, ({ cluster }) => cluster ?? federationCluster),
@@ -273,6 +268,11 @@ export function findLetter(letter: string): SlurmField | undefined {
   return slurmFields.find((one) => one.letter === letter)
 }
 
+/** sacct has no state for a job whose files are being copied back. */
+export function sacctState({ state }: Line): string {
+  return state === 'returning' ? 'RUNNING' : slurmStates[state].long
+}
+
 function taskId({ id, task, waiting }: Line): string {
   if (task !== undefined) return `${id}_${task}`
   return waiting === '' ? id : `${id}_[${waiting}]`
@@ -305,7 +305,7 @@ export function account({ row }: Line): string {
   return row.project
 }
 
-function cpus(line: Line): string {
+export function cpus(line: Line): string {
   return String(line.row.cores)
 }
 
@@ -313,7 +313,7 @@ function memory(mib: number): string {
   return mib % 1_024 === 0 ? `${mib / 1_024}G` : `${mib}M`
 }
 
-function startTime(line: Line): string {
+export function startTime(line: Line): string {
   return line.startedEpochMs === undefined ? 'Unknown' : slurmInstant(line.startedEpochMs)
 }
 
@@ -337,7 +337,7 @@ export function eligibleTime(line: Line): string {
   return epochMs === undefined ? 'Unknown' : slurmInstant(epochMs)
 }
 
-function endTime(line: Line): string {
+export function endTime(line: Line): string {
   return line.endedEpochMs === undefined ? 'Unknown' : slurmInstant(line.endedEpochMs)
 }
 
@@ -375,9 +375,7 @@ export function uid(): number {
 /** Formats a duration as `[D-]HH:MM:SS`. */
 export function sacctTime(seconds: number): string {
   const days = Math.floor(seconds / 86_400)
-  const clock =
-    `${two(Math.floor(seconds / 3_600) % 24)}:${two(Math.floor(seconds / 60) % 60)}:` +
-    two(seconds % 60)
+  const clock = hoursText(seconds % 86_400)
   return days > 0 ? `${days}-${clock}` : clock
 }
 

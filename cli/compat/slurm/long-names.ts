@@ -1,9 +1,8 @@
 // Defines the fields of `squeue --Format`, with the names from squeue(1).
 
-import type { Line } from '../batch/rows.ts'
-import { streamFiles } from '../batch/stream-files.ts'
+import { filesOf, type Line } from '../batch/rows.ts'
 import { slurmInstant } from '../batch/value-text.ts'
-import { eligibleTime, exitCode, findField, findLetter, type SlurmField } from './fields.ts'
+import { cpus, eligibleTime, exitCode, findField, findLetter, type SlurmField } from './fields.ts'
 
 /** Names of fields that also have a letter in `squeue --format`. */
 const letters: Readonly<Record<string, string>> = {
@@ -33,10 +32,6 @@ const letters: Readonly<Record<string, string>> = {
 const none = (): string => 'N/A'
 const fixed = (text: string) => (): string => text
 const submitted = ({ row }: Line): string => slurmInstant(row.submittedEpochMs)
-const file =
-  (which: 'out' | 'error') =>
-  ({ record, row, task }: Line): string =>
-    record ? streamFiles(record, row, task ?? 0)[which] : ''
 
 /** Heading and value of the fields that have no format letter. */
 const others: Readonly<Record<string, readonly [string, SlurmField['value']]>> = {
@@ -102,9 +97,9 @@ const others: Readonly<Record<string, readonly [string, SlurmField['value']]>> =
   siblingsviable: ['VIABLE_SIBLINGS', none],
   siblingsviableraw: ['VIABLE_SIBLINGS_RAW', none],
   sperboard: ['SOCKETS_PER_BOARD', none],
-  stderr: ['STDERR', file('error')],
+  stderr: ['STDERR', (line) => filesOf(line).error],
   stdin: ['STDIN', fixed('/dev/null')],
-  stdout: ['STDOUT', file('out')],
+  stdout: ['STDOUT', (line) => filesOf(line).out],
   'tres-alloc': ['TRES_ALLOC', tres],
   tres: ['TRES_ALLOC', tres],
   'tres-bind': ['TRES_BIND', none],
@@ -122,11 +117,7 @@ function waitStatus(line: Line): string {
   return String(Math.max(0, code) * 256 + signal)
 }
 
-function cpus({ row }: Line): string {
-  return String(row.cores)
-}
-
-function tres({ row }: Line): string {
+export function tres({ row }: Line): string {
   return `cpu=${row.cores},mem=${row.memoryMib}M,node=${row.nodes},billing=${row.cores}`
 }
 

@@ -1,11 +1,11 @@
 // Emulates `squeue` and `sacct`: lists jobs with the requested columns, in Slurm's output format.
 
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { badUsage, getopt, withVariables, type Parsed } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
-import { eachTask, endedStates, findLines, linePages, isOwn, type Line } from '../batch/rows.ts'
+import { eachTask, findLines, hasEnded, isOwn, linePages, type Line } from '../batch/rows.ts'
 import { atSites, sitesOfClusters } from './clusters.ts'
 import { sacctDocument, squeueDocument } from './documents.ts'
 import {
@@ -97,7 +97,7 @@ export async function squeue(context: Context, args: readonly string[]): Promise
   const recent = lines.filter((line) => now - (line.row.endedEpochMs ?? now) <= minJobAgeMs)
   if (named && (unknown.length > 0 || recent.length === 0) && named.length === 1) {
     const message = 'slurm_load_jobs error: Invalid job id specified'
-    throw new CommandFailure(1, 'not_found', message)
+    throw failure('not_found', message)
   }
   const order = parsed.value('sort') ?? (parsed.has('start') ? 'S' : undefined)
   const ordered = parsed.has('start') ? inQueueOrder(recent) : recent
@@ -218,7 +218,7 @@ function matchesFilters(
   const { short, long } = slurmStates[line.state]
   const inState =
     states === 'all' ||
-    (states === undefined ? !endedStates.has(line.state) : states.has(short) || states.has(long))
+    (states === undefined ? !hasEnded(line) : states.has(short) || states.has(long))
   const mine = !parsed.has('me') || isOwn(context, line)
   return (
     inState &&

@@ -1,7 +1,7 @@
 // Emulates `sbatch`: submits a job, and prints only the single line that its callers parse.
 
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'
@@ -30,8 +30,7 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
 
 /** Exists because clients check for srun before they submit. Job scripts use a different srun. */
 export function srun(): Promise<number> {
-  throw new CommandFailure(
-    1,
+  throw failure(
     'unsupported',
     'srun: error: interactive jobs are not supported; srun works as usual inside a script ' +
       'submitted with sbatch',
