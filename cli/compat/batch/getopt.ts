@@ -2,7 +2,7 @@
 // unambiguous abbreviations of long options), and the single-dash long options of Grid Engine and
 // LSF (`-terse`, `-o F`).
 
-import { CommandFailure, failure } from '../../base/failure.ts'
+import { failure, type CommandFailure } from '../../base/failure.ts'
 
 export interface Given {
   readonly name: string
