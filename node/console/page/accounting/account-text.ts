@@ -16,7 +16,7 @@ export function waitsForUs({ kind, role, todo }: OpenRow): boolean {
 
 /** Formats the usage of a credit limit, such as `91 % of 100.00 cr`. */
 export function limitText(of: Used): string {
-  return of.limit === 0n ? 'none' : `${percentText(of)} of ${hundredths(String(of.limit))} cr`
+  return of.limit === 0n ? 'none' : `${percentText(of)} of ${hundredths(of.limit)} cr`
 }
 
 /**

@@ -3,12 +3,12 @@
 
 import { useState } from 'preact/hooks'
 import type { LedgerEntryRow, LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
-import { Ago, Command, Money, Table, type Column } from '../shared/components.tsx'
+import { Ago, CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
 import { age, capitalized, grouped, plain, plural, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
-import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
+import { totalOwed, usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import {
@@ -59,8 +59,8 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Rendered {
         {message && <Banner tone="good">{sentence(`Recorded in the ledger: ${message}.`)}</Banner>}
       </div>
       <Stats>
-        <Stat label="We owe" value={sumOf(pairs, -1n)} unit="cr" />
-        <Stat label="Owed to us" value={sumOf(pairs, 1n)} unit="cr" />
+        <MoneyStat label="We owe" amount={totalOwed(pairs, -1n)} />
+        <MoneyStat label="Owed to us" amount={totalOwed(pairs, 1n)} />
         <Stat
           label="Awaiting our response"
           value={grouped(forUs.length)}
@@ -94,7 +94,7 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Rendered {
             rows={pairs}
             file="accounts.csv"
             columns={columnsOf(pairs, settled?.rows ?? [])}
-            keyOf={({ site }: Pair) => site}
+            keyOf={({ site }) => site}
           />
         </div>
       )}
@@ -104,27 +104,17 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Rendered {
             label="items awaiting other sites"
             columns={openColumns}
             rows={others}
-            keyOf={({ sid }: OpenRow) => sid}
+            keyOf={({ sid }) => sid}
           />
         </Card>
       )}
-      <div class="foot">
-        <Command line={open.length > held ? 'gridnode ledger open' : 'gridnode ledger'} />
-      </div>
+      <CommandFooter line={open.length > held ? 'gridnode ledger open' : 'gridnode ledger'} />
     </>
   )
 }
 
-function sumOf(pairs: readonly Pair[], sign: 1n | -1n): Rendered {
-  const sum = pairs.reduce((total, { balance }) => {
-    const owed = BigInt(balance) * sign
-    return owed > 0n ? total + owed : total
-  }, 0n)
-  return <Money amount={String(sum)} />
-}
-
 const part = (amount: bigint | string): Rendered | string =>
-  BigInt(amount) > 0n ? <Money amount={String(amount)} /> : ''
+  BigInt(amount) > 0n ? <Money amount={amount} /> : ''
 
 const pairAmounts: readonly (readonly [
   name: string,

@@ -17,7 +17,7 @@ export function Debts({ report: { verdict, pairs } }: { report: VerifyReport }):
         label="debts"
         columns={columns}
         rows={rows}
-        keyOf={({ debtor, creditor }: Pair) => `${debtor}>${creditor}`}
+        keyOf={({ debtor, creditor }) => `${debtor}>${creditor}`}
       />
     </Card>
   )
@@ -31,7 +31,7 @@ const columns: readonly Column<Pair>[] = [
   ...(['agreed', 'claimed', 'held'] as const).map((name): Column<Pair> => ({
     title: amountTitles[name],
     number: true,
-    cell: (pair) => <Money amount={String(pair[name])} />,
+    cell: (pair) => <Money amount={pair[name]} />,
   })),
   { title: 'Seen by', cell: ({ seen }) => (seen === 'both' ? 'Both' : seen) },
 ]

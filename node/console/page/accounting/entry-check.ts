@@ -30,9 +30,7 @@ export function checkEntry(
   return [
     {
       isValid: isSigned,
-      text: isSigned
-        ? `The signature of ${signer.name} is valid.`
-        : `The signature of ${signer.name} is invalid.`,
+      text: `The signature of ${signer.name} is ${isSigned ? 'valid' : 'invalid'}.`,
     },
     inclusionLine(
       here,

@@ -1,13 +1,12 @@
 // Formats the fields of a ledger entry.
 
 import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
+import { timeText } from '../../../../protocol/base/iso-time.ts'
 import { credits, grouped, plain } from '../shared/format.ts'
 
 /** Formats a timestamp in UTC, as the ledger uses. */
 export const instant = (at: unknown): string =>
-  typeof at === 'number' && at > 0
-    ? `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z`
-    : ''
+  typeof at === 'number' && at > 0 ? timeText(at) : ''
 
 /** Fields that every statement has. */
 const shared = new Set(['e', 'fed', 'from', 'to', 'n', 'at', 'prev'])

@@ -2,7 +2,7 @@
 // payment, and the signed text.
 
 import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
-import { Command, Table } from '../shared/components.tsx'
+import { CommandFooter, Table } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -101,9 +101,7 @@ export function Entry({ index }: { index: number }): Rendered {
           {hashesIn(row) && <EntryDocuments row={row} note={note} walk={walk} />}
         </>
       )}
-      <div class="foot">
-        <Command line={`gridnode ledger entries --from ${index} --limit 1 --full`} />
-      </div>
+      <CommandFooter line={`gridnode ledger entries --from ${index} --limit 1 --full`} />
     </>
   )
 }
@@ -173,7 +171,7 @@ function References({
               })),
             ]}
             rows={refersTo}
-            keyOf={({ name }: Reference) => name}
+            keyOf={({ name }) => name}
           />
         </Card>
       )}
@@ -183,7 +181,7 @@ function References({
             label="referenced by"
             columns={entryColumns}
             rows={referencedBy}
-            keyOf={(one: LedgerEntryRow) => one.index}
+            keyOf={(one) => one.index}
           />
         </Card>
       )}

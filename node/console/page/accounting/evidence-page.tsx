@@ -2,13 +2,13 @@
 // side.
 
 import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
-import { Command, Table, type Column } from '../shared/components.tsx'
+import { Command, CommandFooter, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, message, plain, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveText } from '../shared/save.ts'
 import { Badge, Banner, Empty, Pending } from '../shared/status.tsx'
 import { instant, valueText } from './entry-fields.ts'
@@ -16,7 +16,8 @@ import { differences, signedTexts, type Difference } from './evidence-notes.ts'
 
 const pollIntervalMs = 30_000
 
-export function Evidence({ id }: { id: string | undefined }): Rendered {
+export function Evidence({ place }: PageProps): Rendered {
+  const id = place.words[2]
   const { value: rows, error } = useResponse('GET /v1/evidence', { everyMs: pollIntervalMs })
   if (!rows) return <Pending title="Evidence" error={error} />
   const row = id === undefined ? undefined : rows.find((one) => one.id === id)
@@ -33,11 +34,9 @@ export function Evidence({ id }: { id: string | undefined }): Rendered {
           A site that signs two conflicting statements is listed here, with both statements.
         </Empty>
       ) : (
-        <Table label="proofs" columns={columns} rows={rows} keyOf={(one: EvidenceRow) => one.id} />
+        <Table label="proofs" columns={columns} rows={rows} keyOf={(one) => one.id} />
       )}
-      <div class="foot">
-        <Command line="gridnode evidence" />
-      </div>
+      <CommandFooter line="gridnode evidence" />
     </>
   )
 }
@@ -102,7 +101,7 @@ function Proof({
             label="differences"
             columns={differingColumns}
             rows={differing}
-            keyOf={({ field }: Difference) => field}
+            keyOf={({ field }) => field}
           />
         </Card>
       )}
@@ -119,9 +118,7 @@ function Proof({
         <p>Anyone can verify the downloaded proof against exported ledgers, without a daemon:</p>
         <Command line={`gridnode evidence check ${file} --ledger DIR`} />
       </Card>
-      <div class="foot">
-        <Command line={`gridnode evidence ${accused}`} />
-      </div>
+      <CommandFooter line={`gridnode evidence ${accused}`} />
     </>
   )
 }

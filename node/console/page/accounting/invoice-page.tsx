@@ -17,7 +17,7 @@ import {
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protocol/base/months.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
-import { Command, Money, Table, type Column } from '../shared/components.tsx'
+import { CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton } from '../shared/controls.tsx'
 import {
   capitalized,
@@ -29,7 +29,7 @@ import {
   sentence,
 } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { Card, Details, Stat, Stats, PageHeader } from '../shared/layout.tsx'
+import { Card, Details, Stats, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
@@ -130,9 +130,7 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
       ) : (
         <Loading label={typeof found === 'string' ? found : 'Reading the ledger…'} />
       )}
-      <div class="foot">
-        <Command line={invoiceCommand(them, month)} />
-      </div>
+      <CommandFooter line={invoiceCommand(them, month)} />
     </>
   )
 }
@@ -223,13 +221,11 @@ async function invoiceOf(
   throw new Error(`There are more than ${grouped(written.refusal.max)} items; select a month.`)
 }
 
-const amountOf = (amount: bigint): Rendered => <Money amount={String(amount)} />
-
 /** Describes a balance as a debtor, a creditor and an unsigned amount. */
 function balanceText({ us, them }: Invoice, balance: bigint): string {
   if (balance === 0n) return 'Nothing is owed'
   const [debtor, creditor] = balance > 0n ? [them, us] : [us, them]
-  const sum = hundredths(String(balance < 0n ? -balance : balance))
+  const sum = hundredths(balance < 0n ? -balance : balance)
   return `${debtor} owes ${creditor} ${sum}\u00a0cr`
 }
 
@@ -251,6 +247,7 @@ function Sums({
     open,
     closingBalance: closing,
   } = invoice
+  const sum = (amount: bigint): string => `${credits(amount)} cr`
   const rows: (readonly [string, string])[] = [
     ['Opening balance', balanceText(invoice, invoice.openingBalance)],
   ]
@@ -258,7 +255,6 @@ function Sums({
     [us, them, owedToUs],
     [them, us, owedByUs],
   ] as const) {
-    const sum = (amount: bigint): string => `${credits(String(amount))} cr`
     if (sums.lines > 0) {
       const granted = sums.granted > 0n ? `, ${sum(sums.granted)} of it paid by allocations` : ''
       rows.push([
@@ -270,33 +266,26 @@ function Sums({
       rows.push([`Settled by ${home === us ? 'us' : 'them'}`, sum(sums.settled)])
   }
   for (const { creditor, claimed, disputed } of open) {
-    if (claimed > 0n)
-      rows.push([`Claimed by ${creditor === us ? 'us' : 'them'}`, `${credits(String(claimed))} cr`])
+    if (claimed > 0n) rows.push([`Claimed by ${creditor === us ? 'us' : 'them'}`, sum(claimed)])
     if (disputed > 0n)
-      rows.push([
-        `Disputed (${creditor === us ? 'our' : 'their'} claims)`,
-        `${credits(String(disputed))} cr`,
-      ])
+      rows.push([`Disputed (${creditor === us ? 'our' : 'their'} claims)`, sum(disputed)])
   }
   return (
     <>
       <Stats>
-        <Stat
+        <MoneyStat
           label="Closing balance"
-          value={amountOf(closing < 0n ? -closing : closing)}
-          unit="cr"
+          amount={closing < 0n ? -closing : closing}
           note={balanceText(invoice, closing)}
         />
-        <Stat
+        <MoneyStat
           label="Our usage there"
-          value={amountOf(owedByUs.amount)}
-          unit="cr"
+          amount={owedByUs.amount}
           note={plural(owedByUs.lines, 'item')}
         />
-        <Stat
+        <MoneyStat
           label="Their usage here"
-          value={amountOf(owedToUs.amount)}
-          unit="cr"
+          amount={owedToUs.amount}
           note={plural(owedToUs.lines, 'item')}
         />
       </Stats>
@@ -329,7 +318,7 @@ function Sums({
                 label={`usage at ${host}`}
                 columns={lineColumns}
                 rows={part}
-                keyOf={({ accepted }: InvoiceLine) => accepted.index}
+                keyOf={({ accepted }) => accepted.index}
               />
             </Card>
           )
@@ -341,7 +330,7 @@ function Sums({
             label="settlements"
             columns={settledColumns}
             rows={settlements}
-            keyOf={({ said }: Settled) => said.index}
+            keyOf={({ said }) => said.index}
           />
         </Card>
       )}
@@ -364,7 +353,7 @@ const lineColumns: readonly Column<InvoiceLine>[] = [
   { title: 'Tasks', number: true, cell: ({ used }) => grouped(used.tasks) },
   { title: 'Core-seconds', number: true, cell: ({ used }) => grouped(used.core_s) },
   { title: 'GiB-seconds', number: true, cell: ({ used }) => grouped(used.gib_s) },
-  { title: 'Amount (cr)', number: true, cell: ({ amount }) => amountOf(amount) },
+  { title: 'Amount (cr)', number: true, cell: ({ amount }) => <Money amount={amount} /> },
 ]
 
 type Settled = Invoice['settlements'][number]
@@ -375,5 +364,5 @@ const settledColumns: readonly Column<Settled>[] = [
   { title: 'By', cell: ({ debtor }) => debtor },
   { title: 'Method', cell: ({ how }) => how },
   { title: 'Reference', wide: true, cell: ({ reference }) => plain(reference) },
-  { title: 'Amount (cr)', number: true, cell: ({ amount }) => amountOf(amount) },
+  { title: 'Amount (cr)', number: true, cell: ({ amount }) => <Money amount={amount} /> },
 ]

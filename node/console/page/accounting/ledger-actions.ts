@@ -31,7 +31,7 @@ export interface LedgerAction {
 const amountField = (name: string, label: string, amount: bigint | string): Field => ({
   name,
   label,
-  value: credits(String(amount)),
+  value: credits(amount),
   kind: 'credits',
 })
 

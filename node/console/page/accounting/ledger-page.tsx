@@ -2,14 +2,12 @@
 
 import { useState } from 'preact/hooks'
 import type { FederationResponse } from '../../../../protocol/api/jobs.ts'
-import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
 import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
-import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
+import { CommandFooter, Refusal, Table, Typed } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { clockText, grouped, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
-import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { download, downloadOf } from '../shared/session.ts'
@@ -18,10 +16,7 @@ import { Entry } from './entry-page.tsx'
 import { entryColumns } from './entry-text.tsx'
 import { EvidenceWarning } from './evidence-warning.tsx'
 
-type Witness = FederationResponse['cosigned'][number]
-
 const pollIntervalMs = 10_000
-const Evidence = later('Evidence', () => import('./evidence-page.tsx'))
 
 const kinds: readonly StatementKind[] = [
   'accept',
@@ -48,8 +43,7 @@ const kinds: readonly StatementKind[] = [
 ]
 
 export function Ledger({ place }: PageProps): Rendered {
-  const [, segment = '', id] = place.words
-  if (segment === 'evidence') return <Evidence id={id} />
+  const [, segment = ''] = place.words
   return /^\d{1,15}$/.test(segment) ? (
     <Entry key={segment} index={Number(segment)} />
   ) : (
@@ -142,7 +136,7 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Rendered {
             label="entries"
             columns={entryColumns}
             rows={page.rows}
-            keyOf={(row: LedgerEntryRow) => row.index}
+            keyOf={(row) => row.index}
           />
         ) : (
           <Empty title="No matching entries" icon="search">
@@ -158,9 +152,7 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Rendered {
           <LinkButton href={linkTo('ledger', { ...which, until: page.next })}>Older</LinkButton>
         )}
       </div>
-      <div class="foot">
-        <Command line="gridnode ledger entries" />
-      </div>
+      <CommandFooter line="gridnode ledger entries" />
     </>
   )
 }
@@ -187,7 +179,7 @@ function Witnesses({
       <Table
         label="witnesses"
         columns={[
-          { title: 'Witness', cell: ({ site }: Witness) => <b>{site}</b> },
+          { title: 'Witness', cell: ({ site }) => <b>{site}</b> },
           {
             title: 'Cosigned entries',
             number: true,
@@ -205,7 +197,7 @@ function Witnesses({
           },
         ]}
         rows={shown}
-        keyOf={({ site }: Witness) => site}
+        keyOf={({ site }) => site}
       />
       {more > 0 && <p class="note">{plural(more, 'more witness', 'more witnesses')}</p>}
     </Card>

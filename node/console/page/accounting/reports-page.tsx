@@ -6,7 +6,7 @@ import { usedText, waitText } from '../../../../protocol/accounting/report-value
 import { reportGroups } from '../../../../protocol/accounting/report.ts'
 import type { ReportResponse } from '../../../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
-import { Command, Money, Table, type Column } from '../shared/components.tsx'
+import { CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -61,9 +61,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
   ): Rendered => (
     <label>
       {label}{' '}
-      <select
-        onChange={(event: Event) => go({ [name]: (event.target as HTMLSelectElement).value })}
-      >
+      <select onChange={(event) => go({ [name]: event.currentTarget.value })}>
         {all.map(([one, text]) => (
           <option value={one} selected={one === (name === 'for' ? scope : period)}>
             {text}
@@ -137,9 +135,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
       ) : (
         months && <Pending error={error} />
       )}
-      <div class="foot">
-        <Command line={command} />
-      </div>
+      <CommandFooter line={command} />
     </>
   )
 }
@@ -162,11 +158,7 @@ function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor })
   return (
     <>
       <Stats>
-        <Stat
-          label={scope === 'own' ? 'Spent' : 'Earned'}
-          value={<Money amount={total.amount} />}
-          unit="cr"
-        />
+        <MoneyStat label={scope === 'own' ? 'Spent' : 'Earned'} amount={total.amount} />
         <Stat label="Tasks" value={grouped(total.tasks)} note={`${grouped(total.failed)} failed`} />
         <Stat label="Core time" {...coreTime(total.coreSeconds)} />
       </Stats>
@@ -174,7 +166,7 @@ function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor })
         label="report"
         columns={columns}
         rows={[...rows, last]}
-        keyOf={({ of }: Row) => JSON.stringify(of)}
+        keyOf={({ of }) => JSON.stringify(of)}
       />
       {unlisted && (
         <p class="note">

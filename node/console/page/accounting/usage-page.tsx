@@ -9,16 +9,17 @@ import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users/project-name.ts'
 import {
   Ago,
-  Command,
+  CommandFooter,
   JobLink,
-  Money as Amount,
+  Money,
+  MoneyStat,
   Table,
   type Column,
 } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
-import { grouped, hundredths, lastDay, message, plain } from '../shared/format.ts'
+import { grouped, hundredths, lastDay, message, plain, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
+import { Card, PageHeader, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
@@ -29,7 +30,7 @@ import { DayBars } from './day-bars.tsx'
 const monthsShown = 12
 const allowancesShown = 2
 
-export function Money({ who }: PageProps): Rendered {
+export function Usage({ who }: PageProps): Rendered {
   const month = monthOf(Date.now())
   const { value, error } = useResponse('GET /v1/view/money')
   const { value: spent, error: reportError } = useResponse('GET /v1/report', {
@@ -43,7 +44,7 @@ export function Money({ who }: PageProps): Rendered {
   if (!value || !spent) return <Pending title="Usage" error={error ?? reportError} />
   const { allowances, held, dearest, days, lost, lostBy } = value
   const projects = projectsOf(spent, held, month)
-  const spentNow = sumOf(spent.rows.filter(({ of: [one] }) => one === month))
+  const spentNow = totalAmount(spent.rows.filter(({ of: [one] }) => one === month))
   const hasUsage = spent.rows.length > 0
   return (
     <>
@@ -66,17 +67,11 @@ export function Money({ who }: PageProps): Rendered {
         {allowances.slice(0, allowancesShown).map((row) => (
           <Remaining key={row.project} row={row} />
         ))}
-        <Stat
-          label="Spent this month"
-          value={amountOf(spentNow)}
-          unit="cr"
-          note={`${month}, in UTC`}
-        />
-        <Stat label="Reserved" value={amountOf(sumOf(held))} unit="cr" note="For unfinished jobs" />
-        <Stat
+        <MoneyStat label="Spent this month" amount={spentNow} note={`${month}, in UTC`} />
+        <MoneyStat label="Reserved" amount={totalAmount(held)} note="For unfinished jobs" />
+        <MoneyStat
           label="Cost of failed tasks"
-          value={amountOf(lost)}
-          unit="cr"
+          amount={lost}
           note="Estimate for the last 30 days"
         />
       </Stats>
@@ -91,7 +86,7 @@ export function Money({ who }: PageProps): Rendered {
             label="allowances and allocations"
             columns={allowanceColumns}
             rows={allowances}
-            keyOf={({ project }: AllowanceRow) => project ?? ''}
+            keyOf={({ project }) => project ?? ''}
           />
         </Card>
       )}
@@ -105,7 +100,7 @@ export function Money({ who }: PageProps): Rendered {
             label="jobs with failed tasks"
             columns={lostColumns}
             rows={lostBy}
-            keyOf={({ job }: LostRow) => job}
+            keyOf={({ job }) => job}
           />
         </Card>
       )}
@@ -115,7 +110,7 @@ export function Money({ who }: PageProps): Rendered {
             label="most expensive jobs"
             columns={jobColumns}
             rows={dearest}
-            keyOf={({ job }: JobSummary) => job}
+            keyOf={({ job }) => job}
           />
         </Card>
       )}
@@ -126,7 +121,7 @@ export function Money({ who }: PageProps): Rendered {
               label="by project"
               columns={projectColumns(projects)}
               rows={projects}
-              keyOf={({ project }: ProjectRow) => project}
+              keyOf={({ project }) => project}
             />
           </Card>
           <Card
@@ -138,7 +133,7 @@ export function Money({ who }: PageProps): Rendered {
               label="by month"
               columns={monthColumns(spent)}
               rows={monthsOf(spent)}
-              keyOf={(row: MonthRow) => row.month}
+              keyOf={(row) => row.month}
             />
           </Card>
         </>
@@ -155,24 +150,18 @@ export function Money({ who }: PageProps): Rendered {
           The usage and cost of your jobs appear here when their tasks finish.
         </Empty>
       )}
-      <div class="foot">
-        <Command line="gridnode account" />
-      </div>
+      <CommandFooter line="gridnode account" />
     </>
   )
 }
-
-const sumOf = (rows: readonly { readonly amount: string }[]): string =>
-  String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n))
 
 function Remaining({ row }: { row: AllowanceRow }): Rendered {
   const { project, left, spent, gets } = row
   const source = project === undefined ? '' : ` in ${plain(project)}`
   return (
-    <Stat
+    <MoneyStat
       label={`${left === undefined ? 'Spent' : 'Remaining'}${source}`}
-      value={amountOf(left ?? spent)}
-      unit="cr"
+      amount={left ?? spent}
       tone={left === '0' ? 'bad' : undefined}
       note={
         <>
@@ -191,7 +180,7 @@ const exhaustedLabels = {
 } as const
 
 const amountOf = (amount: string | undefined): Rendered | string =>
-  amount === undefined ? '–' : <Amount amount={amount} />
+  amount === undefined ? '–' : <Money amount={amount} />
 
 const exhaustedText = ({ beyond, of }: AllowanceRow): string =>
   of === undefined ? exhaustedLabels[beyond] : 'Requests more'
@@ -230,9 +219,9 @@ function projectsOf(
     const own = rows.filter(({ of }) => of[1] === project)
     return {
       project,
-      held: sumOf(held.filter((one) => isSameProject(one.project, project))),
-      thisMonth: sumOf(own.filter(({ of }) => of[0] === month)),
-      total: sumOf(own),
+      held: totalAmount(held.filter((one) => isSameProject(one.project, project))),
+      thisMonth: totalAmount(own.filter(({ of }) => of[0] === month)),
+      total: totalAmount(own),
     }
   })
 }
@@ -261,7 +250,7 @@ function monthsOf({ rows }: ReportResponse): readonly MonthRow[] {
     .map(([month, own]) => ({
       month,
       tasks: own.reduce((sum, { tasks }) => sum + tasks, 0),
-      amount: sumOf(own),
+      amount: totalAmount(own),
       failed: own.reduce((sum, { failed }) => sum + failed, 0),
     }))
     .toReversed()

@@ -8,7 +8,6 @@ import {
   findingText,
   firstCauses,
   reportJson,
-  type FirstCause,
 } from '../../../../protocol/accounting/verify/report.ts'
 import type {
   LogReport,
@@ -110,7 +109,7 @@ export function Verify(): Rendered {
   }
   const { site, isOffline } = currentSiteInfo()!
   return (
-    <div onDragOver={(event: Event) => event.preventDefault()} onDrop={dropped}>
+    <div onDragOver={(event) => event.preventDefault()} onDrop={dropped}>
       <PageHeader
         title="Verify"
         subtitle="Checks the ledgers in this browser. You can also drop an export directory on this page."
@@ -270,7 +269,7 @@ function Result({
       {causes.length > 0 && (
         <Card title="Errors" flush>
           <ul class="findings">
-            {causes.map(({ finding, following }: FirstCause) => (
+            {causes.map(({ finding, following }) => (
               <li>
                 <Badge tone="bad">Error</Badge>
                 <p>
@@ -302,7 +301,7 @@ function Result({
             label="ledgers"
             columns={columns}
             rows={rows}
-            keyOf={({ site, log }: LedgerRow) => log?.path ?? site}
+            keyOf={({ site, log }) => log?.path ?? site}
           />
         )}
         {notes.length > 0 && (

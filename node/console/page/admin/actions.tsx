@@ -96,11 +96,8 @@ function Confirmation({
       title={action.title}
       onClose={close}
       onSubmit={submit}
-      actions={
-        <Button type="submit" kind={action.isDanger ? 'danger' : 'primary'}>
-          {action.label}
-        </Button>
-      }
+      submitLabel={action.label}
+      isDanger={action.isDanger}
     >
       <div class="action-content">
         {action.content}
@@ -131,17 +128,15 @@ export function ReasonInput(described: object): Rendered {
 
 /** Selects a number of seconds, in the field `seconds`. */
 export function PeriodSelect({
-  periods,
   initial,
   ...described
 }: {
-  periods: readonly (keyof typeof periodSeconds)[]
   initial: keyof typeof periodSeconds
 }): Rendered {
   return (
     <select name="seconds" {...described}>
-      {periods.map((period) => (
-        <option value={periodSeconds[period]} selected={period === initial}>
+      {Object.entries(periodSeconds).map(([period, seconds]) => (
+        <option value={seconds} selected={period === initial}>
           {period}
         </option>
       ))}

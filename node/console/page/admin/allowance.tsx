@@ -1,11 +1,11 @@
 // Shows the use of an allowance, and tops it up.
 
 import type { AllowanceRow } from '../../../../protocol/api/users.ts'
-import { Money } from '../shared/components.tsx'
+import { MoneyStat } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
 import { hundredths, lastDay, plain } from '../shared/format.ts'
 import type { Rendered, Tone } from '../shared/html.ts'
-import { Stat, Stats } from '../shared/layout.tsx'
+import { Stats } from '../shared/layout.tsx'
 import { Progress } from '../shared/status.tsx'
 import { amountOf, post, ReasonInput, type Action } from './actions.tsx'
 
@@ -32,7 +32,7 @@ export function AllowanceBar({
         max={Number(row.gets)}
         tone={toneOf(row)}
       >
-        {hundredths(String(used))} of {hundredths(row.gets)} cr spent or reserved this {row.period}
+        {hundredths(used)} of {hundredths(row.gets)} cr spent or reserved this {row.period}
       </Progress>
     </div>
   )
@@ -49,22 +49,18 @@ export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
   const tone = toneOf(row)
   return (
     <Stats>
-      <Stat
+      <MoneyStat
         label="Allowance"
-        value={<Money amount={gets} />}
-        unit="cr"
+        amount={gets}
         note={`${of ? `From ${of}` : `This ${period}`}, until ${lastDay(untilEpochMs)}`}
       />
-      <Stat label="Spent" value={<Money amount={spent} />} unit="cr" />
-      <Stat label="Reserved" value={<Money amount={held} />} unit="cr" note="For placed tasks" />
-      {granted && (
-        <Stat label="Granted" value={<Money amount={granted} />} unit="cr" note="To other sites" />
-      )}
+      <MoneyStat label="Spent" amount={spent} />
+      <MoneyStat label="Reserved" amount={held} note="For placed tasks" />
+      {granted && <MoneyStat label="Granted" amount={granted} note="To other sites" />}
       {left !== undefined && (
-        <Stat
+        <MoneyStat
           label="Remaining"
-          value={<Money amount={left} />}
-          unit="cr"
+          amount={left}
           note={overruns[beyond]}
           tone={tone === 'busy' ? undefined : tone}
         />

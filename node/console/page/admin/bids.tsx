@@ -46,12 +46,7 @@ export function Bids(): Rendered {
           No other site has requested a bid since the daemon started.
         </Empty>
       ) : (
-        <Table
-          label="bids"
-          columns={columns}
-          rows={rows}
-          keyOf={(row: CallRow) => rows.indexOf(row)}
-        />
+        <Table label="bids" columns={columns} rows={rows} keyOf={(row) => rows.indexOf(row)} />
       )}
     </Card>
   )

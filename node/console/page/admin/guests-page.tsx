@@ -4,7 +4,7 @@
 import type { HostedJobRow } from '../../../../protocol/api/guests.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { sendJobRequest } from '../jobs/job-requests.ts'
-import { Ago, Command } from '../shared/components.tsx'
+import { Ago, CommandFooter } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { clockText, grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -60,7 +60,7 @@ export function Guests(): Rendered {
             label="jobs on this cluster"
             columns={columnsOf(ask)}
             rows={jobs}
-            keyOf={({ contract }: HostedJobRow) => contract}
+            keyOf={({ contract }) => contract}
             file="guests.csv"
           />
           {total > jobs.length && (
@@ -70,9 +70,7 @@ export function Guests(): Rendered {
       )}
       <Bids />
       <Blocks ask={ask} />
-      <div class="foot">
-        <Command line="gridnode guests" />
-      </div>
+      <CommandFooter line="gridnode guests" />
     </>
   )
 }
@@ -83,10 +81,7 @@ function columnsOf(ask: Ask) {
   type Row = HostedJobRow
   return [
     {
-      ...labeled(
-        'Job',
-        textColumn<Row>('job', ({ name }) => name),
-      ),
+      ...textColumn<Row>('job', ({ name }) => name),
       wide: true,
       cell: (row: Row) => (
         <>
@@ -99,31 +94,25 @@ function columnsOf(ask: Ask) {
         </>
       ),
     },
-    labeled(
-      'Site',
-      textColumn<Row>(
-        'site',
-        ({ home }) => home,
-        (row) => (
-          <>
-            {row.home}
-            {isOwn(row) && <div class="note">this site</div>}
-          </>
-        ),
+    textColumn<Row>(
+      'site',
+      ({ home }) => home,
+      (row) => (
+        <>
+          {row.home}
+          {isOwn(row) && <div class="note">this site</div>}
+        </>
       ),
     ),
-    labeled(
-      'Owner',
-      textColumn<Row>(
-        'owner',
-        ({ owner }) => owner,
-        ({ owner, project, account }) => (
-          <>
-            {plain(owner)}
-            {project && <div class="note">project {plain(project)}</div>}
-            {account && <div class="note">runs as {plain(account)}</div>}
-          </>
-        ),
+    textColumn<Row>(
+      'owner',
+      ({ owner }) => owner,
+      ({ owner, project, account }) => (
+        <>
+          {plain(owner)}
+          {project && <div class="note">project {plain(project)}</div>}
+          {account && <div class="note">runs as {plain(account)}</div>}
+        </>
       ),
     ),
     {
@@ -148,10 +137,7 @@ function columnsOf(ask: Ask) {
         ({ sinceEpochMs }) => <Ago at={sinceEpochMs} />,
       ),
     ),
-    labeled(
-      'Reserved (cr)',
-      sumColumn<Row>('reserved', ({ held }) => BigInt(held)),
-    ),
+    sumColumn<Row>('reserved', ({ held }) => BigInt(held)),
     {
       title: 'Actions',
       plain: true,

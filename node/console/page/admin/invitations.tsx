@@ -39,7 +39,7 @@ export function Invitations({ ask }: { ask: Ask }): Rendered {
           label="open invitations"
           columns={columns}
           rows={value.invites}
-          keyOf={({ id }: InviteRow) => id}
+          keyOf={({ id }) => id}
         />
       )}
       {unlisted > 0 && <p class="note">{plural(unlisted, 'more invitation')} not listed.</p>}
@@ -59,7 +59,7 @@ export const invite: Action = {
         <input name="note" maxlength={100} />
       </Field>
       <Field label="Valid for">
-        <PeriodSelect periods={['1 hour', '1 day', '7 days', '30 days']} initial="1 day" />
+        <PeriodSelect initial="1 day" />
       </Field>
     </>
   ),

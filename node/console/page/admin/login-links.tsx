@@ -41,12 +41,7 @@ export function LoginLinks({ ask }: { ask: Ask }): Rendered {
           A link lets a user or an auditor into this console without a shell.
         </Empty>
       ) : (
-        <Table
-          label="open login links"
-          columns={columns}
-          rows={rows}
-          keyOf={({ id }: LinkRow) => id}
-        />
+        <Table label="open login links" columns={columns} rows={rows} keyOf={({ id }) => id} />
       )}
     </Card>
   )
@@ -69,7 +64,7 @@ export function createLink(user: string): Action {
           </select>
         </Field>
         <Field label="Link valid for">
-          <PeriodSelect periods={['1 hour', '1 day', '7 days', '30 days']} initial="7 days" />
+          <PeriodSelect initial="7 days" />
         </Field>
       </>
     ),

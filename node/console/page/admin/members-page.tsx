@@ -3,13 +3,13 @@
 
 import type { SessionResponse } from '../../../../protocol/api/console.ts'
 import type { PeerRow } from '../../../../protocol/api/jobs.ts'
-import { Command } from '../shared/components.tsx'
+import { CommandFooter } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
-import { capitalized, fullDate, plain } from '../shared/format.ts'
+import { fullDate, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { labeled, SortedTable, textColumn, type SortedColumn } from '../shared/sorted-table.tsx'
+import { SortedTable, textColumn, type SortedColumn } from '../shared/sorted-table.tsx'
 import { Empty, Pending } from '../shared/status.tsx'
 import { describeMembers, versionOf } from '../sites/site-text.ts'
 import { useActions } from './actions.tsx'
@@ -64,14 +64,12 @@ export function Members({ who }: { who: SessionResponse }): Rendered {
             columns={columns}
             rows={rows}
             file="members.csv"
-            keyOf={({ site }: MemberRow) => site}
+            keyOf={({ site }) => site}
           />
         )}
       </Card>
       {who.isAdmin && <Invitations ask={ask} />}
-      <div class="foot">
-        <Command line="gridnode peers --addresses" />
-      </div>
+      <CommandFooter line="gridnode peers --addresses" />
     </>
   )
 }
@@ -80,13 +78,13 @@ const dayOf = ({ sinceEpochMs }: MemberRow): string | undefined =>
   sinceEpochMs === undefined ? undefined : fullDate(sinceEpochMs).slice(0, 10)
 
 const columns: readonly SortedColumn<MemberRow>[] = [
-  textColumn<MemberRow>(
+  textColumn(
     'site',
     ({ site }) => site,
     ({ site }) => <b>{site}</b>,
   ),
   {
-    ...textColumn<MemberRow>(
+    ...textColumn(
       'addresses',
       ({ addresses }) => addresses.join(' '),
       ({ addresses }) =>
@@ -94,9 +92,9 @@ const columns: readonly SortedColumn<MemberRow>[] = [
     ),
     wide: true,
   },
-  textColumn<MemberRow>('admitted by', ({ admittedBy, site }) =>
+  textColumn('admitted by', ({ admittedBy, site }) =>
     admittedBy === '' || admittedBy === site ? 'founder' : admittedBy,
   ),
-  textColumn<MemberRow>('version', ({ version }) => plain(version)),
-  textColumn<MemberRow>('since', dayOf, (row) => dayOf(row) ?? '?'),
-].map((column) => labeled(capitalized(column.title), column))
+  textColumn('version', ({ version }) => plain(version)),
+  textColumn('since', dayOf, (row) => dayOf(row) ?? '?'),
+]

@@ -3,7 +3,7 @@
 
 import type { ProjectHomeRow, ProjectHomesResponse } from '../../../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../../../protocol/api/users.ts'
-import { Command, Money, Table, type Column } from '../shared/components.tsx'
+import { CommandFooter, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { hundredths, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -63,9 +63,7 @@ function OwnProjects(): Rendered {
           keyOf={keyOf}
         />
       )}
-      <div class="foot">
-        <Command line="gridnode account" />
-      </div>
+      <CommandFooter line="gridnode account" />
     </>
   )
 }
@@ -141,9 +139,7 @@ function AllProjects(): Rendered {
           <ConfigNote />
         </>
       )}
-      <div class="foot">
-        <Command line="gridnode project" />
-      </div>
+      <CommandFooter line="gridnode project" />
     </>
   )
 }
@@ -179,9 +175,7 @@ function Project({ name }: { name: string }): Rendered {
           <ConfigNote />
         </Card>
       </div>
-      <div class="foot">
-        <Command line={`gridnode project ${project}`} />
-      </div>
+      <CommandFooter line={`gridnode project ${project}`} />
     </>
   )
 }
@@ -229,7 +223,7 @@ function Spending({ spending: { months, homes } }: { spending: ProjectHomesRespo
             label="spending by user"
             columns={spenderColumns}
             rows={spenders.slice(0, spendersShown)}
-            keyOf={({ user }: Spender) => user}
+            keyOf={({ user }) => user}
           />
         )}
         {spenders.length > spendersShown && (
@@ -242,7 +236,7 @@ function Spending({ spending: { months, homes } }: { spending: ProjectHomesRespo
             label="spending by site"
             columns={homeColumns}
             rows={homes}
-            keyOf={({ home }: ProjectHomeRow) => home}
+            keyOf={({ home }) => home}
           />
         </Card>
       )}

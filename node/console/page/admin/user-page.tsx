@@ -1,9 +1,8 @@
 // Shows one user to an administrator: allowance, projects, keys and API tokens.
 
-import type { KeyRow } from '../../../../protocol/api/users.ts'
 import { keyColumns } from '../profile/key-columns.tsx'
 import { TokenTable } from '../profile/token-table.tsx'
-import { Command, Table } from '../shared/components.tsx'
+import { CommandFooter, Table } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -53,7 +52,7 @@ export function User({ name }: { name: string }): Rendered {
             A login link lets this user register a browser.
           </Empty>
         ) : (
-          <Table label="keys" columns={keyColumns()} rows={keys} keyOf={({ key }: KeyRow) => key} />
+          <Table label="keys" columns={keyColumns()} rows={keys} keyOf={({ key }) => key} />
         )}
       </Card>
       <Card title="API tokens" flush>
@@ -65,9 +64,7 @@ export function User({ name }: { name: string }): Rendered {
           <TokenTable tokens={tokens} ask={ask} />
         )}
       </Card>
-      <div class="foot">
-        <Command line={`gridnode users ${user}`} />
-      </div>
+      <CommandFooter line={`gridnode users ${user}`} />
     </>
   )
 }

@@ -3,14 +3,20 @@
 import type { ReportSumsResponse } from '../../../../protocol/api/report.ts'
 import type { UserSummary } from '../../../../protocol/api/users.ts'
 import { monthOf } from '../../../../protocol/base/months.ts'
-import { Command, Money } from '../shared/components.tsx'
+import { CommandFooter, Money } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, type PageProps } from '../shared/route.ts'
-import { labeled, numberColumn, SortedTable, textColumn } from '../shared/sorted-table.tsx'
+import {
+  countColumn,
+  labeled,
+  numberColumn,
+  SortedTable,
+  textColumn,
+} from '../shared/sorted-table.tsx'
 import { Empty, ErrorState, Pending } from '../shared/status.tsx'
 import { useActions, type Ask } from './actions.tsx'
 import { AllowanceBar, topUp } from './allowance.tsx'
@@ -98,7 +104,7 @@ function UserList({ search }: { search: string }): Rendered {
             label="users"
             columns={columnsOf(ask)}
             rows={rows}
-            keyOf={({ user }: Row) => user}
+            keyOf={({ user }) => user}
             file="users.csv"
           />
         )}
@@ -112,41 +118,27 @@ function UserList({ search }: { search: string }): Rendered {
         <code>[person.NAME]</code>. Then reload the config on <a href={linkTo('site')}>This site</a>
         .
       </p>
-      <div class="foot">
-        <Command line="gridnode users" />
-      </div>
+      <CommandFooter line="gridnode users" />
     </>
   )
 }
 
-const countColumn = (title: string, name: string, count: (row: Row) => number) =>
-  labeled(
-    title,
-    numberColumn<Row>(name, count, (row) => grouped(count(row))),
-  )
-
 function columnsOf(ask: Ask) {
   return [
-    labeled(
-      'User',
-      textColumn<Row>(
-        'user',
-        ({ user }) => user,
-        ({ user }) => (
-          <a class="name" href={linkTo('users', { name: user })}>
-            {plain(user)}
-          </a>
-        ),
+    textColumn<Row>(
+      'user',
+      ({ user }) => user,
+      ({ user }) => (
+        <a class="name" href={linkTo('users', { name: user })}>
+          {plain(user)}
+        </a>
       ),
     ),
-    countColumn('Active jobs', 'active jobs', ({ openJobs }) => openJobs),
-    labeled(
+    countColumn<Row>('Active jobs', ({ openJobs }) => openJobs),
+    numberColumn<Row>(
       'Core-hours',
-      numberColumn<Row>(
-        'core hours',
-        ({ usage }) => hoursOf(usage),
-        ({ usage }) => hoursText(hoursOf(usage)),
-      ),
+      ({ usage }) => hoursOf(usage),
+      ({ usage }) => hoursText(hoursOf(usage)),
     ),
     labeled(
       'Cost (cr)',
@@ -162,8 +154,8 @@ function columnsOf(ask: Ask) {
       wide: true,
       cell: ({ user, allowance }: Row) => <AllowanceBar name={user} row={allowance} />,
     },
-    countColumn('Keys', 'keys', ({ keys }) => keys),
-    countColumn('Tokens', 'tokens', ({ tokens }) => tokens),
+    countColumn<Row>('Keys', ({ keys }) => keys),
+    countColumn<Row>('Tokens', ({ tokens }) => tokens),
     {
       title: 'Actions',
       plain: true,

@@ -23,9 +23,8 @@ const GoTo = later('GoTo', () => import('../shared/go-to.tsx'))
 export function Frame({ place, who }: PageProps): Rendered {
   const words = place.words.length > 0 ? place.words : [landingPath(who)]
   const routes = routesFor(who)
-  const matches = matching(routes, words)
-  const [current] = matches
-  const Page = matches.find(({ show }) => show)?.show
+  const [current] = matching(routes, words)
+  const Page = current?.show
   const siteInfo = currentSiteInfo()
   const lostSince = useDisconnectedSince()
   const [isSearching, setSearching] = useState(false)

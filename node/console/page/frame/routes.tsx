@@ -34,8 +34,7 @@ export interface Route {
   readonly for: 'all' | 'user' | 'auditor' | 'admin'
   /** The page has no tab in its section. */
   readonly isHidden?: true
-  /** If absent, the page of a shorter path renders this one too. */
-  readonly show?: (props: PageProps) => Rendered
+  readonly show: (props: PageProps) => Rendered
 }
 
 /** In tab order. A section opens with the first tab that the user may see. */
@@ -84,7 +83,13 @@ const routes: readonly Route[] = [
     for: 'admin',
     show: later('Guests', () => import('../admin/guests-page.tsx')),
   },
-  { path: 'site/queue', title: 'Queue', section: 'Jobs', for: 'admin' },
+  {
+    path: 'site/queue',
+    title: 'Queue',
+    section: 'Jobs',
+    for: 'admin',
+    show: later('Queue', () => import('../sites/queue-page.tsx')),
+  },
 
   {
     path: 'sites',
@@ -101,7 +106,13 @@ const routes: readonly Route[] = [
     for: 'admin',
     show: later('Site', () => import('../sites/site-page.tsx')),
   },
-  { path: 'site/history', title: 'History', section: 'Sites', for: 'admin' },
+  {
+    path: 'site/history',
+    title: 'History',
+    section: 'Sites',
+    for: 'admin',
+    show: later('History', () => import('../sites/history-page.tsx')),
+  },
   {
     path: 'federation',
     title: 'Federation',
@@ -129,7 +140,7 @@ const routes: readonly Route[] = [
     title: 'Usage',
     section: 'Usage',
     for: 'user',
-    show: later('Money', () => import('../accounting/usage-page.tsx')),
+    show: later('Usage', () => import('../accounting/usage-page.tsx')),
   },
   {
     path: 'reports',
@@ -169,7 +180,13 @@ const routes: readonly Route[] = [
     for: 'all',
     show: later('Ledger', () => import('../accounting/ledger-page.tsx')),
   },
-  { path: 'ledger/evidence', title: 'Evidence', section: 'Audit', for: 'all' },
+  {
+    path: 'ledger/evidence',
+    title: 'Evidence',
+    section: 'Audit',
+    for: 'all',
+    show: later('Evidence', () => import('../accounting/evidence-page.tsx')),
+  },
   {
     path: 'acts',
     title: 'Audit log',

@@ -178,7 +178,7 @@ function Components(): Rendered {
         <div>
           <Controls />
           <Card flush title="Table" subtitle="The state is a badge; its reason has its own column.">
-            <Table label="example" columns={columns} rows={rows} keyOf={({ name }: Row) => name} />
+            <Table label="example" columns={columns} rows={rows} keyOf={({ name }) => name} />
           </Card>
           <Card title="Empty, loading and error states">
             <Empty title="No jobs yet">An empty list says what to do next.</Empty>
@@ -264,16 +264,7 @@ function Controls(): Rendered {
         </Field>
       </FieldGroup>
       {isOpen && (
-        <Dialog
-          title="Dialog"
-          onClose={close}
-          onSubmit={close}
-          actions={
-            <Button type="submit" kind="primary">
-              Confirm
-            </Button>
-          }
-        >
+        <Dialog title="Dialog" onClose={close} onSubmit={close} submitLabel="Confirm">
           <p>A dialog states the consequences, and its button names the action.</p>
         </Dialog>
       )}

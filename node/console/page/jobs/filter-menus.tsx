@@ -31,9 +31,7 @@ export function FilterMenus({
         <select
           value={now}
           aria-label={field}
-          onChange={(event: Event) =>
-            write(withFilterValue(text, field, (event.target as HTMLSelectElement).value))
-          }
+          onChange={(event) => write(withFilterValue(text, field, event.currentTarget.value))}
         >
           <option value="">Any</option>
           {isOther && <option value={now}>{now}</option>}

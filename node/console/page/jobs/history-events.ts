@@ -58,7 +58,7 @@ export function historyOf(job: JobDetail): readonly HistoryEvent[] {
       const paid = job.contracts
         .filter((one) => one.site === site)
         .reduce((sum, { accepted }) => sum + BigInt(accepted), 0n)
-      const charge = `Charged for the time run: ${hundredths(String(paid))} cr at ${site} in total`
+      const charge = `Charged for the time run: ${hundredths(paid)} cr at ${site} in total`
       return {
         ...row,
         event: 'Interrupted',

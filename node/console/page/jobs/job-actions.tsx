@@ -13,17 +13,6 @@ import { namesOf, RequestForm } from './actions/request-form.tsx'
 import { actionsFor, type JobAction } from './available-actions.ts'
 import { sendJobRequest, type RequestOptions } from './job-requests.ts'
 
-const labels: Readonly<Record<JobAction, string>> = {
-  hold: 'Hold',
-  release: 'Release',
-  suspend: 'Suspend',
-  resume: 'Resume',
-  requeue: 'Requeue',
-  cancel: 'Cancel',
-  alter: 'Alter',
-  move: 'Move',
-  signal: 'Signal',
-}
 const needsConfirmation: readonly JobAction[] = ['cancel', 'requeue', 'alter', 'move', 'signal']
 
 export interface Outcome {
@@ -101,7 +90,7 @@ export function useJobActions(
   const itemOf = (verb: JobAction): MenuItem => {
     const asks = needsConfirmation.includes(verb)
     return {
-      label: `${labels[verb]}${asks ? '…' : ''}`,
+      label: `${capitalized(verb)}${asks ? '…' : ''}`,
       onSelect: () => (asks ? setPending(verb) : isBusy ? undefined : void send(verb)),
     }
   }
@@ -181,10 +170,7 @@ function Confirmation({
       : targets.length > 1
         ? plural(targets.length, 'job')
         : plural(runs + waits, 'task')
-  const running =
-    runs === 1
-      ? '1 running task will be terminated'
-      : `${plural(runs, 'running task')} will be terminated`
+  const running = `${plural(runs, 'running task')} will be terminated`
   const waiting = `${plural(waits, 'task')} will not start`
   const sentence =
     tasks !== undefined
@@ -195,14 +181,11 @@ function Confirmation({
           'Existing results are kept.'
   return (
     <Dialog
-      title={`${labels[verb]} ${what}?`}
+      title={`${capitalized(verb)} ${what}?`}
       onClose={close}
       onSubmit={() => send()}
-      actions={
-        <Button type="submit" kind="danger">
-          {labels[verb]} {what}
-        </Button>
-      }
+      submitLabel={`${capitalized(verb)} ${what}`}
+      isDanger
     >
       {jobs.length > 1 && <p class="note">{namesOf(targets)}</p>}
       <p>{sentence}</p>

@@ -2,8 +2,8 @@
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
-import { Ago, Money, type Column } from '../shared/components.tsx'
-import { capitalized, plain } from '../shared/format.ts'
+import { Ago, JobLink, Money, type Column } from '../shared/components.tsx'
+import { capitalized, jobName, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { isExact, preferenceOf, setPreference } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
@@ -20,10 +20,8 @@ const first: Column<JobSummary> = {
   sort: 'name',
   cell: (job) => (
     <>
-      <a class="name" href={linkTo(`jobs/${job.job}`)}>
-        {plain(job.name) || job.job.slice(0, 4)}
-      </a>{' '}
-      <span class="id">{job.job.slice(0, 4)}</span> <KindBadge job={job} />
+      <JobLink job={job.job} name={job.name} /> <span class="id">{job.job.slice(0, 4)}</span>{' '}
+      <KindBadge job={job} />
     </>
   ),
 }
@@ -98,7 +96,7 @@ function detailsLink({ job, name, state, tasks, isOthers }: JobSummary): Inside 
         : []
   return (
     label !== undefined && (
-      <a href={to} aria-label={`${label} of ${plain(name) || job.slice(0, 4)}`}>
+      <a href={to} aria-label={`${label} of ${jobName({ job, name })}`}>
         {label}
       </a>
     )

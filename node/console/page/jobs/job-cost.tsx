@@ -3,7 +3,7 @@
 import type { ContractRow, JobDetail } from '../../../../protocol/api/jobs.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
-import { Money, Table, type Column } from '../shared/components.tsx'
+import { Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain, roughly } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Stat, Stats } from '../shared/layout.tsx'
@@ -36,18 +36,13 @@ export function JobCost({ job }: { job: JobDetail }): Rendered {
   return (
     <>
       <Stats>
-        <Stat label="Spent" value={<Money amount={spent} />} unit="cr" note="Accepted charges" />
-        <Stat
-          label="Reserved"
-          value={<Money amount={held} />}
-          unit="cr"
-          note="For tasks that are not yet charged"
-        />
-        {refunded && <Stat label="Refunded" value={<Money amount={refunded} />} unit="cr" />}
+        <MoneyStat label="Spent" amount={spent} note="Accepted charges" />
+        <MoneyStat label="Reserved" amount={held} note="For tasks that are not yet charged" />
+        {refunded && <MoneyStat label="Refunded" amount={refunded} />}
         {costsAbout && <Stat label="Estimated total" value={roughly(costsAbout)} unit="cr" />}
-        <Stat label="Budget" value={<Money amount={budget} />} unit="cr">
+        <MoneyStat label="Budget" amount={budget}>
           <Progress label="Budget spent" value={Number(spent)} max={Number(budget)} />
-        </Stat>
+        </MoneyStat>
       </Stats>
       {preempted && (
         <Banner title={capitalized(preemptionText(preempted))}>
@@ -61,7 +56,7 @@ export function JobCost({ job }: { job: JobDetail }): Rendered {
             label="sites"
             columns={columns}
             rows={contracts}
-            keyOf={({ contract }: ContractRow) => contract}
+            keyOf={({ contract }) => contract}
           />
         ) : (
           <Empty title="No charges" icon="card">

@@ -5,7 +5,7 @@ import { schedulingFacts } from '../../../../protocol/api/scheduling-text.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { ownerLossText } from '../../../../protocol/rules/market/lost-work.ts'
-import { Money } from '../shared/components.tsx'
+import { Money, MoneyStat } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { age, capitalized, clockText, grouped, plain, plural, roughly } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -38,10 +38,9 @@ export function JobStats({ job }: { job: JobDetail }): Rendered {
         value={age(job.submittedEpochMs, endedEpochMs)}
         note={end}
       />
-      <Stat
+      <MoneyStat
         label="Cost"
-        value={<Money amount={job.spent} />}
-        unit="cr"
+        amount={job.spent}
         note={total}
         href={linkTo(`jobs/${job.job}/money`)}
       />

@@ -4,7 +4,7 @@
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
-import { age, clockText, noteText, plain } from '../shared/format.ts'
+import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { linkTo } from '../shared/route.ts'
@@ -50,7 +50,7 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
         back={{ href: '#/jobs', label: 'Jobs' }}
         title={
           <>
-            {plain(job.name) || job.job.slice(0, 4)} <span class="id">{job.job}</span>
+            {jobName(job)} <span class="id">{job.job}</span>
           </>
         }
         subtitle={`Submitted by ${plain(job.user)}, ${clockText(job.submittedEpochMs)} (${age(job.submittedEpochMs)} ago)`}

@@ -19,11 +19,6 @@ const columns: readonly Column<HistoryEvent>[] = [
 
 export function JobHistory({ job }: { job: JobDetail }): Rendered {
   return (
-    <Table
-      label="job history"
-      columns={columns}
-      rows={historyOf(job)}
-      keyOf={({ key }: HistoryEvent) => key}
-    />
+    <Table label="job history" columns={columns} rows={historyOf(job)} keyOf={({ key }) => key} />
   )
 }

@@ -88,7 +88,7 @@ export function Transfers({ job: { transfers } }: { job: JobDetail }): Rendered 
         label="transfers"
         columns={transferColumns}
         rows={transfers}
-        keyOf={({ site, from }: TransferRow) => `${site} ${from}`}
+        keyOf={({ site, from }) => `${site} ${from}`}
       />
     </Card>
   )

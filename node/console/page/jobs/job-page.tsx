@@ -2,7 +2,7 @@
 // history.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
-import { Command } from '../shared/components.tsx'
+import { CommandFooter } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -38,27 +38,17 @@ function Script({ job }: { job: JobDetail }): Rendered {
   )
 }
 
-/** Tabs by route segment. The first tab has none. */
-const tabs: Readonly<
-  Record<string, (props: { job: JobDetail; query: PageRoute['query'] }) => Rendered>
-> = {
-  '': JobTasks,
-  why: Why,
-  log: Log,
-  results: Results,
-  money: JobCost,
-  script: Script,
-  acts: JobHistory,
-}
+type TabProps = { job: JobDetail; query: PageRoute['query'] }
 
-const labels: Readonly<Record<string, string>> = {
-  '': 'Tasks',
-  why: 'Placement',
-  log: 'Log',
-  results: 'Results',
-  money: 'Cost',
-  script: 'Script',
-  acts: 'History',
+/** Tabs by route segment. The first tab has none. */
+const tabs: Readonly<Record<string, readonly [title: string, (props: TabProps) => Rendered]>> = {
+  '': ['Tasks', JobTasks],
+  why: ['Placement', Why],
+  log: ['Log', Log],
+  results: ['Results', Results],
+  money: ['Cost', JobCost],
+  script: ['Script', Script],
+  acts: ['History', JobHistory],
 }
 
 /** Tabs that are hidden for other users' jobs, unless the site exposes their contents. */
@@ -90,7 +80,7 @@ export function JobView({
   if (!job) return <Pending title={`Job ${id}`} error={error} />
   const shown = Object.keys(tabs).filter((name) => !job.isSummary || !privateTabs.includes(name))
   const tab = shown.includes(requested) ? requested : ''
-  const Tab = tabs[tab] ?? JobTasks
+  const [, Tab] = tabs[tab]!
   return (
     <>
       <JobHeader key={job.job} job={job} tab={tab} />
@@ -100,14 +90,12 @@ export function JobView({
           href: linkTo(name === '' ? `jobs/${job.job}` : `jobs/${job.job}/${name}`, {
             stream: name === 'log' && job.tasks.failed > 0 ? 'both' : '',
           }),
-          title: labels[name]!,
+          title: tabs[name]![0],
           isCurrent: name === tab,
         }))}
       />
       <Tab job={job} query={query} />
-      <div class="foot">
-        <Command line={jobCommand(job, tab, query)} />
-      </div>
+      <CommandFooter line={jobCommand(job, tab, query)} />
     </>
   )
 }

@@ -74,14 +74,13 @@ function rangesIn(text: string): string {
   return new RegExp(`^${rangesPattern}$`).test(text) ? text : ''
 }
 
+interface Selection {
+  readonly chosen: string
+  readonly choose: (numbers: string) => void
+}
+
 /** An input for task ranges, in command-line syntax. */
-function TaskRangeInput({
-  chosen,
-  choose,
-}: {
-  chosen: string
-  choose: (numbers: string) => void
-}): Rendered {
+function TaskRangeInput({ chosen, choose }: Selection): Rendered {
   const change = (event: Event): void => {
     const input = event.target as HTMLInputElement
     if (input.reportValidity()) choose(input.value)
@@ -118,15 +117,7 @@ function FirstRows({ job }: { job: JobDetail }): Rendered | null {
   )
 }
 
-function MapOf({
-  job,
-  chosen,
-  choose,
-}: {
-  job: JobDetail
-  chosen: string
-  choose: (numbers: string) => void
-}): Rendered {
+function MapOf({ job, chosen, choose }: Selection & { job: JobDetail }): Rendered {
   const { value } = useResponse('GET /v1/view/jobs/:id/map', {
     id: job.job,
     query: { fields: fieldsMax },
@@ -223,7 +214,7 @@ function Rows({
     { title: 'Details', wide: true, cell: (row) => capitalized(describeTask(row, job.memoryMib)) },
     { title: 'Log', plain: true, cell: (row) => !job.isSummary && logLink(job, row) },
   ]
-  return <Table label={label} columns={columns} rows={rows} keyOf={(row: TaskRow) => row.task} />
+  return <Table label={label} columns={columns} rows={rows} keyOf={(row) => row.task} />
 }
 
 function logLink({ job, tasks }: JobDetail, { task, state }: TaskRow): Inside {

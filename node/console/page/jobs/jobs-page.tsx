@@ -6,7 +6,7 @@ import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../../../protocol/api/route-request.ts'
 import { Command, Table, type Column, type Order } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
-import { grouped, plain, plural } from '../shared/format.ts'
+import { grouped, jobName, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Tabs } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
@@ -78,7 +78,7 @@ export function Jobs({
             autocapitalize="off"
             autocomplete="off"
             spellcheck={false}
-            onInput={(event: Event) => write((event.target as HTMLInputElement).value)}
+            onInput={(event) => write(event.currentTarget.value)}
             onKeyDown={toFirst}
           />
         </label>
@@ -199,7 +199,7 @@ function Rows({
         rows={rows}
         columns={[selectionColumn(chosen, choose), ...columns]}
         order={order}
-        keyOf={(job: JobSummary) => job.job}
+        keyOf={(job) => job.job}
       />
       {selected.length > 0 && (
         <div class="chosen">
@@ -261,7 +261,7 @@ function selectionColumn(
             type="checkbox"
             checked={chosen.includes(job)}
             onChange={() => choose(job)}
-            aria-label={`select ${plain(name) || job.slice(0, 4)}`}
+            aria-label={`select ${jobName({ job, name })}`}
           />
         </label>
       ),

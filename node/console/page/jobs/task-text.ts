@@ -6,7 +6,7 @@ import { formatBytes } from '../../../../protocol/base/units.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
-import { grouped, noteText, plain, plural } from '../shared/format.ts'
+import { grouped, jobName, noteText, plain, plural } from '../shared/format.ts'
 import { isOutOfMemory } from './resubmit-tasks.ts'
 
 const causesMax = 3
@@ -84,7 +84,7 @@ export function endNotification({ job, name, state, note, tasks }: JobSummary): 
   const isPart = state === 'failed' && tasks.total > 1
   const how = isPart ? `${grouped(tasks.failed)} of ${plural(tasks.total, 'task')} failed` : state
   return {
-    title: `${plain(name) || job.slice(0, 4)}: ${how}`,
+    title: `${jobName({ job, name })}: ${how}`,
     body: state === 'done' ? '' : noteText({ note, tasks }),
   }
 }

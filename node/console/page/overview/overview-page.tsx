@@ -8,7 +8,7 @@ import { reasonText } from '../jobs/job-state.ts'
 import { TaskBar } from '../jobs/task-bar.tsx'
 import { Ago, JobLink, Money, Table, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
-import { grouped, hundredths, plain, plural } from '../shared/format.ts'
+import { grouped, hundredths, plain, plural, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
@@ -56,7 +56,7 @@ export function Overview({ who }: PageProps): Rendered {
                   label="recent jobs"
                   columns={columns}
                   rows={recent.rows}
-                  keyOf={({ job }: JobSummary) => job}
+                  keyOf={({ job }) => job}
                 />
               </div>
             </Card>
@@ -81,8 +81,7 @@ export function Overview({ who }: PageProps): Rendered {
 
 function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   const { value: money } = useResponse('GET /v1/view/money')
-  const total = (rows: readonly { readonly amount: string }[]): string =>
-    hundredths(String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n)))
+
   const allowance = money?.allowances.find(({ left }) => left !== undefined)
   const jobs = (kind: keyof typeof counts) => ({
     value: grouped(counts[kind]),
@@ -96,9 +95,9 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
       <Stat label="Failed" {...jobs('failed')} tone={counts.failed > 0 ? 'bad' : undefined} />
       <Stat
         label="Spent in 30 days"
-        value={money ? total(money.days) : '–'}
+        value={money ? hundredths(totalAmount(money.days)) : '–'}
         unit="cr"
-        note={money && `${total(money.held)} cr reserved`}
+        note={money && `${hundredths(totalAmount(money.held))} cr reserved`}
         href={linkTo('money')}
       />
       {allowance && (

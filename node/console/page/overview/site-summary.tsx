@@ -4,12 +4,13 @@ import { useState } from 'preact/hooks'
 import type { HealthResponse } from '../../../../protocol/api/health.ts'
 import { Ago } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
-import { grouped, hundredths, message, plural } from '../shared/format.ts'
+import { grouped, hundredths, message } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { Banner, Pending, Progress } from '../shared/status.tsx'
+import { healthTitle } from '../sites/site-text.ts'
 import { Spark } from '../sites/sparkline.tsx'
 
 const pollIntervalMs = 30_000
@@ -92,14 +93,7 @@ export function SiteSummary(): Rendered {
 
 function Health({ health: { state, findings } }: { health: HealthResponse }): Rendered {
   const problems = findings.filter(({ severity }) => severity !== 'info')
-  const isDrained = findings.some(({ check }) => check === 'drained')
-  const title = [
-    isDrained && 'Drained',
-    problems.length > 0 &&
-      `${state === 'critical' ? 'Critical' : 'Warning'}: ${plural(problems.length, 'problem')}`,
-  ]
-    .filter(Boolean)
-    .join('. ')
+  const title = healthTitle({ state, findings })
   return (
     <Banner
       tone={state === 'critical' ? 'bad' : title ? 'warn' : 'good'}

@@ -4,13 +4,13 @@
 import { useState } from 'preact/hooks'
 import type { AccountResponse, KeyRow } from '../../../../protocol/api/users.ts'
 import { useActions, type Action } from '../admin/actions.tsx'
-import { Command, Table, type Column } from '../shared/components.tsx'
+import { signedRequest } from '../jobs/job-requests.ts'
+import { CommandFooter, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { randomHex, signedNote } from '../shared/notes.ts'
 import { applyTheme, preferenceOf, setPreference } from '../shared/preferences.ts'
 import { call, currentSigner } from '../shared/session.ts'
 import { hasShortcuts, setShortcuts } from '../shared/shortcuts.tsx'
@@ -61,7 +61,7 @@ export function Me(): Rendered {
         }
         flush
       >
-        <Table label="your keys" columns={columns} rows={rows} keyOf={({ key }: KeyRow) => key} />
+        <Table label="your keys" columns={columns} rows={rows} keyOf={({ key }) => key} />
       </Card>
       <div class="grid">
         <Card title="Mail">
@@ -72,9 +72,7 @@ export function Me(): Rendered {
           <SingleKeys />
         </Card>
       </div>
-      <div class="foot">
-        <Command line="gridnode account keys" />
-      </div>
+      <CommandFooter line="gridnode account keys" />
     </>
   )
 }
@@ -150,7 +148,7 @@ function SingleKeys(): Rendered {
       <input
         type="checkbox"
         defaultChecked={hasShortcuts()}
-        onChange={(event: Event) => setShortcuts((event.target as HTMLInputElement).checked)}
+        onChange={(event) => setShortcuts(event.currentTarget.checked)}
       />{' '}
       Enable single-key shortcuts, such as / to search
     </label>
@@ -158,21 +156,6 @@ function SingleKeys(): Rendered {
 }
 
 async function removeKey(key: string): Promise<AccountResponse> {
-  const { site, user, key: own, at } = currentSigner()
-  const { note } = await signedNote(
-    'request',
-    {
-      verb: 'account',
-      job: '',
-      user,
-      key: own.publicKey,
-      home: site,
-      via: site,
-      at,
-      nonce: randomHex(16),
-      keys: { remove: key },
-    },
-    { user, key: own },
-  )
+  const note = await signedRequest({ verb: 'account', job: '', keys: { remove: key } })
   return call('POST /v1/view/account', { body: note })
 }

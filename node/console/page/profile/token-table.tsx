@@ -8,8 +8,7 @@ import { revokeColumn } from '../admin/revoke-column.tsx'
 import { Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, hundredths, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { signedNote } from '../shared/notes.ts'
-import { call, currentSigner } from '../shared/session.ts'
+import { call, currentSigner, signedKeyRequest } from '../shared/session.ts'
 import { Progress } from '../shared/status.tsx'
 
 export const scopeLabels: Readonly<Record<TokenScope, string>> = {
@@ -59,9 +58,7 @@ export function TokenTable({
       ),
     },
   ]
-  return (
-    <Table label="API tokens" columns={columns} rows={tokens} keyOf={({ key }: TokenRow) => key} />
-  )
+  return <Table label="API tokens" columns={columns} rows={tokens} keyOf={({ key }) => key} />
 }
 
 function budgetOf({ name, scope, budget, spent, held, left }: TokenRow): Rendered {
@@ -75,7 +72,7 @@ function budgetOf({ name, scope, budget, spent, held, left }: TokenRow): Rendere
         max={Number(budget)}
         tone={left === '0' ? 'bad' : 'busy'}
       >
-        {hundredths(String(used))} of {hundredths(budget)} cr
+        {hundredths(used)} of {hundredths(budget)} cr
       </Progress>
     </div>
   )
@@ -99,9 +96,7 @@ export async function requestToken<Kind extends keyof KeyResponses & `${string}_
   kind: Kind,
   fields: { readonly [key: string]: Value },
 ): Promise<KeyResponses[Kind]> {
-  const { site, user, key, at } = currentSigner()
-  const request = { user, key: key.publicKey, site, at, action: { kind, ...fields } }
-  const { note } = await signedNote('keys', request, { user, key })
+  const note = await signedKeyRequest({ kind, ...fields })
   // The action is inside the signed note, where the type of the route cannot see it.
   return (await call('POST /v1/view/tokens', { body: note })) as KeyResponses[Kind]
 }

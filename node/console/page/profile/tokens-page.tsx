@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { TokenRow, TokensResponse } from '../../../../protocol/api/tokens.ts'
 import { decimalCredits } from '../../../../protocol/base/units.ts'
 import { amountOf, PeriodSelect, Secret, useActions, type Action } from '../admin/actions.tsx'
-import { Command } from '../shared/components.tsx'
+import { Command, CommandFooter } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
 import { fullDate, hundredths } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -55,9 +55,7 @@ export function Tokens({ who }: PageProps): Rendered {
       ) : (
         <TokenTable tokens={value.tokens} ask={ask} ownActions={ownActions} />
       )}
-      <div class="foot">
-        <Command line="gridnode token" />
-      </div>
+      <CommandFooter line="gridnode token" />
     </>
   )
 }
@@ -111,7 +109,7 @@ function BudgetField({ initial }: { initial: string }): Rendered {
 function LifetimeField(): Rendered {
   return (
     <Field label="Expires after" hint="Logging out does not revoke the token.">
-      <PeriodSelect periods={['1 hour', '1 day', '7 days', '30 days']} initial="30 days" />
+      <PeriodSelect initial="30 days" />
     </Field>
   )
 }

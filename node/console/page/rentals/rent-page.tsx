@@ -39,7 +39,6 @@ const moreFields: readonly OptionField[] = [
 
 /** Keeps the form while the user visits other pages, so that a failed booking can be repeated. */
 let lastForm = emptyRentalForm
-const valueOf = (event: Event): string => (event.target as HTMLInputElement).value
 
 export function Rent(): Rendered {
   const [form, setForm] = useState(lastForm)
@@ -79,10 +78,17 @@ export function Rent(): Rendered {
         type="text"
         value={form.options[name] ?? ''}
         onInput={(event) =>
-          change({ ...form, options: { ...form.options, [name]: valueOf(event) } })
+          change({ ...form, options: { ...form.options, [name]: event.currentTarget.value } })
         }
       />
     </Field>
+  )
+  const time = (name: 'begin' | 'startBy'): Rendered => (
+    <input
+      type="datetime-local"
+      value={form[name]}
+      onInput={(event) => change({ ...form, [name]: event.currentTarget.value })}
+    />
   )
   const submit = (event: Event): void => {
     event.preventDefault()
@@ -109,7 +115,7 @@ export function Rent(): Rendered {
                 min="1"
                 readOnly={form.at.length > 0}
                 value={form.at.length > 0 ? total : form.machines}
-                onInput={(event) => change({ ...form, machines: valueOf(event) })}
+                onInput={(event) => change({ ...form, machines: event.currentTarget.value })}
               />
             </Field>
             {sizeFields.map(option)}
@@ -117,18 +123,10 @@ export function Rent(): Rendered {
           <FieldGroup title="Time and budget">
             {option(['walltime', 'Duration', 'Example: 2 hours'])}
             <Field label="Earliest start" hint="Default: now" error={errors['begin']}>
-              <input
-                type="datetime-local"
-                value={form.begin}
-                onInput={(event) => change({ ...form, begin: valueOf(event) })}
-              />
+              {time('begin')}
             </Field>
             <Field label="Latest start" hint="Default: 7 days later" error={errors['start-by']}>
-              <input
-                type="datetime-local"
-                value={form.startBy}
-                onInput={(event) => change({ ...form, startBy: valueOf(event) })}
-              />
+              {time('startBy')}
             </Field>
             {option(['budget', 'Budget (cr)', 'Maximum cost in credits'])}
           </FieldGroup>
@@ -146,7 +144,7 @@ export function Rent(): Rendered {
                   rows={5}
                   spellcheck={false}
                   value={form.script}
-                  onInput={(event) => change({ ...form, script: valueOf(event) })}
+                  onInput={(event) => change({ ...form, script: event.currentTarget.value })}
                 />
               </Field>
               <Field label="Input files" hint="Copied to every machine" wide>
@@ -154,7 +152,7 @@ export function Rent(): Rendered {
                   type="file"
                   multiple
                   onChange={(event) => {
-                    setDropped(fromChosen((event.target as HTMLInputElement).files ?? []))
+                    setDropped(fromChosen(event.currentTarget.files ?? []))
                     change(form)
                   }}
                 />
@@ -224,7 +222,7 @@ function SiteCounts({
                 min="0"
                 disabled={count === undefined && form.at.length >= rentalSitesMax}
                 value={count ?? ''}
-                onInput={(event) => change(withMachinesAt(form, site, valueOf(event)))}
+                onInput={(event) => change(withMachinesAt(form, site, event.currentTarget.value))}
               />
             </Field>
           )

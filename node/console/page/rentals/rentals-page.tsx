@@ -161,11 +161,8 @@ function CancelDialog({ job, close }: { job: JobSummary; close: () => void }): R
       closeLabel="Keep rental"
       onClose={close}
       onSubmit={cancel}
-      actions={
-        <Button type="submit" kind="danger">
-          Cancel rental
-        </Button>
-      }
+      submitLabel="Cancel rental"
+      isDanger
     >
       <p>{cancelCostText(job, Date.now())}</p>
       {problem && (

@@ -1,9 +1,10 @@
 // Components shared by several pages: amounts, times, tables, errors and the equivalent command.
 
-import type { InputHTMLAttributes } from 'preact'
+import type { ComponentProps, InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { age, credits, fullDate, hundredths, message, plain } from './format.ts'
+import { age, credits, fullDate, hundredths, jobName, message, plain } from './format.ts'
 import type { Inside, Rendered } from './html.ts'
+import { Stat } from './layout.tsx'
 import { isExact } from './preferences.ts'
 import { linkTo } from './route.ts'
 import type { Refused } from './session.ts'
@@ -12,8 +13,16 @@ import type { Refused } from './session.ts'
  * Shows microcredits rounded to 0.01 credits. The tooltip and the exact values setting show the
  * full amount.
  */
-export function Money({ amount }: { amount: string }): Rendered {
+export function Money({ amount }: { amount: string | bigint }): Rendered {
   return <span title={`${credits(amount)} cr`}>{hundredths(amount)}</span>
+}
+
+/** A key metric in credits. */
+export function MoneyStat({
+  amount,
+  ...others
+}: { amount: string | bigint } & Omit<ComponentProps<typeof Stat>, 'value' | 'unit'>): Rendered {
+  return <Stat value={<Money amount={amount} />} unit="cr" {...others} />
 }
 
 /** Shows an age, such as `12m`. The tooltip and the exact values setting show the full date. */
@@ -48,6 +57,15 @@ export function Command({ line }: { line: string }): Rendered {
         {copied ? 'Copied' : ''}
       </span>
     </button>
+  )
+}
+
+/** Ends a page with its equivalent command. */
+export function CommandFooter({ line }: { line: string }): Rendered {
+  return (
+    <div class="foot">
+      <Command line={line} />
+    </div>
   )
 }
 
@@ -204,7 +222,7 @@ function SortLink({
 export function JobLink({ job, name }: { job: string; name: string }): Rendered {
   return (
     <a class="name" href={linkTo(`jobs/${job}`)}>
-      {plain(name) || job.slice(0, 4)}
+      {jobName({ job, name })}
     </a>
   )
 }

@@ -188,12 +188,14 @@ export function FieldGroup({ title, children }: { title?: string; children: Insi
 }
 
 /**
- * A modal dialog that is open while it is rendered. It contains a form: a button of type `submit`
- * among the actions calls `onSubmit`.
+ * A modal dialog that is open while it is rendered. It contains a form: the submit button, or a
+ * button of type `submit` among the actions, calls `onSubmit`.
  */
 export function Dialog({
   title,
   actions,
+  submitLabel,
+  isDanger,
   closeLabel = 'Close',
   onSubmit,
   onClose,
@@ -201,6 +203,9 @@ export function Dialog({
 }: {
   title: string
   actions?: Inside
+  /** Adds the submit button. */
+  submitLabel?: string
+  isDanger?: boolean | undefined
   closeLabel?: string
   onSubmit?: (form: HTMLFormElement) => void
   onClose: () => void
@@ -229,6 +234,11 @@ export function Dialog({
         <div class="row dialog-actions">
           <Button onClick={() => dialog.current!.close()}>{closeLabel}</Button>
           {actions}
+          {submitLabel && (
+            <Button type="submit" kind={isDanger ? 'danger' : 'primary'}>
+              {submitLabel}
+            </Button>
+          )}
         </div>
       </form>
     </dialog>

@@ -31,7 +31,7 @@ export function setExactValues(isOn: boolean): void {
   isExact = isOn
 }
 
-export function credits(amount: string): string {
+export function credits(amount: string | bigint): string {
   return formatCredits(BigInt(amount)).replace(' cr', '')
 }
 
@@ -39,10 +39,10 @@ export function credits(amount: string): string {
  * Formats microcredits with two decimals, such as `0.24` for 244,666, so that columns are easy to
  * compare.
  */
-export function hundredths(amount: string): string {
+export function hundredths(amount: string | bigint): string {
   if (isExact) return millionths(amount)
   const rounded = (BigInt(amount) + 5_000n) / 10_000n
-  if (rounded === 0n && amount !== '0') return '<0.01'
+  if (rounded === 0n && BigInt(amount) !== 0n) return '<0.01'
   return `${grouped(Number(rounded / 100n))}.${String(rounded % 100n).padStart(2, '0')}`
 }
 
@@ -50,7 +50,7 @@ export function hundredths(amount: string): string {
  * Formats microcredits at the ledger's full precision, such as `1,204.244666`, so that decimal
  * points align.
  */
-export function millionths(amount: string): string {
+export function millionths(amount: string | bigint): string {
   return decimalCredits(BigInt(amount)).replace(/\d+/, (whole) => grouped(Number(whole)))
 }
 
@@ -58,6 +58,15 @@ export function millionths(amount: string): string {
 export function roughly(amount: string): string {
   const rounded = Number((Number(amount) / 1e6).toPrecision(2))
   return rounded >= 1_000 ? grouped(rounded) : String(rounded)
+}
+
+export function totalAmount(rows: readonly { readonly amount: string }[]): string {
+  return String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n))
+}
+
+/** Returns a job's name, or the start of its id if it has none. */
+export function jobName({ job, name }: Pick<JobSummary, 'job' | 'name'>): string {
+  return plain(name) || job.slice(0, 4)
 }
 
 export function capitalized(text: string): string {

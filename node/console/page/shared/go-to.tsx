@@ -2,7 +2,7 @@
 // field.
 
 import { useState } from 'preact/hooks'
-import { Button, Dialog, Field } from './controls.tsx'
+import { Dialog, Field } from './controls.tsx'
 import type { Rendered } from './html.ts'
 import { linkTo } from './route.ts'
 import { searchTarget } from './search-target.ts'
@@ -37,16 +37,7 @@ export function GoTo({
     close()
   }
   return (
-    <Dialog
-      title="Search"
-      onClose={close}
-      onSubmit={go}
-      actions={
-        <Button type="submit" kind="primary">
-          Go
-        </Button>
-      }
-    >
+    <Dialog title="Search" onClose={close} onSubmit={go} submitLabel="Go">
       <Field label="Go to a job, site or page">
         <input
           type="search"
@@ -54,7 +45,7 @@ export function GoTo({
           maxLength={100}
           autocomplete="off"
           placeholder="Name or job ID"
-          onInput={(event: Event) => setTyped((event.target as HTMLInputElement).value)}
+          onInput={(event) => setTyped(event.currentTarget.value)}
         />
       </Field>
       <div class="suggestions">

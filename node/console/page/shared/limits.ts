@@ -1,4 +1,4 @@
-// Computes how much of a credit limit is used.
+// Computes what sites owe each other, and how much of a credit limit is used.
 
 import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
 
@@ -20,6 +20,17 @@ export const usedOfOurs = ({ balance, heldByThem, weOweLimit }: Pair): Used =>
   usedOf(-BigInt(balance), heldByThem, weOweLimit)
 export const usedOfTheirs = ({ balance, heldByUs, theyOweLimit }: Pair): Used =>
   usedOf(BigInt(balance), heldByUs, theyOweLimit)
+
+/** Sums the positive balances, or with a `sign` of -1 the negative ones. */
+export function totalOwed(
+  rows: readonly { readonly balance: string | bigint }[],
+  sign: 1n | -1n,
+): bigint {
+  return rows.reduce((total, { balance }) => {
+    const owed = BigInt(balance) * sign
+    return owed > 0n ? total + owed : total
+  }, 0n)
+}
 
 /** Formats the used share, such as `91 %` or `<1 %`. */
 export function percentText({ used, limit }: Used): string {

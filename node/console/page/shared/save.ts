@@ -6,9 +6,11 @@ export function saveCsv(text: string, name: string): void {
 }
 
 export function saveText(text: string, name: string, type: string): void {
-  const link = document.createElement('a')
-  link.href = URL.createObjectURL(new Blob([text], { type }))
-  link.download = name
-  link.click()
-  URL.revokeObjectURL(link.href)
+  const url = URL.createObjectURL(new Blob([text], { type }))
+  saveUrl(url, name)
+  URL.revokeObjectURL(url)
+}
+
+export function saveUrl(url: string, name: string): void {
+  Object.assign(document.createElement('a'), { href: url, download: name }).click()
 }

@@ -4,6 +4,7 @@
 // The login code is removed from the address bar before anything else happens.
 
 import type { LoginInfoResponse, SessionResponse } from '../../../../protocol/api/console.ts'
+import type { Value } from '../../../../protocol/api/drafts.ts'
 import type { ApiError } from '../../../../protocol/api/jobs.ts'
 import {
   requestFor,
@@ -21,6 +22,7 @@ import {
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import { idleSeconds } from './idle.ts'
 import { hex, signedNote, type BrowserKey } from './notes.ts'
+import { saveUrl } from './save.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
@@ -148,14 +150,17 @@ async function open(code: string): Promise<SessionResponse> {
 /** [LOGIN-4] Lets the user's commands enter the tasks of this browser's jobs at other sites. */
 async function sendVouches({ missingVouches = [] }: SessionResponse): Promise<void> {
   if (missingVouches.length === 0) return
-  const { site, user, key, at } = currentSigner()
+  const { site, user, key } = currentSigner()
   const own = { user, home: site, from: key.publicKey }
   const signed = missingVouches.map((one) => signedNote('vouch', { ...own, ...one }, { user, key }))
   const notes = (await Promise.all(signed)).map(({ note }) => note)
-  const request = { user, key: key.publicKey, site, at, action: { kind: 'vouch', notes } }
-  await send('POST /v1/view/tokens', {
-    body: (await signedNote('keys', request, { user, key })).note,
-  })
+  await send('POST /v1/view/tokens', { body: await signedKeyRequest({ kind: 'vouch', notes }) })
+}
+
+export async function signedKeyRequest(action: Value): Promise<string> {
+  const { site, user, key, at } = currentSigner()
+  const request = { user, key: key.publicKey, site, at, action }
+  return (await signedNote('keys', request, { user, key })).note
 }
 
 /** Sends a request to the daemon. An expired session is renewed with the browser's key. */
@@ -215,10 +220,7 @@ export async function requestBytes(
 /** Streams a response from the daemon to a downloaded file. */
 export async function download({ path }: Download, name: string): Promise<void> {
   const { ticket } = await call('POST /v1/ticket', { body: { path } })
-  const link = document.createElement('a')
-  link.href = `d/${ticket}/${encodeURIComponent(name)}`
-  link.download = name
-  link.click()
+  saveUrl(`d/${ticket}/${encodeURIComponent(name)}`, name)
 }
 
 /** Sends a request without logging in first. */

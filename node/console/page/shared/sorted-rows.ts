@@ -51,5 +51,5 @@ export function rowsCsv<Row>(rows: readonly Row[], columns: readonly Valued<Row>
 
 function cellOf(value: Value): Cell {
   if (value === undefined) return { decimal: '' }
-  return typeof value === 'bigint' ? { decimal: credits(String(value)) } : value
+  return typeof value === 'bigint' ? { decimal: credits(value) } : value
 }

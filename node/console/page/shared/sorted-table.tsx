@@ -96,12 +96,16 @@ export function numberColumn<Row>(
   }
 }
 
+export function countColumn<Row>(title: string, count: (row: Row) => number): SortedColumn<Row> {
+  return numberColumn(title, count, (row) => grouped(count(row)))
+}
+
 /** Creates a column of microcredits that treats negative amounts as zero and leaves zero blank. */
 export function sumColumn<Row>(title: string, sum: (row: Row) => bigint): SortedColumn<Row> {
   const column = numberColumn<Row>(
     title,
     (row) => (sum(row) > 0n ? sum(row) : 0n),
-    (row) => sum(row) > 0n && <Money amount={String(sum(row))} />,
+    (row) => sum(row) > 0n && <Money amount={sum(row)} />,
     'credits',
   )
   return labeled(`${title} (cr)`, column)

@@ -8,8 +8,6 @@ import { Icon, type IconName } from './icon.tsx'
 import { PageHeader } from './layout.tsx'
 import { refreshNow } from './live.ts'
 
-export type { Tone }
-
 const badgeIcons = {
   neutral: undefined,
   good: 'check',

@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { ActRow } from '../../../../protocol/api/console.ts'
-import { Command, Table, type Column } from '../shared/components.tsx'
+import { CommandFooter, Table, type Column } from '../shared/components.tsx'
 import { Button, LinkButton } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -58,16 +58,14 @@ export function Acts({ place: { query } }: PageProps): Rendered {
           columns={columns}
           rows={value.rows}
           order={{ by: sort || 'when', linkTo: (by: string) => linkTo('acts', { sort: by }) }}
-          keyOf={({ epochMs, what }: ActRow) => `${epochMs} ${what}`}
+          keyOf={({ epochMs, what }) => `${epochMs} ${what}`}
         />
       )}
       <div class="row more">
         {skip > 0 && <LinkButton href={from(skip - limit)}>{before}</LinkButton>}
         {value.more && <LinkButton href={from(skip + limit)}>{after}</LinkButton>}
       </div>
-      <div class="foot">
-        <Command line="gridnode admin-log" />
-      </div>
+      <CommandFooter line="gridnode admin-log" />
     </>
   )
 }

@@ -49,7 +49,7 @@ export function PeerRoutes({ peers }: { peers: readonly PeerRow[] }): Rendered {
           label="routes to peers"
           columns={columns}
           rows={rows.slice(0, peersShown)}
-          keyOf={({ site }: PeerRow) => site}
+          keyOf={({ site }) => site}
         />
       )}
     </Card>

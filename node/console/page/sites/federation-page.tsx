@@ -1,11 +1,11 @@
 // The Federation page: the other sites as a map and as a table.
 
 import type { PeerRow } from '../../../../protocol/api/jobs.ts'
-import { Command, Money } from '../shared/components.tsx'
+import { CommandFooter, Money, MoneyStat } from '../shared/components.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
-import { percentText } from '../shared/limits.ts'
+import { percentText, totalOwed } from '../shared/limits.ts'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import {
@@ -46,9 +46,7 @@ export function Federation(): Rendered {
   const rows = federationRows({ peers, offers, pairs: ledger.pairs, trade: trade?.rows ?? [] })
   const count = (state: PeerRow['state']): number =>
     rows.filter(({ peer }) => peer.state === state).length
-  const sum = (of: (row: FederationRow) => bigint): Rendered => (
-    <Money amount={String(rows.reduce((all, row) => (of(row) > 0n ? all + of(row) : all), 0n))} />
-  )
+
   return (
     <>
       <PageHeader
@@ -70,15 +68,14 @@ export function Federation(): Rendered {
               note={`${grouped(count('down'))} down, ${grouped(count('idle'))} idle`}
             />
             {trade && (
-              <Stat
+              <MoneyStat
                 label="Charged in 30 days"
-                value={sum(({ traded }) => traded)}
-                unit="cr"
+                amount={rows.reduce((sum, { traded }) => sum + traded, 0n)}
                 note="In both directions"
               />
             )}
-            <Stat label="We owe" value={sum(({ balance }) => -balance)} unit="cr" />
-            <Stat label="Owed to us" value={sum(({ balance }) => balance)} unit="cr" />
+            <MoneyStat label="We owe" amount={totalOwed(rows, -1n)} />
+            <MoneyStat label="Owed to us" amount={totalOwed(rows, 1n)} />
           </Stats>
           <Card>
             <MapFigure own={ledger.site} rows={rows} />
@@ -88,13 +85,11 @@ export function Federation(): Rendered {
             columns={columns}
             rows={rows}
             file="federation.csv"
-            keyOf={({ site }: FederationRow) => site}
+            keyOf={({ site }) => site}
           />
         </>
       )}
-      <div class="foot">
-        <Command line="gridnode peers" />
-      </div>
+      <CommandFooter line="gridnode peers" />
     </>
   )
 }
@@ -184,8 +179,8 @@ function Limit({ row: { limit } }: { row: FederationRow }): Rendered | string {
   if (!limit) return 'No credit'
   const { percent, who, used, limit: most } = limit
   const description =
-    `${who === 'we' ? 'we owe' : 'they owe'} ${credits(String(used))} of ` +
-    `${credits(String(most))} cr, including reserved credit`
+    `${who === 'we' ? 'we owe' : 'they owe'} ${credits(used)} of ` +
+    `${credits(most)} cr, including reserved credit`
   return (
     <span title={description}>
       <svg class="progress" width={barWidth} height="8" aria-hidden="true">

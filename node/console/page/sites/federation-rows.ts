@@ -4,8 +4,7 @@
 import type { TradeRow } from '../../../../protocol/api/console.ts'
 import type { OfferRow, PeerRow } from '../../../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../../../protocol/api/ledger.ts'
-import { formatDuration } from '../../../../protocol/base/units.ts'
-import { hundredths, message, plural } from '../shared/format.ts'
+import { age, hundredths, message, plural } from '../shared/format.ts'
 import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
 import type { MapSite } from './federation-map.ts'
 
@@ -91,9 +90,7 @@ export function capacityText({ isLinked, isUnavailable, coresFree }: FederationR
 /** Describes the balance, such as `we owe 88.60 cr`; '' if it is zero. */
 export function debtText({ balance }: Pick<FederationRow, 'balance'>): string {
   if (balance === 0n) return ''
-  return balance < 0n
-    ? `we owe ${hundredths(String(-balance))} cr`
-    : `owes us ${hundredths(String(balance))} cr`
+  return balance < 0n ? `we owe ${hundredths(-balance)} cr` : `owes us ${hundredths(balance)} cr`
 }
 
 /** Describes why a site is not connected, or any other problem; '' if there is none. */
@@ -105,13 +102,10 @@ export function problemText({ peer }: Pick<FederationRow, 'peer'>): string {
   const lastSeen =
     peer.offerAgeSeconds === undefined
       ? 'Not seen since the daemon started.'
-      : `Last seen ${formatDuration(minutes(peer.offerAgeSeconds))} ago.`
+      : `Last seen ${age(0, peer.offerAgeSeconds * 1_000)} ago.`
   const port = peer.addresses.map((address) => /\/tcp\/(\d+)/.exec(address)?.[1]).find(Boolean)
   return (
     `${lastSeen} ` +
     `${port === undefined ? 'It has no known address, so it must connect to this site.' : `Check that its daemon is running and its port ${port} is open.`}`
   )
 }
-
-/** Rounds down to minutes so that the display does not change every second. */
-const minutes = (seconds: number): number => (seconds < 60 ? seconds : seconds - (seconds % 60))

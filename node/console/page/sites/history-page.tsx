@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import type { HistoryPoint, MarketResponse, TariffRow } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
-import { Command, Money, Table, type Column } from '../shared/components.tsx'
+import { CommandFooter, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { clockText, fullDate, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
@@ -80,7 +80,7 @@ export function SiteHistory({ offer }: { offer: OfferRow }): Rendered {
 }
 
 /** The history page, which compares several sites. */
-export function History({ query }: Pick<PageProps['place'], 'query'>): Rendered {
+export function History({ place: { query } }: PageProps): Rendered {
   const { value: offers, error } = useResponse('GET /v1/offers', { everyMs: offersPollIntervalMs })
   if (!offers) return <Pending title="History" error={error} />
   return <Market offers={offers} query={query} />
@@ -165,9 +165,7 @@ function Market({
       ) : (
         <Pending error={error} />
       )}
-      <div class="foot">
-        <Command line="gridnode offers" />
-      </div>
+      <CommandFooter line="gridnode offers" />
     </>
   )
 }
@@ -207,7 +205,7 @@ function PriceAndLoad({
           sites={sites}
           days={days}
           label="price per core-hour"
-          value={({ coreHour }: HistoryPoint) => Number(coreHour)}
+          value={({ coreHour }) => Number(coreHour)}
           cell={(amount: number) => (
             <>
               <Money amount={String(Math.round(amount))} /> cr
@@ -227,7 +225,7 @@ function PriceAndLoad({
           sites={sites}
           days={days}
           label="cores busy"
-          value={({ loadPermille }: HistoryPoint) => loadPermille}
+          value={({ loadPermille }) => loadPermille}
           cell={(permille: number) => `${Math.round(permille / 10)} %`}
         />
       </Card>
@@ -273,7 +271,7 @@ function BidsWon({
               label="bids won"
               columns={callColumns}
               rows={calls.toReversed()}
-              keyOf={({ epochMs }: ChartPoint) => epochMs}
+              keyOf={({ epochMs }) => epochMs}
             />
           </details>
         </>
@@ -333,14 +331,14 @@ function AsTable({
     })),
   ]
   return (
-    <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
+    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>Show as table</summary>
       {isOpen && (
         <Table
           label={label}
           columns={columns}
           rows={marketRows(sites, days, -new Date().getTimezoneOffset() * 60_000, value)}
-          keyOf={({ epochMs }: MarketRow) => epochMs}
+          keyOf={({ epochMs }) => epochMs}
         />
       )}
     </details>

@@ -10,7 +10,7 @@ import type { PromisesRow } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import type { PriceRowResponse, PricesResponse } from '../../../../protocol/api/prices.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
-import { Command, Money, Table, type Column } from '../shared/components.tsx'
+import { Command, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader, Stat, Stats } from '../shared/layout.tsx'
@@ -61,12 +61,7 @@ export function OneSite({ name }: { name: string }): Rendered {
       <Figures offer={offer} reliability={reliability} />
       {prices && (
         <Card title="Price list" subtitle={capitalized(notesOf(prices))} flush>
-          <Table
-            label="prices"
-            columns={columns}
-            rows={prices.rows}
-            keyOf={(row: PriceRowResponse) => row.name}
-          />
+          <Table label="prices" columns={columns} rows={prices.rows} keyOf={(row) => row.name} />
         </Card>
       )}
       <SiteHistory offer={offer} />
@@ -115,10 +110,9 @@ function Figures({
         value={isCurrent ? grouped(offer.tasksRunning) : '–'}
         note={isCurrent ? `${grouped(offer.tasksQueued)} pending` : unknown}
       />
-      <Stat
+      <MoneyStat
         label={isCurrent ? 'Current price' : 'Last known price'}
-        value={<Money amount={offer.askedCoreHour} />}
-        unit="cr"
+        amount={offer.askedCoreHour}
         note={`Per core-hour, for ${offer.own ? 'other sites' : 'your jobs'}`}
       />
       {reliability && (

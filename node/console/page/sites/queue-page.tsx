@@ -3,12 +3,13 @@
 
 import type { QueueRow } from '../../../../protocol/api/console.ts'
 import { pointsText } from '../../../../protocol/api/scheduling-text.ts'
-import { Command, JobLink } from '../shared/components.tsx'
+import { CommandFooter, JobLink } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import {
+  countColumn,
   labeled,
   numberColumn,
   SortedTable,
@@ -48,7 +49,7 @@ export function Queue(): Rendered {
                 : [...before, startColumn]
           }
           rows={rows}
-          keyOf={({ job }: Placed) => job}
+          keyOf={({ job }) => job}
           file="queue.csv"
           csv={queueCsv}
         />
@@ -62,9 +63,7 @@ export function Queue(): Rendered {
             : 'This site has neither queues nor fair share: jobs are scheduled oldest first.'}
         </p>
       )}
-      <div class="foot">
-        <Command line="gridnode status --all-users" />
-      </div>
+      <CommandFooter line="gridnode status --all-users" />
     </>
   )
 }
@@ -79,11 +78,7 @@ type Part = keyof NonNullable<QueueRow['parts']>
 type Column = SortedColumn<Placed>
 
 const user = textColumn<Placed>('user', (row) => plain(row.user))
-const tasks = numberColumn<Placed>(
-  'tasks',
-  (row) => row.tasks,
-  (row) => grouped(row.tasks),
-)
+const tasks = countColumn<Placed>('tasks', (row) => row.tasks)
 const total = numberColumn<Placed>(
   'points',
   (row) => row.points,

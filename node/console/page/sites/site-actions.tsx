@@ -80,11 +80,7 @@ export function SiteHeader({
           title={`Drain ${preview.site}?`}
           onClose={() => setPreview(undefined)}
           onSubmit={confirm}
-          actions={
-            <Button type="submit" kind="primary">
-              Drain {preview.site}
-            </Button>
-          }
+          submitLabel={`Drain ${preview.site}`}
         >
           {describeDrain(preview).map((line) => (
             <p>{line}</p>

@@ -1,35 +1,22 @@
 // The Site page for administrators: health findings, suggested fixes, key metrics and connections.
 
 import type { Finding, HealthCheck, HealthResponse } from '../../../../protocol/api/health.ts'
-import { Ago, Command } from '../shared/components.tsx'
+import { Ago, Command, CommandFooter } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, clockText, fullDate, message, plural, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
-import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
-import { linkTo, type PageProps } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
 import { Badge, Banner, Pending } from '../shared/status.tsx'
 import { FailoverCard, NetworkCard, PeerRoutes } from './connections.tsx'
 import { SiteHeader } from './site-actions.tsx'
 import { healthHeadline } from './site-text.ts'
 import { Tiles } from './site-tiles.tsx'
 
-const History = later('History', () => import('./history-page.tsx'))
 const pollIntervalMs = 10_000
-const Queue = later('Queue', () => import('./queue-page.tsx'))
 
-export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Rendered {
-  return words[1] === 'queue' ? (
-    <Queue />
-  ) : words[1] === 'history' ? (
-    <History query={query} />
-  ) : (
-    <Overview />
-  )
-}
-
-function Overview(): Rendered {
+export function Site(): Rendered {
   const { value: health, error } = useResponse('GET /v1/health', { everyMs: pollIntervalMs })
   const { value: info } = useResponse('GET /v1/info', { everyMs: pollIntervalMs })
   const { value: offers } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
@@ -69,9 +56,7 @@ function Overview(): Rendered {
         )}
         <FailoverCard failover={health.failover} />
       </div>
-      <div class="foot">
-        <Command line="gridnode health" />
-      </div>
+      <CommandFooter line="gridnode health" />
     </>
   )
 }

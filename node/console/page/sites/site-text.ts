@@ -23,22 +23,29 @@ import {
 } from '../shared/format.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
-/** Summarizes the site's health. */
-export function healthHeadline({ state, findings }: Pick<HealthResponse, 'state' | 'findings'>): {
-  readonly tone: Tone
-  readonly title: string
-} {
-  const problems = findings.filter(({ severity }) => severity !== 'info').length
-  const isDrained = findings.some(({ check }) => check === 'drained')
-  const severity = state === 'critical' ? 'Critical' : 'Warning'
-  const title = [
-    ...(isDrained ? ['Drained'] : []),
+type Health = Pick<HealthResponse, 'state' | 'findings'>
+
+const isDrained = ({ findings }: Health): boolean =>
+  findings.some(({ check }) => check === 'drained')
+
+/** Returns a title such as `Drained. Warning: 2 problems`, or '' if the site is healthy. */
+export function healthTitle(health: Health): string {
+  const problems = health.findings.filter(({ severity }) => severity !== 'info').length
+  const severity = health.state === 'critical' ? 'Critical' : 'Warning'
+  return [
+    ...(isDrained(health) ? ['Drained'] : []),
     ...(problems > 0 ? [`${severity}: ${plural(problems, 'problem')}`] : []),
   ].join('. ')
-  const tone = ({ critical: 'bad', warning: 'warn', ok: isDrained ? 'busy' : 'good' } as const)[
-    state
-  ]
-  return { tone, title: title || 'No problems found' }
+}
+
+/** Summarizes the site's health. */
+export function healthHeadline(health: Health): { readonly tone: Tone; readonly title: string } {
+  const tones = {
+    critical: 'bad',
+    warning: 'warn',
+    ok: isDrained(health) ? 'busy' : 'good',
+  } as const
+  return { tone: tones[health.state], title: healthTitle(health) || 'No problems found' }
 }
 
 export function takeoverText({ epochMs, from, cause }: Takeover): string {

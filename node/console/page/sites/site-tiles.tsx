@@ -1,7 +1,6 @@
 // Cards with the site's key metrics and their sparklines, and a summary of today's activity.
 
 import { useState } from 'preact/hooks'
-import type { HistoryPoint, OwnPoint } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { formatPermille } from '../../../../protocol/base/units.ts'
 import { Ago } from '../shared/components.tsx'
@@ -43,8 +42,8 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Rendered {
               stepMs={stepMs}
               points={points}
               title="cores busy"
-              value={({ loadPermille }: HistoryPoint) => loadPermille}
-              text={({ loadPermille }: HistoryPoint) => `${Math.round(loadPermille / 10)} %`}
+              value={({ loadPermille }) => loadPermille}
+              text={({ loadPermille }) => `${Math.round(loadPermille / 10)} %`}
             />
           </Stat>
         )}
@@ -67,8 +66,8 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Rendered {
               stepMs={stepMs}
               points={today.points}
               title="pending tasks"
-              value={({ tasksWaiting }: OwnPoint) => tasksWaiting}
-              text={({ tasksWaiting }: OwnPoint) => grouped(tasksWaiting)}
+              value={({ tasksWaiting }) => tasksWaiting}
+              text={({ tasksWaiting }) => grouped(tasksWaiting)}
             />
           </Stat>
         )}
@@ -84,8 +83,8 @@ export function Tiles({ offer }: { offer: OfferRow | undefined }): Rendered {
               stepMs={stepMs}
               points={points}
               title="price per core-hour"
-              value={({ coreHour }: HistoryPoint) => Number(coreHour)}
-              text={({ coreHour }: HistoryPoint) => `${hundredths(coreHour)} cr`}
+              value={({ coreHour }) => Number(coreHour)}
+              text={({ coreHour }) => `${hundredths(coreHour)} cr`}
             />
           </Stat>
         )}

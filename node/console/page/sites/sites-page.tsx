@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { PromisesRow } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
-import { Command, Money } from '../shared/components.tsx'
+import { CommandFooter, Money, MoneyStat } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -13,6 +13,7 @@ import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, type PageRoute } from '../shared/route.ts'
 import { rowsCsv } from '../shared/sorted-rows.ts'
 import {
+  countColumn,
   labeled,
   numberColumn,
   SortedTable,
@@ -100,7 +101,7 @@ export function Sites({ query }: Pick<PageRoute, 'query'>): Rendered {
           columns={columnsWith(promises).filter((column) => column !== basePrice)}
           csv={(sorted: readonly OfferRow[]) => rowsCsv(sorted, columnsWith(promises))}
           rows={rows}
-          keyOf={(row: OfferRow) => row.site}
+          keyOf={(row) => row.site}
         />
       )}
       {(rows ?? [])
@@ -113,9 +114,7 @@ export function Sites({ query }: Pick<PageRoute, 'query'>): Rendered {
         .map((reason) => (
           <p class="note">{plain(reason)}</p>
         ))}
-      <div class="foot">
-        <Command line={offersCommand(where)} />
-      </div>
+      <CommandFooter line={offersCommand(where)} />
     </>
   )
 }
@@ -151,10 +150,9 @@ function Totals({ rows, all }: { rows: readonly OfferRow[]; all: number | undefi
         />
       )}
       {cheapest && (
-        <Stat
+        <MoneyStat
           label="Lowest price at another site"
-          value={<Money amount={cheapest.askedCoreHour} />}
-          unit="cr"
+          amount={cheapest.askedCoreHour}
           note={`Per core-hour, at ${cheapest.site}`}
         />
       )}
@@ -188,7 +186,7 @@ function Filter({ where }: { where: string }): Rendered {
         placeholder="Filter, such as cores_free >= 8"
         value={typed}
         spellcheck={false}
-        onInput={(event: Event) => setTyped((event.target as HTMLInputElement).value)}
+        onInput={(event) => setTyped(event.currentTarget.value)}
       />
     </label>
   )
@@ -257,11 +255,7 @@ const columns: readonly SortedColumn<OfferRow>[] = [
       'cores',
     ),
   ),
-  numberColumn(
-    'cores',
-    ({ coresTotal }) => coresTotal,
-    ({ coresTotal }) => grouped(coresTotal),
-  ),
+  countColumn('cores', ({ coresTotal }) => coresTotal),
   numberColumn(
     'memory',
     (row) => row.memoryMibTotal,

@@ -98,12 +98,7 @@ export function Plans({
       <h3>Plans</h3>
       {plans.length > 0 ? (
         <>
-          <Table
-            label="Plans"
-            columns={columns}
-            rows={listed}
-            keyOf={(plan: PlanRow) => plan.number}
-          />
+          <Table label="Plans" columns={columns} rows={listed} keyOf={(plan) => plan.number} />
           <p class="no-plan">
             <label>{choice(undefined, 'no plan')} Let the bids decide, within the budget</label>
           </p>

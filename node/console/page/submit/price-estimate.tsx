@@ -43,12 +43,7 @@ export function PriceEstimate({
         )
       ) : (
         <>
-          <Table
-            label="estimated cost"
-            columns={columns}
-            rows={shown}
-            keyOf={({ site }: DraftPrice) => site}
-          />
+          <Table label="estimated cost" columns={columns} rows={shown} keyOf={({ site }) => site} />
           <p class="note">
             {others > 0 &&
               `${plural(others, 'other site')} can also run it, for at most ` +

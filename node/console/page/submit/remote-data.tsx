@@ -34,7 +34,7 @@ export function RemoteData({
   useLayoutEffect(() => {
     urls.current!.value = typed.join('\n')
   }, [typed.join('\n')])
-  const valueOf = (event: Event): string => (event.target as HTMLInputElement).value
+
   const errorOf = (option: string): string => plain(draft?.wrong[option] ?? '')
   return (
     <>
@@ -48,8 +48,8 @@ export function RemoteData({
             name="image"
             spellcheck={false}
             value={(options['image'] ?? '').replace(/^docker:\/\//, '')}
-            onChange={(event: Event) =>
-              change({ options: { ...options, image: imageOption(valueOf(event)) } })
+            onChange={(event) =>
+              change({ options: { ...options, image: imageOption(event.currentTarget.value) } })
             }
           />
         </Field>
@@ -63,7 +63,7 @@ export function RemoteData({
             name="in"
             rows={2}
             spellcheck={false}
-            onChange={(event: Event) => setInputs([...linesOf(valueOf(event)), ...ticked])}
+            onChange={(event) => setInputs([...linesOf(event.currentTarget.value), ...ticked])}
           />
         </Field>
         <fieldset class="datasets">

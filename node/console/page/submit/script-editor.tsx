@@ -31,7 +31,7 @@ export function ScriptEditor({
         rows={Math.min(18, Math.max(7, script.split('\n', 18).length + 1))}
         value={script}
         placeholder={hint}
-        onInput={(event: Event) => set(unixText((event.target as HTMLTextAreaElement).value))}
+        onInput={(event) => set(unixText(event.currentTarget.value))}
       />
     </Field>
   )
@@ -63,7 +63,7 @@ export function ScriptChoice({
       {paths.length > choicesMax && (
         <label>
           Or one of {plural(paths.length - choicesMax, 'other file')}{' '}
-          <select onChange={(event: Event) => choose((event.target as HTMLSelectElement).value)}>
+          <select onChange={(event) => choose(event.currentTarget.value)}>
             <option value="">Choose…</option>
             {paths.slice(choicesMax, 1_000).map((path) => (
               <option key={path} value={path}>

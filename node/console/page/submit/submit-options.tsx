@@ -8,7 +8,6 @@ import {
   rowOf,
   type OptionName,
 } from '../../../../protocol/scripts/options/option-table.ts'
-import type { PromptLine } from '../../../../protocol/scripts/options/prompts.ts'
 import { Field, FieldGroup } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -112,6 +111,12 @@ interface Change {
   args?: string
 }
 
+interface Given {
+  readonly options: Readonly<Record<string, string>>
+  readonly draft: DraftResponse | undefined
+  readonly change: (part: Change) => void
+}
+
 export function fieldLabel(option: string): string {
   const field = allFields.find((one) => one.option === option)
   return field?.label.replace(/, one .*/, '') ?? option
@@ -124,22 +129,12 @@ export function optionButtonLabel(option: string): string {
 }
 
 /** Shows a field for each prompt that the script declares. */
-function Prompts({
-  asks,
-  options,
-  draft,
-  change,
-}: {
-  asks: readonly PromptLine[]
-  options: Readonly<Record<string, string>>
-  draft: DraftResponse | undefined
-  change: (part: Change) => void
-}): Rendered {
+function Prompts({ options, draft, change }: Given): Rendered {
   return (
     <FieldGroup>
-      {asks.map((prompt) => {
+      {draft?.asks?.map((prompt) => {
         const { name, question, value, range, choices } = prompt
-        const wrong = draft?.wrong[name]
+        const wrong = draft.wrong[name]
         const shared = {
           name: `ask ${name}`,
           value: promptValue(options, prompt),
@@ -177,12 +172,6 @@ function Prompts({
   )
 }
 
-interface Given {
-  readonly options: Readonly<Record<string, string>>
-  readonly draft: DraftResponse | undefined
-  readonly change: (part: Change) => void
-}
-
 /** Shows the script's prompts and the most common options. */
 export function Options(given: Given): Rendered {
   const { options, draft, change } = given
@@ -193,7 +182,7 @@ export function Options(given: Given): Rendered {
   const lone = /^\s*([0-9]+)\s*$/.exec(options['array'] ?? '')?.[1]
   return (
     <>
-      {asks.length > 0 && <Prompts asks={asks} options={options} draft={draft} change={change} />}
+      {asks.length > 0 && <Prompts {...given} />}
       <FieldGroup>{fieldsOf(fieldsIn('main'), given)}</FieldGroup>
       {lone !== undefined && Number(lone) > 1 && (
         <p class="note" role="status">
@@ -251,9 +240,7 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Rende
             <Field wide label="Script arguments">
               <input
                 value={args}
-                onInput={(event: Event) =>
-                  change({ args: (event.target as HTMLInputElement).value })
-                }
+                onInput={(event) => change({ args: event.currentTarget.value })}
               />
             </Field>
           )}

@@ -280,9 +280,7 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
           {...quotes}
           isInterruptible={isInterruptible}
           taken={choice?.plan.number}
-          take={(plan: Choice['plan'] | undefined) =>
-            setChoice(plan && { plan, madeEpochMs: quotes.response.madeEpochMs })
-          }
+          take={(plan) => setChoice(plan && { plan, madeEpochMs: quotes.response.madeEpochMs })}
         />
       ) : (
         draft?.prices && <PriceEstimate prices={draft.prices} isInterruptible={isInterruptible} />
@@ -322,7 +320,7 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
   return (
     <div
       class="submit"
-      onDragOver={(event: Event) => event.preventDefault()}
+      onDragOver={(event) => event.preventDefault()}
       onDrop={(event) => void drop(event)}
     >
       <PageHeader

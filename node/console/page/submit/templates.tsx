@@ -3,7 +3,7 @@
 import { useEffect, useState } from 'preact/hooks'
 import type { Template, TemplateNames } from '../../../../protocol/api/drafts.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
-import { Button, Dialog, Field } from '../shared/controls.tsx'
+import { Dialog, Field } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { asRefused, call, type Refused } from '../shared/session.ts'
@@ -115,16 +115,7 @@ export function NameDialog({
         {label}
       </button>
       {isOpen && (
-        <Dialog
-          title={label}
-          onClose={() => setOpen(false)}
-          onSubmit={submit}
-          actions={
-            <Button type="submit" kind="primary">
-              Save
-            </Button>
-          }
-        >
+        <Dialog title={label} onClose={() => setOpen(false)} onSubmit={submit} submitLabel="Save">
           <Field label="Template name">
             <Typed name="template" value={name} maxLength={60} required />
           </Field>

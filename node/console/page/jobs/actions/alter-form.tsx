@@ -2,8 +2,8 @@
 
 import { useState } from 'preact/hooks'
 import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
-import { Button, Dialog, Field, FieldGroup } from '../../shared/controls.tsx'
-import { capitalized, plain } from '../../shared/format.ts'
+import { Dialog, Field, FieldGroup } from '../../shared/controls.tsx'
+import { capitalized, jobName, plain } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
 import { linkTo } from '../../shared/route.ts'
 import { call, currentSigner, Refused } from '../../shared/session.ts'
@@ -39,14 +39,10 @@ export function AlterForm({
   }
   return (
     <Dialog
-      title={`Alter ${plain(job.name) || job.job.slice(0, 4)}`}
+      title={`Alter ${jobName(job)}`}
       onClose={close}
       onSubmit={(form) => void submit(form)}
-      actions={
-        <Button type="submit" kind="primary">
-          Alter
-        </Button>
-      }
+      submitLabel="Alter"
     >
       <p class="note">
         Empty fields are unchanged. Type <code>none</code> to remove a limit. Running tasks are not

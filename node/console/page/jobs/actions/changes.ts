@@ -15,8 +15,7 @@ import {
   type AlterableName,
 } from '../../../../../protocol/scripts/options/option-table.ts'
 import { clockText, credits } from '../../shared/format.ts'
-
-type Members = Readonly<Record<string, Value>>
+import type { Members } from '../../submit/timestamps.ts'
 
 export const changeGroups = ['Limits', 'Schedule', 'Placement', 'Name and mail'] as const
 

@@ -1,8 +1,8 @@
 // The form for the arguments of `gridnode move` and `gridnode signal`.
 
 import type { JobSummary } from '../../../../../protocol/api/jobs.ts'
-import { Button, Dialog, Field } from '../../shared/controls.tsx'
-import { plain, plural } from '../../shared/format.ts'
+import { Dialog, Field } from '../../shared/controls.tsx'
+import { jobName, plural } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
 import { actionsFor, signals } from '../available-actions.ts'
 import type { RequestOptions } from '../job-requests.ts'
@@ -11,7 +11,7 @@ import { movedText } from './move-text.ts'
 const namesMax = 10
 
 export function namesOf(jobs: readonly JobSummary[]): string {
-  const names = jobs.slice(0, namesMax).map(({ name, job }) => plain(name) || job.slice(0, 4))
+  const names = jobs.slice(0, namesMax).map(jobName)
   return `${names.join(', ')}${jobs.length > namesMax ? ' …' : ''}`
 }
 
@@ -52,11 +52,7 @@ export function RequestForm({
       title={`${label} ${what}`}
       onClose={close}
       onSubmit={submit}
-      actions={
-        <Button type="submit" kind="primary">
-          {label} {what}
-        </Button>
-      }
+      submitLabel={`${label} ${what}`}
     >
       {isMove && targets.length > 1 && <p class="note">{namesOf(targets)}</p>}
       {isMove && (

@@ -2,7 +2,7 @@
 // and text search.
 
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import type { JobDetail, TaskRow } from '../../../../../protocol/api/jobs.ts'
+import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
 import { Ago, Refusal, Typed } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
@@ -56,18 +56,12 @@ export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] 
               type="number"
               min="0"
               value={task}
-              onChange={(event: Event) =>
-                replaceRoute(link({ task: (event.target as HTMLInputElement).value }))
-              }
+              onChange={(event) => replaceRoute(link({ task: event.currentTarget.value }))}
             />
           </label>
           <TaskNow job={job} task={task} />
           {job.tasks.failed > 0 && (
-            <FailedSteps
-              job={job}
-              task={Number(task)}
-              linkOf={(to: number) => link({ task: to })}
-            />
+            <FailedSteps job={job} task={Number(task)} linkOf={(to) => link({ task: to })} />
           )}
         </div>
       )}
@@ -83,7 +77,7 @@ export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] 
           key={job.job}
           find={find}
           term={term}
-          change={(text: string) => replaceRoute(link({ find: text }))}
+          change={(text) => replaceRoute(link({ find: text }))}
         />
         <label>
           <input type="checkbox" checked={isWrapped} onChange={wrap} /> Wrap lines
@@ -147,7 +141,7 @@ function TaskNow({ job, task }: { job: JobDetail; task: string }): Rendered {
   if (error || !value) return <span />
   const [row] = value.taskRows
   if (!row) return <StateBadge state="waiting" />
-  const { state, site, startedEpochMs: at, endedEpochMs: until }: TaskRow = row
+  const { state, site, startedEpochMs: at, endedEpochMs: until } = row
   const words = describeTask(row, job.memoryMib)
   return (
     <span>
@@ -260,7 +254,7 @@ function FindBar({
           type="search"
           value={term}
           onKeyDown={press}
-          onInput={(event: Event) => change((event.target as HTMLInputElement).value)}
+          onInput={(event) => change(event.currentTarget.value)}
         />
       </label>
       {term !== '' && (

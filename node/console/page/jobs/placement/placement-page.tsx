@@ -145,7 +145,7 @@ function RoundOf({ round }: { round: Round }): Rendered {
           label={title}
           rows={round.rows}
           columns={[site, response, ...(hasBids ? [...transfer, ...offers] : []), reason]}
-          keyOf={(row: WhyRow) => row.site}
+          keyOf={(row) => row.site}
         />
         {unnamed !== '' && <p class="note">{unnamed}</p>}
       </Card>
@@ -177,12 +177,7 @@ function Policies({ round }: { round: Round }): Rendered {
     <span />
   ) : (
     <Card title={label} flush>
-      <Table
-        label={label}
-        columns={policyColumns}
-        rows={rows}
-        keyOf={({ policy }: PolicyRow) => policy}
-      />
+      <Table label={label} columns={policyColumns} rows={rows} keyOf={({ policy }) => policy} />
     </Card>
   )
 }

@@ -129,7 +129,7 @@ export function Results({ job, query }: { job: JobDetail; query: PageRoute['quer
                 : ofOne(actions)
           }
           rows={isArray || groups.length > 1 ? groups : groupsOf(files, ({ path }) => path)}
-          keyOf={(group: Group) => group.name}
+          keyOf={(group) => group.name}
         />
       </Card>
       <Uploaded job={job} files={value.files.filter(({ url }) => url !== undefined)} />
@@ -173,7 +173,7 @@ function Uploaded({ job, files }: { job: JobDetail; files: readonly ResultFile[]
           label="uploaded files"
           columns={uploadColumns}
           rows={files}
-          keyOf={(file: ResultFile) => file.path}
+          keyOf={(file) => file.path}
         />
       )}
     </>
