@@ -3,7 +3,15 @@
 
 import { useState } from 'preact/hooks'
 import type { LedgerEntryRow, LedgerSummary, OpenRow } from '../../../../protocol/api/ledger.ts'
-import { Ago, CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
+import {
+  Ago,
+  CommandFooter,
+  Money,
+  MoneyStat,
+  NameLink,
+  Table,
+  type Column,
+} from '../shared/components.tsx'
 import { age, capitalized, grouped, plain, plural, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
@@ -150,11 +158,7 @@ const columnsOf = (
     textColumn(
       'with',
       ({ site }) => site,
-      ({ site }) => (
-        <a class="name" href={linkTo(`accounts/${site}`)}>
-          {site}
-        </a>
-      ),
+      ({ site }) => <NameLink href={linkTo(`accounts/${site}`)} name={site} />,
     ),
   ),
   ...pairAmounts

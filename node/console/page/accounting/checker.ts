@@ -2,6 +2,7 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
+import { messageOf } from '../../../system/failure.ts'
 import type { SelfTestResult } from './ledger-check.ts'
 import type { FromPage, FromWorker } from './verify-worker.ts'
 
@@ -68,12 +69,7 @@ export function openChecker(): Checker {
         const { id, input, path, bytesMax } = data
         void inputs[input]!.read(path, bytesMax).then(
           (bytes) => post({ kind: 'read', id, bytes }),
-          (error: unknown) =>
-            post({
-              kind: 'unread',
-              id,
-              problem: error instanceof Error ? error.message : String(error),
-            }),
+          (error: unknown) => post({ kind: 'unread', id, problem: messageOf(error) }),
         )
       }
     }

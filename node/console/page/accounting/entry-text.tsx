@@ -1,7 +1,7 @@
 // Labels and table columns for ledger entries.
 
 import type { LedgerEntryRow } from '../../../../protocol/api/ledger.ts'
-import type { Column } from '../shared/components.tsx'
+import { NameLink, type Column } from '../shared/components.tsx'
 import { credits, grouped } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
@@ -9,9 +9,7 @@ import { instant } from './entry-fields.ts'
 import { entrySummary } from './entry-summary.ts'
 
 const kindLink = ({ index, kind }: LedgerEntryRow): Rendered => (
-  <a class="name" href={linkTo(`ledger/${index}`)}>
-    {kind}
-  </a>
+  <NameLink href={linkTo(`ledger/${index}`)} name={kind} />
 )
 
 export const toText = ({ to }: LedgerEntryRow): string => (to === '*' || to === '' ? 'all' : to)

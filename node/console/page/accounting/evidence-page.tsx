@@ -2,7 +2,7 @@
 // side.
 
 import type { EvidenceRow } from '../../../../protocol/api/evidence.ts'
-import { Command, CommandFooter, Table, type Column } from '../shared/components.tsx'
+import { Command, CommandFooter, NameLink, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { capitalized, message, plain, sentence } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -44,11 +44,7 @@ export function Evidence({ place }: PageProps): Rendered {
 const columns: readonly Column<EvidenceRow>[] = [
   {
     title: 'Site',
-    cell: ({ id, accused }) => (
-      <a class="name" href={linkTo(`ledger/evidence/${id}`)}>
-        {accused}
-      </a>
-    ),
+    cell: ({ id, accused }) => <NameLink href={linkTo(`ledger/evidence/${id}`)} name={accused} />,
   },
   { title: 'Violation', wide: true, cell: ({ what }) => message(what) },
   { title: 'Detected by', cell: ({ from }) => from || 'this site' },

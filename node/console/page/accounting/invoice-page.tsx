@@ -18,7 +18,7 @@ import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protocol/base/months.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
-import { ActionMenu, Button, LinkButton } from '../shared/controls.tsx'
+import { ActionMenu, CsvButton, LinkButton } from '../shared/controls.tsx'
 import {
   capitalized,
   credits,
@@ -87,15 +87,12 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
           />
         )}
         {invoice && terms && (
-          <Button
+          <CsvButton
             kind="primary"
-            icon="download"
             onClick={() =>
               saveCsv(invoiceCsv(invoice, head), `invoice-${head?.number ?? them}.csv`)
             }
-          >
-            Download CSV
-          </Button>
+          />
         )}
       </PageHeader>
       <div role="status">

@@ -7,7 +7,7 @@ import { reportGroups } from '../../../../protocol/accounting/report.ts'
 import type { ReportResponse } from '../../../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
 import { CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
-import { Button } from '../shared/controls.tsx'
+import { CsvButton } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Stat, Stats } from '../shared/layout.tsx'
@@ -86,12 +86,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
     <>
       <PageHeader title="Reports" subtitle="Usage and cost by period, in credits (cr).">
         {value && value.rows.length > 0 && (
-          <Button
-            icon="download"
-            onClick={() => saveCsv(reportCsv(value), `report-${value.site}.csv`)}
-          >
-            Download CSV
-          </Button>
+          <CsvButton onClick={() => saveCsv(reportCsv(value), `report-${value.site}.csv`)} />
         )}
       </PageHeader>
       <div class="bar">

@@ -16,7 +16,7 @@ import {
   Table,
   type Column,
 } from '../shared/components.tsx'
-import { Button, LinkButton } from '../shared/controls.tsx'
+import { CsvButton, LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, lastDay, message, plain, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stats } from '../shared/layout.tsx'
@@ -55,12 +55,7 @@ export function Usage({ who }: PageProps): Rendered {
         }`}
       >
         {hasUsage && (
-          <Button
-            icon="download"
-            onClick={() => saveCsv(reportCsv(spent), `usage-${who.user}.csv`)}
-          >
-            Download CSV
-          </Button>
+          <CsvButton onClick={() => saveCsv(reportCsv(spent), `usage-${who.user}.csv`)} />
         )}
       </PageHeader>
       <Stats>

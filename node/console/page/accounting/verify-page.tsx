@@ -15,6 +15,7 @@ import type {
   VerifyReport,
 } from '../../../../protocol/accounting/verify/verify.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
+import { messageOf } from '../../../system/failure.ts'
 import { Command, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
@@ -79,7 +80,7 @@ export function Verify(): Rendered {
           seconds: (performance.now() - sinceMs) / 1_000,
         }),
       (error: unknown) => {
-        show({ kind: 'failed', problem: error instanceof Error ? error.message : String(error) })
+        show({ kind: 'failed', problem: messageOf(error) })
       },
     )
   }

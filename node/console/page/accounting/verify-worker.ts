@@ -3,6 +3,7 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
+import { messageOf } from '../../../system/failure.ts'
 import { checkLedgers, runSelfTest, type SelfTestResult } from './ledger-check.ts'
 
 /** A file read request. `input` is an index into `names`. */
@@ -52,11 +53,7 @@ page.onmessage = ({ data }) => {
       onProgress: (at) => page.postMessage({ kind: 'progress', at }),
     }).then(
       (report) => page.postMessage({ kind: 'done', report }),
-      (error: unknown) =>
-        page.postMessage({
-          kind: 'failed',
-          problem: error instanceof Error ? error.message : String(error),
-        }),
+      (error: unknown) => page.postMessage({ kind: 'failed', problem: messageOf(error) }),
     )
     return
   }

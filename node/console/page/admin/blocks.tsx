@@ -2,12 +2,13 @@
 
 import type { BlockRow } from '../../../../protocol/api/relations.ts'
 import { Table, type Column } from '../shared/components.tsx'
-import { Button, Field } from '../shared/controls.tsx'
+import { Field } from '../shared/controls.tsx'
 import { clockText, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { ErrorState } from '../shared/status.tsx'
+import { actionColumn } from './action-column.tsx'
 import { post, ReasonInput, type Action, type Ask } from './actions.tsx'
 
 const nameOf = ({ site, user }: BlockRow): string => plain(user ? `${user}@${site}` : site)
@@ -21,15 +22,7 @@ export function Blocks({ ask }: { ask: Ask }): Rendered | null {
     { title: 'User or site', cell: (row) => <b>{nameOf(row)}</b> },
     { title: 'Since', cell: ({ sinceEpochMs }) => clockText(sinceEpochMs) },
     { title: 'Reason', wide: true, cell: ({ reason }) => plain(reason) },
-    {
-      title: 'Actions',
-      plain: true,
-      cell: (row) => (
-        <Button small aria-label={`Unblock ${nameOf(row)}`} onClick={() => ask(unblock(row))}>
-          Unblock
-        </Button>
-      ),
-    },
+    actionColumn('Unblock', nameOf, (row) => ask(unblock(row)), 'secondary'),
   ]
   return (
     <Card title="Blocked" flush>

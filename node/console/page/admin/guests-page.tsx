@@ -20,6 +20,7 @@ import {
   textColumn,
 } from '../shared/sorted-table.tsx'
 import { Empty, Pending, StateBadge } from '../shared/status.tsx'
+import { actionColumn } from './action-column.tsx'
 import { ReasonInput, useActions, type Action, type Ask } from './actions.tsx'
 import { Bids } from './bids.tsx'
 import { block, Blocks } from './blocks.tsx'
@@ -138,20 +139,11 @@ function columnsOf(ask: Ask) {
       ),
     ),
     sumColumn<Row>('reserved', ({ held }) => BigInt(held)),
-    {
-      title: 'Actions',
-      plain: true,
-      cell: (row: Row) => (
-        <Button
-          small
-          kind="danger"
-          aria-label={`End ${plain(row.name)}`}
-          onClick={() => ask(isOwn(row) ? cancelOwn(row) : endGuest(row))}
-        >
-          End
-        </Button>
-      ),
-    },
+    actionColumn<Row>(
+      'End',
+      ({ name }) => plain(name),
+      (row) => ask(isOwn(row) ? cancelOwn(row) : endGuest(row)),
+    ),
   ]
 }
 

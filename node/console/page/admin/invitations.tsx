@@ -9,8 +9,8 @@ import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { call } from '../shared/session.ts'
 import { Empty, Pending } from '../shared/status.tsx'
+import { actionColumn } from './action-column.tsx'
 import { PeriodSelect, post, Secret, type Action, type Ask } from './actions.tsx'
-import { revokeColumn } from './revoke-column.tsx'
 
 const pollIntervalMs = 30_000
 
@@ -20,7 +20,8 @@ export function Invitations({ ask }: { ask: Ask }): Rendered {
     { title: 'ID', cell: ({ id }) => <code>{id}</code> },
     { title: 'Note', wide: true, cell: ({ note = '' }) => plain(note) },
     { title: 'Expires', cell: ({ expiresEpochMs }) => clockText(expiresEpochMs) },
-    revokeColumn(
+    actionColumn(
+      'Revoke',
       ({ id }) => id,
       (row) => ask(revoke(row)),
     ),

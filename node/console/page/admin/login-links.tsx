@@ -10,8 +10,8 @@ import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { call } from '../shared/session.ts'
 import { Empty, Pending } from '../shared/status.tsx'
+import { actionColumn } from './action-column.tsx'
 import { PeriodSelect, post, Secret, type Action, type Ask } from './actions.tsx'
-import { revokeColumn } from './revoke-column.tsx'
 
 const pollIntervalMs = 30_000
 
@@ -27,7 +27,8 @@ export function LoginLinks({ ask }: { ask: Ask }): Rendered {
     },
     { title: 'Created by', wide: true, cell: ({ issuedBy }) => plain(issuedBy) },
     { title: 'Expires', cell: ({ untilEpochMs }) => clockText(untilEpochMs) },
-    revokeColumn(
+    actionColumn(
+      'Revoke',
       ({ user }) => `the link for ${plain(user)}`,
       (row) => ask(revoke(row)),
     ),

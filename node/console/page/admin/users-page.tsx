@@ -3,7 +3,7 @@
 import type { ReportSumsResponse } from '../../../../protocol/api/report.ts'
 import type { UserSummary } from '../../../../protocol/api/users.ts'
 import { monthOf } from '../../../../protocol/base/months.ts'
-import { CommandFooter, Money } from '../shared/components.tsx'
+import { CommandFooter, Money, NameLink } from '../shared/components.tsx'
 import { ActionMenu, Button } from '../shared/controls.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -128,11 +128,7 @@ function columnsOf(ask: Ask) {
     textColumn<Row>(
       'user',
       ({ user }) => user,
-      ({ user }) => (
-        <a class="name" href={linkTo('users', { name: user })}>
-          {plain(user)}
-        </a>
-      ),
+      ({ user }) => <NameLink href={linkTo('users', { name: user })} name={plain(user)} />,
     ),
     countColumn<Row>('Active jobs', ({ openJobs }) => openJobs),
     numberColumn<Row>(

@@ -1,20 +1,11 @@
 // Determines which actions apply to a job in its current state.
 
 import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { jobActions } from '../../../../protocol/rules/jobs/request.ts'
 
-/** The actions defined in protocol/rules/jobs/request.ts. */
-export type JobAction =
-  | 'hold'
-  | 'release'
-  | 'alter'
-  | 'signal'
-  | 'suspend'
-  | 'resume'
-  | 'requeue'
-  | 'move'
-  | 'cancel'
+export type JobAction = Exclude<(typeof jobActions)[number], 'purge'>
 
-/** The signals defined in the same file, common ones first. */
+/** The signals defined in protocol/rules/jobs/request.ts, common ones first. */
 export const signals: readonly string[] = [
   'TERM',
   'INT',

@@ -9,7 +9,7 @@ import type { Rendered } from '../shared/html.ts'
 import { Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
 import { AlterForm } from './actions/alter-form.tsx'
-import { namesOf, RequestForm } from './actions/request-form.tsx'
+import { namesOf, RequestForm, type RequestProps } from './actions/request-form.tsx'
 import { actionsFor, type JobAction } from './available-actions.ts'
 import { sendJobRequest, type RequestOptions } from './job-requests.ts'
 
@@ -146,19 +146,7 @@ async function sendToAll(
   }
 }
 
-function Confirmation({
-  verb,
-  jobs,
-  tasks,
-  send,
-  close,
-}: {
-  verb: JobAction
-  jobs: readonly JobSummary[]
-  tasks: string | undefined
-  send: () => void
-  close: () => void
-}): Rendered {
+function Confirmation({ verb, jobs, tasks, send, close }: RequestProps<JobAction>): Rendered {
   const targets = jobs.filter((job) => jobs.length === 1 || actionsFor(job).includes(verb))
   const sum = (of: (counts: JobSummary['tasks']) => number): number =>
     targets.reduce((total, job) => total + of(job.tasks), 0)

@@ -74,13 +74,13 @@ function rangesIn(text: string): string {
   return new RegExp(`^${rangesPattern}$`).test(text) ? text : ''
 }
 
-interface Selection {
+interface TaskSelection {
   readonly chosen: string
   readonly choose: (numbers: string) => void
 }
 
 /** An input for task ranges, in command-line syntax. */
-function TaskRangeInput({ chosen, choose }: Selection): Rendered {
+function TaskRangeInput({ chosen, choose }: TaskSelection): Rendered {
   const change = (event: Event): void => {
     const input = event.target as HTMLInputElement
     if (input.reportValidity()) choose(input.value)
@@ -117,7 +117,7 @@ function FirstRows({ job }: { job: JobDetail }): Rendered | null {
   )
 }
 
-function MapOf({ job, chosen, choose }: Selection & { job: JobDetail }): Rendered {
+function MapOf({ job, chosen, choose }: TaskSelection & { job: JobDetail }): Rendered {
   const { value } = useResponse('GET /v1/view/jobs/:id/map', {
     id: job.job,
     query: { fields: fieldsMax },

@@ -5,8 +5,8 @@ import type { JobsPage } from '../../../../protocol/api/console.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../../../protocol/api/route-request.ts'
 import { Command, Table, type Column, type Order } from '../shared/components.tsx'
-import { Button, LinkButton } from '../shared/controls.tsx'
-import { grouped, jobName, plain, plural } from '../shared/format.ts'
+import { Button, CsvButton, LinkButton } from '../shared/controls.tsx'
+import { grouped, jobName, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Tabs } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
@@ -139,15 +139,12 @@ export function Jobs({
         )}
         {rows && rows.length > 0 && (
           <>
-            <Button
+            <CsvButton
               small
-              icon="download"
               onClick={() =>
                 void download(downloadOf('GET /v1/view/jobs/csv', { query: which }), 'jobs.csv')
               }
-            >
-              Download CSV
-            </Button>
+            />
             {chooser}
           </>
         )}

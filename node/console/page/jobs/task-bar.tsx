@@ -1,7 +1,7 @@
 // Shows a job's progress in a table row, as task counts and a short bar.
 
 import type { TaskCounts } from '../../../../protocol/api/jobs.ts'
-import { grouped, signs } from '../shared/format.ts'
+import { grouped } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 
 const width = 80
@@ -39,9 +39,7 @@ export function TaskBar({ tasks }: { tasks: TaskCounts }): Rendered {
       {failed > 0 && (
         <>
           {' '}
-          <span class="failed">
-            {grouped(failed)} {signs.failed}
-          </span>
+          <span class="failed">{grouped(failed)} ✕</span>
         </>
       )}
     </>

@@ -3,13 +3,24 @@
 
 import { useRef } from 'preact/hooks'
 import type { TaskMap } from '../../../../protocol/api/console.ts'
-import { plural, signs } from '../shared/format.ts'
+import { plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 
-/** States without a symbol (filled for done, empty for waiting), so that other states stand out. */
-const unsigned: readonly string[] = ['done', 'waiting']
-
 type Field = TaskMap['fields'][number]
+
+/**
+ * State symbols, so that no state is indicated by color alone. Done is filled and waiting is empty,
+ * so that other states stand out.
+ */
+const signs: Readonly<Record<Field['state'], string>> = {
+  waiting: '',
+  queued: '…',
+  running: '▶',
+  returning: '↩',
+  done: '',
+  failed: '✕',
+  cancelled: '○',
+}
 
 /** @param chosen the task ranges of the selected cell */
 export function TaskFields({
@@ -63,7 +74,7 @@ export function TaskFields({
             tabIndex={index === current ? 0 : -1}
             onClick={() => choose(field.tasks === chosen ? '' : field.tasks)}
           >
-            {unsigned.includes(field.state) ? '' : signs[field.state]}
+            {signs[field.state]}
           </button>
         ))}
       </div>

@@ -6,7 +6,7 @@ import type { JobSummary, OfferRow } from '../../../../protocol/api/jobs.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { reasonText } from '../jobs/job-state.ts'
 import { TaskBar } from '../jobs/task-bar.tsx'
-import { Ago, JobLink, Money, Table, type Column } from '../shared/components.tsx'
+import { Ago, JobLink, Money, NameLink, Table, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, plain, plural, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -81,7 +81,6 @@ export function Overview({ who }: PageProps): Rendered {
 
 function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   const { value: money } = useResponse('GET /v1/view/money')
-
   const allowance = money?.allowances.find(({ left }) => left !== undefined)
   const jobs = (kind: keyof typeof counts) => ({
     value: grouped(counts[kind]),
@@ -190,9 +189,7 @@ function SiteLoad({ offer }: { offer: OfferRow }): Rendered {
   const { site, coresTotal, coresFree } = offer
   return (
     <li>
-      <a class="name" href={linkTo(`sites/${site}`)}>
-        {site}
-      </a>{' '}
+      <NameLink href={linkTo(`sites/${site}`)} name={site} />{' '}
       {unavailableReason(offer) ? (
         <AvailabilityBadge offer={offer} />
       ) : (

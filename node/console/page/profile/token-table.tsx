@@ -3,8 +3,8 @@
 import type { Value } from '../../../../protocol/api/drafts.ts'
 import type { KeyResponses, TokenRow } from '../../../../protocol/api/tokens.ts'
 import type { TokenScope } from '../../../../protocol/rules/jobs/users/token.ts'
+import { actionColumn } from '../admin/action-column.tsx'
 import type { Action, Ask } from '../admin/actions.tsx'
-import { revokeColumn } from '../admin/revoke-column.tsx'
 import { Table, type Column } from '../shared/components.tsx'
 import { clockText, grouped, hundredths, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -33,7 +33,8 @@ export function TokenTable({
   ask: Ask
   ownActions?: (row: TokenRow) => Rendered
 }): Rendered {
-  const actions = revokeColumn<TokenRow>(
+  const actions = actionColumn<TokenRow>(
+    'Revoke',
     ({ name }) => name,
     (row) => ask(revoke(row)),
   )

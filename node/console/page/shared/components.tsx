@@ -2,7 +2,7 @@
 
 import type { ComponentProps, InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { age, credits, fullDate, hundredths, jobName, message, plain } from './format.ts'
+import { age, credits, fullDate, hundredths, jobName, message } from './format.ts'
 import type { Inside, Rendered } from './html.ts'
 import { Stat } from './layout.tsx'
 import { isExact } from './preferences.ts'
@@ -218,11 +218,16 @@ function SortLink({
   )
 }
 
-/** Links to a job by its name, or by the start of its id if it has none. */
-export function JobLink({ job, name }: { job: string; name: string }): Rendered {
+/** Links to the page of a row or list item by its name. */
+export function NameLink({ href, name }: { href: string; name: string }): Rendered {
   return (
-    <a class="name" href={linkTo(`jobs/${job}`)}>
-      {jobName({ job, name })}
+    <a class="name" href={href}>
+      {name}
     </a>
   )
+}
+
+/** Links to a job by its name, or by the start of its id if it has none. */
+export function JobLink({ job, name }: { job: string; name: string }): Rendered {
+  return <NameLink href={linkTo(`jobs/${job}`)} name={jobName({ job, name })} />
 }

@@ -46,6 +46,16 @@ export function LinkButton({
   )
 }
 
+export function CsvButton(
+  props: Pick<ButtonStyle, 'kind' | 'small'> & { onClick: () => void },
+): Rendered {
+  return (
+    <Button icon="download" {...props}>
+      Download CSV
+    </Button>
+  )
+}
+
 export interface MenuItem {
   readonly label: string
   readonly onSelect: () => void

@@ -8,22 +8,6 @@ export type State = JobStateName | TaskRow['state']
 /** Selects the colors of a badge, banner, figure or progress bar. */
 export type Tone = 'neutral' | 'good' | 'bad' | 'warn' | 'busy'
 
-/** State symbols, so that no state is indicated by color alone. */
-export const signs: Readonly<Record<State, string>> = {
-  waiting: '…',
-  held: '‖',
-  auctioning: '⚖',
-  active: '▶',
-  running: '▶',
-  suspended: '‖',
-  queued: '…',
-  returning: '↩',
-  done: '✓',
-  failed: '✕',
-  cancelled: '○',
-  expired: '⌛',
-}
-
 let isExact = false
 
 /** Enables or disables exact values: unrounded amounts and full timestamps. */

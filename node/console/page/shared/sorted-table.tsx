@@ -2,7 +2,7 @@
 // the URL, so a page can have only one such table.
 
 import { Money, Table, type Column } from './components.tsx'
-import { Button } from './controls.tsx'
+import { CsvButton } from './controls.tsx'
 import { capitalized, grouped } from './format.ts'
 import type { Rendered } from './html.ts'
 import { linkTo, useRoute } from './route.ts'
@@ -58,13 +58,7 @@ export function SortedTable<Row>({
         )}
         {skip > 0 && <a href={link(by, Math.max(0, skip - rowsShown))}>Previous</a>}
         {end < all.length && <a href={link(by, end)}>Next</a>}
-        <Button
-          small
-          icon="download"
-          onClick={() => saveCsv(csv ? csv(all) : rowsCsv(all, columns), file)}
-        >
-          Download CSV
-        </Button>
+        <CsvButton small onClick={() => saveCsv(csv ? csv(all) : rowsCsv(all, columns), file)} />
       </p>
     </>
   )

@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks'
 import type { ActRow } from '../../../../protocol/api/console.ts'
 import { CommandFooter, Table, type Column } from '../shared/components.tsx'
-import { Button, LinkButton } from '../shared/controls.tsx'
+import { CsvButton, LinkButton } from '../shared/controls.tsx'
 import { fullDate, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
@@ -38,11 +38,7 @@ export function Acts({ place: { query } }: PageProps): Rendered {
         title="Audit log"
         subtitle="Site-wide administrative actions, retained for 400 days."
       >
-        {value.rows.length > 0 && (
-          <Button icon="download" onClick={save}>
-            Download CSV
-          </Button>
-        )}
+        {value.rows.length > 0 && <CsvButton onClick={save} />}
       </PageHeader>
       {downloadError && (
         <ErrorState title="Could not download the audit log" error={downloadError} retry={save} />

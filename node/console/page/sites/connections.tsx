@@ -4,7 +4,7 @@
 import type { FailoverStatus, NetworkStatus } from '../../../../protocol/api/health.ts'
 import type { PeerRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import { Table, type Column } from '../shared/components.tsx'
+import { NameLink, Table, type Column } from '../shared/components.tsx'
 import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details } from '../shared/layout.tsx'
@@ -59,11 +59,7 @@ export function PeerRoutes({ peers }: { peers: readonly PeerRow[] }): Rendered {
 const columns: readonly Column<PeerRow>[] = [
   {
     title: 'Site',
-    cell: ({ site }) => (
-      <a class="name" href={linkTo(`sites/${site}`)}>
-        {site}
-      </a>
-    ),
+    cell: ({ site }) => <NameLink href={linkTo(`sites/${site}`)} name={site} />,
   },
   { title: 'State', cell: ({ state }) => <LinkBadge state={state} /> },
   { title: 'Route', cell: routeText },

@@ -1,7 +1,7 @@
 // The Federation page: the other sites as a map and as a table.
 
 import type { PeerRow } from '../../../../protocol/api/jobs.ts'
-import { CommandFooter, Money, MoneyStat } from '../shared/components.tsx'
+import { CommandFooter, Money, MoneyStat, NameLink } from '../shared/components.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
@@ -46,7 +46,6 @@ export function Federation(): Rendered {
   const rows = federationRows({ peers, offers, pairs: ledger.pairs, trade: trade?.rows ?? [] })
   const count = (state: PeerRow['state']): number =>
     rows.filter(({ peer }) => peer.state === state).length
-
   return (
     <>
       <PageHeader
@@ -201,11 +200,7 @@ const columns: readonly SortedColumn<FederationRow>[] = [
   textColumn(
     'site',
     ({ site }) => site,
-    ({ site }) => (
-      <a class="name" href={linkTo(`accounts/${site}`)}>
-        {site}
-      </a>
-    ),
+    ({ site }) => <NameLink href={linkTo(`accounts/${site}`)} name={site} />,
   ),
   textColumn(
     'link',

@@ -5,7 +5,7 @@ import type { HistoryPoint, MarketResponse, TariffRow } from '../../../../protoc
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
 import { CommandFooter, Money, Table, type Column } from '../shared/components.tsx'
-import { Button } from '../shared/controls.tsx'
+import { Button, CsvButton } from '../shared/controls.tsx'
 import { clockText, fullDate, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Tabs } from '../shared/layout.tsx'
@@ -119,11 +119,7 @@ function Market({
   return (
     <>
       <PageHeader title="History" subtitle="Prices and load, recorded every five minutes.">
-        {value && (
-          <Button icon="download" onClick={() => saveCsv(marketCsv(value, us), file)}>
-            Download CSV
-          </Button>
-        )}
+        {value && <CsvButton onClick={() => saveCsv(marketCsv(value, us), file)} />}
       </PageHeader>
       <Tabs
         label="period"

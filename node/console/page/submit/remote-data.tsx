@@ -34,7 +34,6 @@ export function RemoteData({
   useLayoutEffect(() => {
     urls.current!.value = typed.join('\n')
   }, [typed.join('\n')])
-
   const errorOf = (option: string): string => plain(draft?.wrong[option] ?? '')
   return (
     <>

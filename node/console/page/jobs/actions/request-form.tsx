@@ -15,19 +15,21 @@ export function namesOf(jobs: readonly JobSummary[]): string {
   return `${names.join(', ')}${jobs.length > namesMax ? ' …' : ''}`
 }
 
+export interface RequestProps<Verb> {
+  readonly verb: Verb
+  readonly jobs: readonly JobSummary[]
+  readonly tasks: string | undefined
+  readonly send: (options?: RequestOptions) => void
+  readonly close: () => void
+}
+
 export function RequestForm({
   verb,
   jobs,
   tasks,
   send,
   close,
-}: {
-  verb: 'move' | 'signal'
-  jobs: readonly JobSummary[]
-  tasks: string | undefined
-  send: (options: RequestOptions) => void
-  close: () => void
-}): Rendered {
+}: RequestProps<'move' | 'signal'>): Rendered {
   const isMove = verb === 'move'
   const label = isMove ? 'Move' : 'Signal'
   const targets = jobs.filter((job) => actionsFor(job).includes('move'))
