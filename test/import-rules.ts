@@ -146,7 +146,14 @@ export function importViolations(path: string, source: string): string[] {
 const sides: Readonly<Record<string, readonly string[]>> = {
   protocol: ['protocol/'],
   node: ['protocol/', 'node/'],
-  cli: ['protocol/', 'cli/', 'node/web/', 'node/system/parallel.ts', 'node/system/bounded-map.ts'],
+  cli: [
+    'protocol/',
+    'cli/',
+    'node/web/',
+    'node/system/parallel.ts',
+    'node/system/bounded-map.ts',
+    'node/system/local-zone.ts',
+  ],
 }
 
 function relativeProblem(path: string, one: Import): string | undefined {

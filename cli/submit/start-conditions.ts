@@ -1,6 +1,7 @@
 // Resolves a job's start conditions for the command line, with the local time zone and the jobs that
 // the daemon lists.
 
+import { localZone } from '../../node/system/local-zone.ts'
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { isPattern } from '../../protocol/base/name-pattern.ts'
@@ -10,26 +11,15 @@ import {
   type JobLookup,
 } from '../../protocol/scripts/dependencies.ts'
 import type { ResolvedDependencies } from '../../protocol/scripts/job-document.ts'
-import { epochMsOf, type SubmitterClock, type TimeZone } from '../../protocol/scripts/job-times.ts'
+import { epochMsOf, type SubmitterClock } from '../../protocol/scripts/job-times.ts'
 import type { BeginOption, DependenciesOption } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure, usageFailure } from '../base/failure.ts'
 import { openUser } from '../base/user-key.ts'
 import { allJobs } from '../jobs/job-filter.ts'
 
-const zone: TimeZone = {
-  localTimeOf(epochMs) {
-    const date = new Date(epochMs)
-    const [year, month, day] = [date.getFullYear(), date.getMonth() + 1, date.getDate()]
-    const [hour, minute, second] = [date.getHours(), date.getMinutes(), date.getSeconds()]
-    return { year, month, day, hour, minute, second }
-  },
-  epochMsOf: ({ year, month, day, hour, minute, second }) =>
-    new Date(year, month - 1, day, hour, minute, second).getTime(),
-}
-
 export function localClock(nowEpochMs: number): SubmitterClock {
-  return { nowEpochMs, zone }
+  return { nowEpochMs, zone: localZone }
 }
 
 export function beginEpochMs(

@@ -3,7 +3,7 @@
 
 import type { ResubmissionResponse, DraftResponse } from '../../../../protocol/api/drafts.ts'
 import type { DraftBody } from '../../../../protocol/api/request-bodies.ts'
-import type { TimeZone } from '../../../../protocol/scripts/job-times.ts'
+import { localZone } from '../../../system/local-zone.ts'
 import { plain } from '../shared/format.ts'
 
 export interface DraftText {
@@ -96,17 +96,6 @@ export function draftBody({ script, fileName, args, options, again }: DraftText)
     args,
     options: optionList(options),
     ...(again?.hasData && { earlier: again.job }),
-    now: browserZone.localTimeOf(Date.now()),
+    now: localZone.localTimeOf(Date.now()),
   }
-}
-
-export const browserZone: TimeZone = {
-  localTimeOf(epochMs) {
-    const date = new Date(epochMs)
-    const [year, month, day] = [date.getFullYear(), date.getMonth() + 1, date.getDate()]
-    const [hour, minute, second] = [date.getHours(), date.getMinutes(), date.getSeconds()]
-    return { year, month, day, hour, minute, second }
-  },
-  epochMsOf: ({ year, month, day, hour, minute, second }) =>
-    new Date(year, month - 1, day, hour, minute, second).getTime(),
 }

@@ -3,8 +3,8 @@
 import type { DraftJob, LocalTime, Value } from '../../../../protocol/api/drafts.ts'
 import { epochMsOf, timeConstraints } from '../../../../protocol/scripts/job-times.ts'
 import type { BeginOption } from '../../../../protocol/scripts/options/job-options.ts'
+import { localZone } from '../../../system/local-zone.ts'
 import { Refused } from '../shared/session.ts'
-import { browserZone } from './parsed-draft.ts'
 
 export type Members = Readonly<Record<string, Value>>
 
@@ -14,7 +14,7 @@ export function withTimestamps(
   now: number,
 ): { readonly document: Members; readonly wishes: Members } {
   const { begin_ms: begin, deadline_ms: deadline, start_by_ms: startBy } = moments
-  const clock = { nowEpochMs: now, zone: browserZone }
+  const clock = { nowEpochMs: now, zone: localZone }
   const times = timeConstraints(
     {
       ...(deadline && { deadline: optionOf(deadline) }),
