@@ -28,7 +28,7 @@ import { buildBilling } from './billing.ts'
 import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
 import { buildData, dataIssues, type DataConfig } from './data.ts'
 import type { FailoverConfig } from './failover.ts'
-import { describe, isTable, type ListenAddress, type Machine } from './fields.ts'
+import { describe, isTable, type Issues, type ListenAddress, type Machine } from './fields.ts'
 import type { PlatformConfig } from './platform.ts'
 import { buildPolling, type Polling } from './polling.ts'
 import { buildGuests, buildPrices, priceIssues } from './prices.ts'
@@ -238,7 +238,7 @@ export function parseConfig(text: string, file: string, machine: Machine): Confi
     for (const [path, message] of contradictions(decoded.output)) addIssue(path, message)
   }
   if (issues.length > 0) {
-    issues.sort((left, validKinds) => left.line - validKinds.line)
+    issues.sort((a, b) => a.line - b.line)
     throw new ConfigProblem(file, issues)
   }
   return build((decoded as { output: ConfigRead }).output)
@@ -267,11 +267,7 @@ function messageFor(issue: v.BaseIssue<unknown>, path: readonly string[]): strin
 }
 
 /** Yields every key that no schema defines, with a suggested correction. */
-function* unknownKeys(
-  tree: Record<string, unknown>,
-  kind: unknown,
-  machine: Machine,
-): Iterable<readonly [readonly string[], string]> {
+function* unknownKeys(tree: Record<string, unknown>, kind: unknown, machine: Machine): Issues {
   const keysOf = (section: string): readonly string[] | undefined => {
     if (section === 'scheduler') return schedulerKeys(kind, machine)
     const schema = sections[section as keyof typeof sections]
@@ -309,7 +305,7 @@ function suggestion(name: string, candidates: readonly string[]): string {
 }
 
 /** Yields errors for values that are valid individually but conflict with each other. */
-function* contradictions(read: ConfigRead): Iterable<readonly [readonly string[], string]> {
+function* contradictions(read: ConfigRead): Issues {
   const { window, bid_validity, offer_heartbeat, offer_validity } = read.market
   if (bid_validity * 1_000 <= window) {
     const why = "must be longer than market.window, or this site's bids expire before they can win"

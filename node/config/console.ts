@@ -90,7 +90,7 @@ export function* consoleIssues({
   console: { listen, url },
 }: {
   readonly console: ConsoleRead
-}): Iterable<readonly [readonly string[], string]> {
+}): fields.Issues {
   if (listen === 'off' || url !== '' || /^(127\.|::1$)/.test(listen.host)) return
   yield [
     ['console', 'listen'],

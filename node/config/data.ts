@@ -220,7 +220,7 @@ export function dataRulesOf({ from, datasets }: DataConfig): DataRules {
 }
 
 /** Yields the errors that the schemas of individual keys cannot detect. */
-export function* dataIssues(read: DataRead): Iterable<readonly [readonly string[], string]> {
+export function* dataIssues(read: DataRead): fields.Issues {
   const rules = dataRulesOf(buildData(read))
   if (rules.from.length > originsMax) {
     yield [['data', 'from'], `expected at most ${originsMax} origins, got ${rules.from.length}`]

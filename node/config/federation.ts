@@ -1,5 +1,6 @@
 // The keys of [scheduler] for a gateway site, whose scheduler is another federation.
 
+import type * as v from 'valibot'
 import type { FederationConfig } from '../scheduler/federation/driver.ts'
 import * as fields from './fields.ts'
 import { key, optionalKey } from './fields.ts'
@@ -46,13 +47,9 @@ export const federationKeys = {
   ),
 }
 
-export interface FederationRead {
-  readonly token_file?: string
-  readonly require?: string
-  readonly task_budget?: bigint
-  readonly core_hour_max?: bigint | undefined
-  readonly start_within?: number
-}
+export type FederationRead = Partial<
+  v.InferOutput<v.ObjectSchema<typeof federationKeys, undefined>>
+>
 
 export function buildGatewaySite(read: FederationRead, speedPermille: number): GatewaySiteConfig {
   const driver = {

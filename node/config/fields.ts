@@ -11,14 +11,19 @@ import {
   formatBytes,
   formatCredits,
   formatDuration,
+  microcredits,
   parseBytes,
   parseCredits,
   parseDurationSeconds,
+  zeroMicrocredits,
   type Microcredits,
 } from '../../protocol/base/units.ts'
 import { isRecord } from '../system/decoding.ts'
 
 export type Field<T> = v.GenericSchema<unknown, T>
+
+/** Errors that the schema of a single key cannot detect. */
+export type Issues = Iterable<readonly [path: readonly string[], message: string]>
 
 /** Documentation of a key, for the reference and the file that init writes. */
 export interface KeyNotes {
@@ -120,6 +125,19 @@ function inRange<T extends number | bigint>(value: T, min: T, max: T): T | undef
   return value >= min && value <= max ? value : undefined
 }
 
+/** A string with a unit, whose value must be in `range`. */
+function quantity<T extends number | bigint>(
+  parse: (text: string) => T | undefined,
+  range: { readonly min: T; readonly max: T },
+  { expected, takes }: { readonly expected: string; readonly takes: string },
+): Field<T> {
+  const read = (input: unknown): T | undefined => {
+    const value = typeof input === 'string' ? parse(input) : undefined
+    return value === undefined ? undefined : inRange(value, range.min, range.max)
+  }
+  return field(expected, read, takes)
+}
+
 export function siteName(): Field<SiteName> {
   return textAs(
     'a name of lower-case letters, digits, - and ., such as "site-a.example"',
@@ -129,15 +147,13 @@ export function siteName(): Field<SiteName> {
 
 /** A site name, or '' for none. */
 export function siteNameOrNone(): Field<SiteName | ''> {
-  return field('a site name such as "c.example", or "" for none', (input) =>
-    input === '' ? '' : typeof input === 'string' ? parseSiteName(input) : undefined,
+  return textAs('a site name such as "c.example", or "" for none', (input) =>
+    input === '' ? '' : parseSiteName(input),
   )
 }
 
 export function text(expected: string, pattern: RegExp): Field<string> {
-  return field(expected, (input) =>
-    typeof input === 'string' && pattern.test(input) ? input : undefined,
-  )
+  return textAs(expected, (input) => (pattern.test(input) ? input : undefined))
 }
 
 /** A value that is written as a string and converted by `parse`. */
@@ -179,30 +195,21 @@ export function permille(range: { readonly min: number; readonly max: number }):
 }
 
 export function seconds(range: { readonly min: number; readonly max: number }): Field<number> {
-  const bounds = `${formatDuration(range.min)} to ${formatDuration(range.max)}`
-  return field(
-    `a duration with a unit, such as "10m" or "1h30m", from ${bounds}`,
-    (input) => {
-      const value = typeof input === 'string' ? parseDurationSeconds(input) : undefined
-      return value === undefined ? undefined : inRange(value, range.min, range.max)
-    },
-    bounds,
-  )
+  const takes = `${formatDuration(range.min)} to ${formatDuration(range.max)}`
+  const expected = `a duration with a unit, such as "10m" or "1h30m", from ${takes}`
+  return quantity(parseDurationSeconds, range, { expected, takes })
 }
 
 export function milliseconds(range: { readonly min: number; readonly max: number }): Field<number> {
-  const bounds = `${formatMilliseconds(range.min)} to ${formatMilliseconds(range.max)}`
-  return field(
-    `a duration with a unit, such as "500ms" or "2s", from ${bounds}`,
-    (input) => {
-      if (typeof input !== 'string') return undefined
-      const short = /^([0-9]{1,9})\s*ms$/.exec(input.trim())
-      const whole = parseDurationSeconds(input)
-      const value = short ? Number(short[1]) : whole === undefined ? undefined : whole * 1_000
-      return value === undefined ? undefined : inRange(value, range.min, range.max)
-    },
-    bounds,
-  )
+  const takes = `${formatMilliseconds(range.min)} to ${formatMilliseconds(range.max)}`
+  const expected = `a duration with a unit, such as "500ms" or "2s", from ${takes}`
+  return quantity(parseMilliseconds, range, { expected, takes })
+}
+
+function parseMilliseconds(text: string): number | undefined {
+  const short = /^([0-9]{1,9})\s*ms$/.exec(text.trim())
+  const whole = parseDurationSeconds(text)
+  return short ? Number(short[1]) : whole === undefined ? undefined : whole * 1_000
 }
 
 function formatMilliseconds(value: number): string {
@@ -210,32 +217,19 @@ function formatMilliseconds(value: number): string {
 }
 
 export function bytes(range: { readonly min: number; readonly max: number }): Field<number> {
-  const bounds = `${formatBytes(range.min)} to ${formatBytes(range.max)}`
-  return field(
-    `a size with a unit, such as "4GiB", from ${bounds}`,
-    (input) => {
-      const value = typeof input === 'string' ? parseBytes(input) : undefined
-      return value === undefined ? undefined : inRange(value, range.min, range.max)
-    },
-    bounds,
-  )
+  const takes = `${formatBytes(range.min)} to ${formatBytes(range.max)}`
+  const expected = `a size with a unit, such as "4GiB", from ${takes}`
+  return quantity(parseBytes, range, { expected, takes })
 }
 
 /**
  * An amount of credits. The unit is required, so that credits are not confused with microcredits.
  */
 export function credits(max: bigint): Field<Microcredits> {
-  return field(
-    `an amount such as "12.5 cr", at most ${formatCredits(max)}`,
-    (input) => {
-      if (typeof input !== 'string' || !/cr(edits?)?\s*$/.test(input)) return undefined
-      const value = parseCredits(input)
-      return value === undefined
-        ? undefined
-        : inRange(value, 0n as Microcredits, max as Microcredits)
-    },
-    'an amount',
-  )
+  const parse = (text: string) => (/cr(edits?)?\s*$/.test(text) ? parseCredits(text) : undefined)
+  const expected = `an amount such as "12.5 cr", at most ${formatCredits(max)}`
+  const range = { min: zeroMicrocredits, max: microcredits(max) }
+  return quantity(parse, range, { expected, takes: 'an amount' })
 }
 
 /** A socket's file mode: access for the owner and optionally the group, never for others. */

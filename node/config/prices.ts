@@ -225,7 +225,7 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
 }
 
 /** Yields the price list errors that the schemas of individual keys cannot detect. */
-export function* priceIssues(read: PricesRead): Iterable<readonly [readonly string[], string]> {
+export function* priceIssues(read: PricesRead): fields.Issues {
   const { rows, hoursPerRow, homesPerRow, bytes } = priceLimits
   const { title, hasQueues, allowsInterruptible } = traitsOf(read.scheduler.kind ?? 'embedded')
   for (const [name, row] of read.price) {

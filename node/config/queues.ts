@@ -209,10 +209,7 @@ export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | u
 }
 
 /** Yields an error if the default queue is not defined. */
-export function* queueIssues({
-  queues,
-  queue,
-}: QueuesRead): Iterable<readonly [readonly string[], string]> {
+export function* queueIssues({ queues, queue }: QueuesRead): fields.Issues {
   if (queue.length === 0 || queue.some(([name]) => name === queues.default)) return
   const names = queue.map(([name]) => name).join(', ')
   yield [['queues', 'default'], `expected one of the queues (${names}), got ${queues.default}`]

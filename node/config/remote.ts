@@ -80,7 +80,7 @@ export function* gatewayIssues({
   api,
 }: {
   readonly api: Pick<ApiConfig, 'remote' | 'shared'>
-}): Iterable<readonly [readonly string[], string]> {
+}): fields.Issues {
   if (api.shared === '' || api.remote) return
   yield [['api', 'shared'], 'requires api.remote = true, because login nodes use the gateway']
 }

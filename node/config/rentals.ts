@@ -65,7 +65,7 @@ export function* rentalIssues({
   rentals,
   price,
   scheduler: { kind = 'embedded' },
-}: RentalsRead & PricesRead): Iterable<readonly [readonly string[], string]> {
+}: RentalsRead & PricesRead): fields.Issues {
   if (rentals.soonest >= rentals.ahead) {
     const [soonest, ahead] = [rentals.soonest, rentals.ahead].map(formatDuration)
     yield [['rentals', 'ahead'], `expected more than rentals.soonest (${soonest}), got ${ahead}`]

@@ -109,7 +109,7 @@ export function* signOnIssues({
 }: {
   readonly sign_on: SignOnRead
   readonly console: { readonly url: string }
-}): Iterable<readonly [readonly string[], string]> {
+}): fields.Issues {
   const { method, users, admins, auditors } = read
   if (method === 'off') return
   const path = ['sign_on', 'method']

@@ -29,11 +29,11 @@ export function tomlLines(text: string): TomlLines {
   for (const statement of statements(text)) {
     const header = /^\[\[?(.*?)\]?\]\s*(#.*)?$/s.exec(statement.text)
     if (header && !isAssignment(statement.text)) {
-      table = keyPath(header[1] ?? '').path
+      table = keyPath(header[1] ?? '')
       note(table, statement.line)
       lines.set(JSON.stringify(table), statement.line)
     } else {
-      note([...table, ...keyPath(statement.text).path], statement.line)
+      note([...table, ...keyPath(statement.text)], statement.line)
     }
   }
   return {
@@ -66,15 +66,15 @@ function isAssignment(text: string): boolean {
 }
 
 /** Parses the dotted key at the start of `text`, with bare, "basic" or 'literal' parts. */
-function keyPath(text: string): { path: string[] } {
+function keyPath(text: string): string[] {
   const path: string[] = []
   let rest = text.trimStart()
   for (;;) {
     const part = /^(?:"((?:[^"\\]|\\.)*)"|'([^']*)'|([A-Za-z0-9_-]+))\s*/.exec(rest)
-    if (!part) return { path }
+    if (!part) return path
     path.push(part[1] !== undefined ? unescape(part[1]) : (part[2] ?? part[3] ?? ''))
     rest = rest.slice(part[0].length)
-    if (!rest.startsWith('.') || path.length === keyPartsMax) return { path }
+    if (!rest.startsWith('.') || path.length === keyPartsMax) return path
     rest = rest.slice(1).trimStart()
   }
 }

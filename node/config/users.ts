@@ -153,9 +153,7 @@ export function buildUsers({ people, person, project }: UsersRead): UsersRules |
  * Yields errors in shared projects. A slice is a fixed amount granted by the authority, so a shared
  * allowance is always a hard limit.
  */
-export function* projectIssues({
-  project,
-}: UsersRead): Iterable<readonly [readonly string[], string]> {
+export function* projectIssues({ project }: UsersRead): fields.Issues {
   for (const [name, read] of project) {
     const { people, beyond, of } = read
     for (const key of of === undefined ? [] : (['gets', 'each', 'over'] as const)) {
