@@ -41,14 +41,7 @@ export function creditFamilies(facts: CreditFacts): Family[] {
   ]
   const used = (direction: 'given' | 'received'): Sample[] =>
     each(
-      ({ site: name }) => {
-        const site = name as SiteName
-        const part =
-          direction === 'given'
-            ? creditUsed(tables, self.site, site)
-            : creditUsed(tables, site, self.site)
-        return Number(part ?? 0n) / 1000
-      },
+      (row) => Number(creditUsed(facts, row, direction) ?? 0n) / 1000,
       (values) => Math.max(...values),
     ).map((sample) => ({ ...sample, labels: { ...sample.labels, direction } }))
   return [

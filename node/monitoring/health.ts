@@ -11,7 +11,6 @@ import {
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { timeText } from '../../protocol/base/iso-time.ts'
-import type { Tables } from '../../protocol/base/tables.ts'
 import { formatCredits, formatDuration, hourMs, minuteMs } from '../../protocol/base/units.ts'
 import { isFrozen } from '../../protocol/machine/ledger/evidence.ts'
 import { alarmText } from '../../protocol/machine/links/quarantine.ts'
@@ -434,10 +433,12 @@ function checkEvidence({ tables, self }: CheckInput, isOwn: boolean): Found | un
 
 /** Returns the part of a credit limit that is owed or reserved, in thousandths. */
 export function creditUsed(
-  tables: Tables,
-  creditor: SiteName,
-  debtor: SiteName,
+  { tables, self }: Pick<HealthFacts, 'tables' | 'self'>,
+  peer: PeerRow,
+  direction: 'received' | 'given',
 ): bigint | undefined {
+  const site = peer.site as SiteName
+  const [creditor, debtor] = direction === 'given' ? [self.site, site] : [site, self.site]
   const view = viewOf(tables)
   const limit = creditLimit(view, creditor, debtor)
   if (limit <= 0n) return undefined
@@ -445,18 +446,11 @@ export function creditUsed(
   return used > 0n ? (used * 1000n) / limit : 0n
 }
 
-function checkCredit(
-  { tables, self, peers }: CheckInput,
-  direction: 'received' | 'given',
-): Found | undefined {
-  const near = peers
-    .flatMap(({ site: name }) => {
-      const site = name as SiteName
-      const used =
-        direction === 'given'
-          ? creditUsed(tables, self.site, site)
-          : creditUsed(tables, site, self.site)
-      return used !== undefined && used > creditPermille ? [{ site, used }] : []
+function checkCredit(input: CheckInput, direction: 'received' | 'given'): Found | undefined {
+  const near = input.peers
+    .flatMap((peer) => {
+      const used = creditUsed(input, peer, direction)
+      return used !== undefined && used > creditPermille ? [{ site: peer.site, used }] : []
     })
     .toSorted((a, b) => Number(b.used - a.used))
   const [first] = near

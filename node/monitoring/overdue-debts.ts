@@ -38,19 +38,22 @@ export function overdueDebts(
     charges.set(`${site}>${home}`, ofPair)
   }
   const termSeconds = (self.billing ?? defaultTerms).paymentTermSeconds
+  const overduePart = (
+    site: SiteName,
+    direction: OverdueDebt['direction'],
+    debt: bigint,
+    charged: readonly Charge[],
+  ): OverdueDebt[] => {
+    const terms = { termSeconds, nowEpochMs: now, otherwiseEpochMs }
+    const { overdue, dueEpochMs } = ageOfDebt(debt, charged, terms)
+    return overdue > 0n ? [{ site, direction, microcredits: overdue, dueEpochMs }] : []
+  }
   const balances = sorted(tables, 'members').flatMap(([, { site }]): OverdueDebt[] => {
     const balance = site === self.site ? 0n : balanceOf(view, self.site, site)
     if (balance === 0n) return []
-    const [debt, pair, direction] =
-      balance > 0n
-        ? [balance, `${self.site}>${site}`, 'owed_to_us' as const]
-        : [0n - balance, `${site}>${self.site}`, 'owed_by_us' as const]
-    const { overdue, dueEpochMs } = ageOfDebt(debt, charges.get(pair) ?? [], {
-      termSeconds,
-      nowEpochMs: now,
-      otherwiseEpochMs,
-    })
-    return overdue > 0n ? [{ site, direction, microcredits: overdue, dueEpochMs }] : []
+    return balance > 0n
+      ? overduePart(site, 'owed_to_us', balance, charges.get(`${self.site}>${site}`) ?? [])
+      : overduePart(site, 'owed_by_us', 0n - balance, charges.get(`${site}>${self.site}`) ?? [])
   })
   // The monthly sums do not name the authority, so its charges date from each allocation's end.
   const byAuthority = Map.groupBy(
@@ -71,14 +74,7 @@ export function overdueDebts(
         epochMs: Math.min(untilEpochMs - 1, now),
         amount: spent,
       }))
-      const { overdue, dueEpochMs } = ageOfDebt(debt, work, {
-        termSeconds,
-        nowEpochMs: now,
-        otherwiseEpochMs,
-      })
-      return overdue > 0n
-        ? [{ site, direction: 'owed_to_us', microcredits: overdue, dueEpochMs }]
-        : []
+      return overduePart(site, 'owed_to_us', debt, work)
     }),
   ]
 }

@@ -99,17 +99,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
         () => parts.startedEpochMs,
       ),
     ])
-    const {
-      draining,
-      staging: { keepResultsSeconds, spoolBytesMax },
-    } = parts.config()
-    const {
-      api,
-      console: { socketMode },
-      notify,
-      billing,
-      accounts,
-    } = parts.config()
+    const { draining, staging, api, notify, billing, accounts } = parts.config()
+    const { keepResultsSeconds, spoolBytesMax } = staging
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
     return healthOf({
@@ -133,7 +124,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       restartKeys: parts.restartKeys(),
       configError: checkConfigFile(configPath, self.site, parts.configRefusal),
       accessFixes: accessFixes(directory, {
-        mode: api.socketMode | socketMode,
+        mode: api.socketMode | parts.config().console.socketMode,
         gid: process.getegid!(),
       }),
       backup:
