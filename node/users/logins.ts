@@ -183,7 +183,7 @@ export function openLogins({
     code,
     key,
     about,
-  }: Pick<Session, 'code' | 'key' | 'about'>): Promise<Outcome<void, ApiRefusal>> => {
+  }: Pick<Session, 'code' | 'key' | 'about'>): Reply<void> => {
     const hash = sha256Hex(Buffer.from(code))
     const taken = codes.has(hash) ? undefined : links.take(code)
     if (taken) {

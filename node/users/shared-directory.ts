@@ -11,7 +11,6 @@ import type { ProofResponse } from '../../protocol/api/gateway.ts'
 import { sameBytes, sha256, toHex } from '../../protocol/base/crypto.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { readUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import { refused, type Reply } from '../http/refusal.ts'
 import { get } from '../loop/tables.ts'
 import { clock, type Timer } from '../system/clock.ts'
@@ -19,8 +18,8 @@ import { entropy } from '../system/entropy.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import type { GatewayInfo } from './gateway-info.ts'
-import { checkUserName } from './login-names.ts'
-import { readLoginProof, removeStrayFiles } from './login-proof.ts'
+import { provenUser } from './login-names.ts'
+import { removeStrayFiles } from './login-proof.ts'
 import type { RemoteLogins } from './remote-logins.ts'
 import { updateSiteFile } from './site-file.ts'
 
@@ -84,24 +83,19 @@ export function openSharedDirectory(parts: SharedDirectoryParts): SharedDirector
       if (problem !== undefined) {
         return refused('no_proof', "api.shared is not usable; see the daemon's log")
       }
-      const login = await readLoginProof(join(proofs, nonce))
-      if (!login.ok) return refused('no_proof', login.refusal)
-      const identity = readUser(login.value.text)
-      if (!identity.ok) return refused('no_proof', `invalid proof file: ${identity.refusal}`)
-      const { user, key, site, about } = identity.value
-      const isForRequest =
-        user === claim.user && key === claim.key && site === gateway.address().site
-      if (!isForRequest || identity.value.nonce !== nonce) {
-        return refused('no_proof', 'the proof file was written for another request')
-      }
-      const nameError = await checkUserName(tables, login.value, identity.value)
-      if (nameError !== undefined) return refused('not_yours', nameError)
-      const { account, user: name } = login.value
-      const proof = { account, ...(name !== user && { login: name }) }
+      const { user, key } = claim
+      const { site } = gateway.address()
+      const proven = await provenUser(
+        tables,
+        join(proofs, nonce),
+        (one) => one.user === user && one.key === key && one.site === site && one.nonce === nonce,
+      )
+      if (!proven.ok) return proven
+      const { identity, proof } = proven.value
       const added = await logins.add({
         user,
         key,
-        machine: about,
+        machine: identity.about,
         isAdmin: false,
         addedBy: undefined,
         ...proof,

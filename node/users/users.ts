@@ -42,8 +42,8 @@ import { resultShareOf } from '../views/site/spool-share.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
 import { openGroups } from './groups.ts'
 import { openLoginLinks } from './login-links.ts'
-import { checkUserName } from './login-names.ts'
-import { readLoginProof, removeStrayFiles } from './login-proof.ts'
+import { provenUser } from './login-names.ts'
+import { removeStrayFiles } from './login-proof.ts'
 import { projectRows } from './project-rows.ts'
 import { openKeyWatch, whyEnded, type KeyWatch } from './remote-keys.ts'
 import { eraseUser, holdJobsOfFormerMembers, removeUser, revokeInvitations } from './remove-user.ts'
@@ -330,25 +330,14 @@ export function openUsers(parts: UsersParts): Users {
       if (until === undefined || until < clock.now()) {
         return refused('no_proof', 'the nonce is unknown or has expired; request a new one')
       }
-      const login = await readLoginProof(join(directory, 'people', nonce))
-      if (!login.ok) return refused('no_proof', login.refusal)
-      const { user, account, text } = login.value
-      const identity = readUser(text)
-      if (!identity.ok) return refused('no_proof', `invalid proof file: ${identity.refusal}`)
-      if (identity.value.nonce !== nonce || identity.value.site !== site) {
-        return refused('no_proof', 'the proof file was written for another request')
-      }
-      const nameError = await checkUserName(loop.tables, login.value, identity.value)
-      if (nameError !== undefined) return refused('not_yours', nameError)
-      return prove(
-        identity.value,
-        {
-          how: 'login',
-          account,
-          ...(user !== identity.value.user && { login: user }),
-        },
-        undefined,
+      const path = join(directory, 'people', nonce)
+      const proven = await provenUser(
+        loop.tables,
+        path,
+        (one) => one.nonce === nonce && one.site === site,
       )
+      if (!proven.ok) return proven
+      return prove(proven.value.identity, { how: 'login', ...proven.value.proof }, undefined)
     },
     bind: (user, key) => bind(user, key, undefined),
     async remove(user, options) {
@@ -363,7 +352,7 @@ export function openUsers(parts: UsersParts): Users {
       return done
     },
     onRemoved: (listener) => void removalListeners.push(listener),
-    projects: (name) => projectRows({ self: self(), view: view(), now: clock.now() }, name),
+    projects: (name) => projectRows(accounting(), name),
     list(user) {
       const users = Map.groupBy(
         sorted(loop.tables, 'keys').filter(
