@@ -4,7 +4,6 @@ import type { ActsPage } from '../../protocol/api/console.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { quotedWord } from '../../protocol/base/shell-word.ts'
-import { formatCredits } from '../../protocol/base/units.ts'
 import type { Loop } from '../loop/loop.ts'
 import { sorted } from '../loop/tables.ts'
 import type { Store } from '../store/level.ts'
@@ -12,11 +11,6 @@ import { searchEntries } from './ledger/ledger-search.ts'
 
 const whatBytesMax = 300
 const entriesSearched = 100
-
-/** Formats an amount as a command-line argument. */
-export function creditsArg(amount: bigint): string {
-  return formatCredits(amount).replace(' cr', '')
-}
 
 /**
  * Returns the `logAction` of a server. If the action issued a statement, the record links to its

@@ -18,7 +18,6 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
 import {
   isJobAction,
-  readRequest,
   readSigned,
   requestBytesMax,
   type JobRequest,
@@ -29,7 +28,6 @@ import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
 import { refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
-import { requestReasons } from '../loop/refusals.ts'
 import { get } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { Network } from '../net/interface.ts'
@@ -45,13 +43,13 @@ import type { Users } from '../users/users.ts'
 import { withFailures } from '../views/jobs/failures.ts'
 import { listJobs } from '../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../views/jobs/job-results.ts'
-import { fileBytes, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
+import { fileBytes, isTaskOver, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../views/jobs/job-view.ts'
 import { schedulingOf, type QueueSource } from '../views/site/queue-order.ts'
 import { whyInputsExceedShare } from '../views/site/spool-share.ts'
 import { logAdminAction } from './admin-log.ts'
 import { forwardToHome, requestTimeoutMs, searchMembers } from './request-forwarding.ts'
-import { checkNotPurged, isTaskOver, jobFor, runningTask, selectTask } from './request-target.ts'
+import { checkNotPurged, jobFor, runningTask, selectTask, verifyRequest } from './request-target.ts'
 import type { Uploads } from './uploads.ts'
 
 export interface RequestParts {
@@ -122,8 +120,8 @@ export function jobRequests(parts: RequestParts): JobRequests {
     async requestFrom(viewer, { site, note, args }) {
       const from = self.site
       const home = parseSiteName(site) ?? from
-      const read = readRequest(note, { site: home, from, nowMs: clock.now() })
-      if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
+      const read = verifyRequest(note, { site: home, from })
+      if (!read.ok) return read
       const foreign = checkSigner(viewer, read.value)
       if (foreign) return foreign
       const { token } = viewer
@@ -184,8 +182,8 @@ interface IncomingRequest {
 async function handleLocally(parts: RequestParts, incoming: IncomingRequest): RequestResult {
   const { tables } = parts.loop
   const { site } = parts.self
-  const read = readRequest(incoming.note, { site, from: incoming.from, nowMs: clock.now() })
-  if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
+  const read = verifyRequest(incoming.note, { site, from: incoming.from })
+  if (!read.ok) return read
   const request = read.value
   const operator = operatorOf(parts, request, incoming.isAdmin)
   if (!operator.ok) return operator
@@ -299,7 +297,7 @@ async function addInputs(
   job: Job,
   inputs: Hash,
   nonce: string,
-): Promise<Outcome<number, ApiRefusal>> {
+): Reply<number> {
   const { manifest } = await loadTree(chunks, inputs)
   // [DATA-9] The home issues tickets for the URLs in that list, with the job's credentials.
   if (manifest.files.some(({ path }) => path === inheritedListPath)) {

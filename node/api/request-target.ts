@@ -1,4 +1,4 @@
-// Resolves the job and the task that a user's request names, at the job's home.
+// Reads a user's signed request, and resolves the job and the task that it names at the job's home.
 
 import type { JobId, SiteName, TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -7,9 +7,11 @@ import { parseRanges, rangesHave } from '../../protocol/base/ranges.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
-import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { refused, type ApiRefusal, type Reply } from '../http/refusal.ts'
+import { requestReasons } from '../loop/refusals.ts'
 import { get } from '../loop/tables.ts'
+import { clock } from '../system/clock.ts'
 import { checkMayWrite, entryVouches } from '../users/task-entry.ts'
 import { jobsWithPrefix } from '../views/jobs/archived-jobs.ts'
 import { isOwn } from '../views/jobs/visibility.ts'
@@ -22,22 +24,43 @@ export interface RunningTask {
   readonly vouches: readonly string[]
 }
 
+/** Verifies a request to a job of `site` that arrived through `from`, by default directly. */
+export function verifyRequest(
+  note: string,
+  { site, from = site }: { readonly site: SiteName; readonly from?: SiteName },
+): Outcome<JobRequest, ApiRefusal> {
+  const read = readRequest(note, { site, from, nowMs: clock.now() })
+  return read.ok ? read : refused(requestReasons[read.refusal.reason], read.refusal.detail)
+}
+
 /** [ASK-3] Resolves a job id prefix among the jobs that the requester may access. */
 export async function jobFor(
   tables: Tables,
   { job: prefix, key }: JobRequest,
   isOperator: boolean,
 ): Reply<Job> {
-  const found = prefix === '' ? [] : await jobsWithPrefix(tables, prefix)
-  const mine = found.filter(({ id }) => isOperator || isOwn(tables, id, key))
-  const [only] = mine
-  if (mine.length > 1) {
-    return refused(
-      'ambiguous',
-      `job id ${prefix} is ambiguous (${mine.length} matches); add more digits`,
-    )
-  }
-  return only ? ok(only) : refused('not_found', `job ${prefix} not found, or not accessible to you`)
+  const found =
+    prefix === ''
+      ? ok(undefined)
+      : await resolveJob(tables, prefix, (id) => isOperator || isOwn(tables, id, key))
+  if (!found.ok) return found
+  return found.value
+    ? ok(found.value)
+    : refused('not_found', `job ${prefix} not found, or not accessible to you`)
+}
+
+/** Returns the only visible job whose id starts with `prefix`, or undefined if there is none. */
+export async function resolveJob(
+  tables: Tables,
+  prefix: string,
+  isVisible: (id: JobId) => boolean,
+): Reply<Job | undefined> {
+  const found = (await jobsWithPrefix(tables, prefix)).filter(({ id }) => isVisible(id))
+  if (found.length <= 1) return ok(found[0])
+  return refused(
+    'ambiguous',
+    `job id ${prefix} is ambiguous (${found.length} matches); add more digits`,
+  )
 }
 
 /** [ARCHIVE-4] Purged results must not look like a job that had none. */
@@ -84,11 +107,4 @@ export function runningTask(
   const vouches = request.verb === 'exec' ? entryVouches(tables, request.key, target) : ok([])
   if (!vouches.ok) return vouches
   return ok({ host: row.host, tranche: row.tranche, task, vouches: vouches.value })
-}
-
-export function isTaskOver(tables: Tables, id: JobId, task: number): boolean {
-  const job = get(tables, 'jobs', id)
-  const key = `${id}/${String(task).padStart(9, '0')}`
-  const state = get(tables, 'homeTasks', key)?.state ?? ''
-  return job?.state.kind === 'ended' || ['done', 'failed', 'cancelled'].includes(state)
 }

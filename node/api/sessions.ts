@@ -8,7 +8,7 @@ import type { Duplex } from 'node:stream'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
-import { readRequest, readSigned } from '../../protocol/rules/jobs/request.ts'
+import { readSigned } from '../../protocol/rules/jobs/request.ts'
 import {
   encodeFrame,
   isWithinShare,
@@ -24,13 +24,14 @@ import { requestReasons } from '../loop/refusals.ts'
 import { get } from '../loop/tables.ts'
 import type { SessionStreams } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
+import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Users } from '../users/users.ts'
 import { readFrames } from '../web/session.ts'
 import type { RequestParts } from './job-requests.ts'
 import { checkReachable } from './request-forwarding.ts'
-import { jobFor, runningTask } from './request-target.ts'
+import { jobFor, runningTask, verifyRequest } from './request-target.ts'
 
 interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop'> {
   readonly streams: SessionStreams
@@ -122,8 +123,8 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
   }
 
   async function toHost(from: SiteName, stream: Duplex, note: string): Routed {
-    const read = readRequest(note, { site, from, nowMs: clock.now() })
-    if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
+    const read = verifyRequest(note, { site, from })
+    if (!read.ok) return read
     if (read.value.verb !== 'exec') return refused('malformed', 'expected an exec request')
     const job = await jobFor(loop.tables, read.value, false)
     const found = job.ok ? runningTask(loop.tables, job.value, read.value) : job
@@ -170,12 +171,6 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
         return home.ok ? forward(stream, home.value, first) : home
       }),
   }
-}
-
-function addCount<Key>(counts: Map<Key, number>, key: Key, change: number): void {
-  const count = (counts.get(key) ?? 0) + change
-  if (count > 0) counts.set(key, count)
-  else counts.delete(key)
 }
 
 function unexpected({ kind }: SessionFrame): ApiRefused {

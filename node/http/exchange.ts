@@ -7,12 +7,13 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ApiError } from '../../protocol/api/jobs.ts'
-import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
+import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'
 import { movePiece } from './body-buffers.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
-import { apiStatus, type ApiReason, type ApiRefusal } from './refusal.ts'
+import { apiStatus, refused, type ApiReason, type ApiRefusal, type Reply } from './refusal.ts'
 
 /** Bytes still available for the bodies that are being read. */
 export interface BodyBudget {
@@ -38,7 +39,7 @@ export async function readBody(
   bytesMax: number,
   { budget, user }: { readonly budget: BodyBudget; readonly user: string | undefined },
   into?: Buffer,
-): Promise<Outcome<Uint8Array, ApiRefusal>> {
+): Reply<Uint8Array> {
   const stated = Number(request.headers['content-length'] ?? 0)
   if (stated > bytesMax) return tooLarge(bytesMax, `${stated}`)
   const chunks: Buffer[] = []
@@ -46,20 +47,17 @@ export async function readBody(
   const own = (): number => (user === undefined ? 0 : (budget.bytesByUser.get(user) ?? 0))
   const take = (count: number): void => {
     budget.bytesLeft -= count
-    if (user === undefined) return
-    if (own() + count === 0) budget.bytesByUser.delete(user)
-    else budget.bytesByUser.set(user, own() + count)
+    if (user !== undefined) addCount(budget.bytesByUser, user, count)
   }
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
       const piece = chunk as Buffer
       if (bytes + piece.length > bytesMax) return tooLarge(bytesMax, 'more')
       if (piece.length > budget.bytesLeft) {
-        return refuse({ reason: 'busy', detail: 'too many requests are in progress; try again' })
+        return refused('busy', 'too many requests are in progress; try again')
       }
       if (user !== undefined && own() + piece.length > budget.bytesLeft - piece.length) {
-        const detail = 'too many of your uploads are in progress; try again'
-        return refuse({ reason: 'busy', detail })
+        return refused('busy', 'too many of your uploads are in progress; try again')
       }
       take(piece.length)
       const offset = bytes
@@ -79,7 +77,7 @@ function tooLarge(bytesMax: number, actual: string): Outcome<never, ApiRefusal> 
     bytesMax === 0
       ? 'this request does not accept a body'
       : `expected a body of at most ${bytesMax} bytes, got ${actual}`
-  return refuse({ reason: 'too_large', detail })
+  return refused('too_large', detail)
 }
 
 export function writeRefusal(response: ServerResponse, refusal: ApiRefusal): void {

@@ -5,6 +5,7 @@ import { fromUtf8 } from '../../protocol/base/encoding.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { shaped, schemaOf, type JsonSchema, type Shape } from '../../protocol/base/shape.ts'
+import { messageOf } from '../system/failure.ts'
 import { refused, type ApiRefusal } from './refusal.ts'
 
 export interface ParamsParser<Parsed extends object, Sent = unknown> {
@@ -119,8 +120,7 @@ function readJson(body: Uint8Array): Outcome<unknown, ApiRefusal> {
   try {
     return ok(JSON.parse(read.value))
   } catch (error) {
-    const why = error instanceof Error ? error.message : ''
-    return refused('malformed', `expected JSON: ${why.slice(0, 200)}`)
+    return refused('malformed', `expected JSON: ${messageOf(error).slice(0, 200)}`)
   }
 }
 

@@ -1,9 +1,9 @@
 // Finds the endpoint for a request's method and path, and checks the names of its query parameters.
 
 import { nearestFew } from '../../protocol/base/nearest.ts'
-import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Endpoint } from './endpoint.ts'
-import type { ApiRefusal } from './refusal.ts'
+import { refused, type ApiRefusal } from './refusal.ts'
 
 export function findEndpoint<Node>(
   endpoints: readonly Endpoint<Node>[],
@@ -20,12 +20,12 @@ export function findEndpoint<Node>(
   }
   if (methods.length > 0) {
     const detail = `expected ${methods.join(' or ')} for ${shorten(path)}, got ${shorten(method)}`
-    return refuse({ reason: 'method_not_allowed', detail })
+    return refused('method_not_allowed', detail)
   }
   const known = [...new Set(endpoints.map((endpoint) => endpoint.path))]
   const near = nearestFew(path, known, 3)
   const hint = near.length > 0 ? `; did you mean ${near.join(' or ')}?` : '; see /v1/info'
-  return refuse({ reason: 'not_found', detail: `unknown path ${shorten(path)}${hint}` })
+  return refused('not_found', `unknown path ${shorten(path)}${hint}`)
 }
 
 /** Cache of the segments of each endpoint path. */

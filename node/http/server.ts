@@ -29,7 +29,7 @@ import {
   type BodyBudget,
 } from './exchange.ts'
 import { listen, listenAt, removeSocket } from './listen.ts'
-import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
+import { refused, type ApiReason, type ApiRefusal, type Reply } from './refusal.ts'
 import { checkQuery, findEndpoint, shorten, split } from './routing.ts'
 import { openShares, type Shares } from './shares.ts'
 import { boundUnauthenticated, type Unauthenticated } from './unauthenticated.ts'
@@ -83,12 +83,12 @@ const apiBounds: ApiBounds = {
 /** The value of `wastedBytes` for a client that has not authenticated. */
 const anonymousWastedBytes = 64 * 1024
 
-const keyRevoked = refuse<ApiRefusal>({ reason: 'no_login', detail: 'the key was revoked' })
+const keyRevoked = refused('no_login', 'the key was revoked')
 
-const tooManyRequests = refuse<ApiRefusal>({
-  reason: 'busy',
-  detail: 'too many of your requests are in progress, such as commands that wait; try again',
-})
+const tooManyRequests = refused(
+  'busy',
+  'too many of your requests are in progress, such as commands that wait; try again',
+)
 
 /** A Unix socket, a TCP address, or only `accept`. Port 0 selects a free port. */
 type ListenTarget =
@@ -122,24 +122,19 @@ export interface ApiServer {
 }
 
 /** State shared by all requests of one server. */
-interface Shared<Node = unknown> {
-  readonly endpoints: readonly Endpoint<Node>[]
-  readonly node: Node
-  readonly logger: Logger
+type Shared<Node = unknown> = ApiServerOptions<Node> & {
   readonly bounds: ApiBounds
   readonly budget: BodyBudget
   /** Undefined if the caller of `accept` limits the connections of each user. */
   readonly requests: Shares | undefined
   readonly counters: Counters
   readonly stopping: AbortController
-  readonly gate: Gate
   readonly unauthenticated: Unauthenticated | undefined
   readonly upgrades: Upgrades
   /** Connections on which a request was authenticated. */
   readonly authenticated: WeakSet<Socket>
   /** Open connections from `accept`, for which `server.close` does not wait. */
   readonly accepted: Set<Socket>
-  readonly logAction: ApiServerOptions<Node>['logAction']
 }
 
 /** @throws Problem `socket` */
@@ -159,27 +154,23 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   }
   const isListening = 'socketPath' in options || options.listen !== 'none'
   const shared: Shared<Node> = {
-    endpoints: options.endpoints,
-    node: options.node,
-    logger: options.logger,
+    ...options,
     bounds,
     budget: { bytesLeft: bounds.bodyBytesTotal, bytesByUser: new Map() },
     requests: isListening ? openShares(bounds.connectionsMax) : undefined,
     counters: openCounters(),
     stopping: new AbortController(),
-    gate: options.gate,
     unauthenticated: options.gate.isPublic
       ? boundUnauthenticated(server, Math.ceil(bounds.connectionsMax / 2))
       : undefined,
     upgrades: openUpgrades(server, bounds.upgradesMax, serve),
     authenticated: new WeakSet(),
     accepted: new Set(),
-    logAction: options.logAction,
   }
   server.on('request', serve)
   // A client that sends `expect: 100-continue` can be rejected before it sends the body.
   server.on('checkContinue', serve)
-  server.on('drop', () => refused(shared, 'busy'))
+  server.on('drop', () => countRefusal(shared, 'busy'))
   server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) =>
     onClientError(shared, error, socket),
   )
@@ -224,7 +215,7 @@ async function serveOne(
   try {
     const result = await handleRequest(shared, { request, response, disconnected, revoked })
     if (!result.ok) {
-      refused(shared, result.refusal.reason)
+      countRefusal(shared, result.refusal.reason)
       await finishRefused(shared, request, response, result.refusal)
     }
   } catch (error) {
@@ -249,10 +240,7 @@ interface Exchange {
 async function handleRequest(shared: Shared, exchange: Exchange): Reply<void> {
   const { request, response, revoked } = exchange
   if (shared.stopping.signal.aborted) {
-    return refuse({
-      reason: 'stopping',
-      detail: 'the daemon is stopping; restart it and try again',
-    })
+    return refused('stopping', 'the daemon is stopping; restart it and try again')
   }
   const admitted = shared.gate.admit(request)
   if (!admitted.ok) return admitted
@@ -351,13 +339,7 @@ async function withTimeout<T>(
   answerMs: number,
 ): Reply<T> {
   const reply = await orTimeout(orAborted(pending, disconnected), answerMs)
-  return (
-    reply ??
-    refuse({
-      reason: 'timeout',
-      detail: `the daemon did not respond within ${answerMs} ms; try again`,
-    })
-  )
+  return reply ?? refused('timeout', `the daemon did not respond within ${answerMs} ms; try again`)
 }
 
 /**
@@ -403,7 +385,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
   const { request, response, error } = failed
   const path = shorten(split(request.url ?? '', '?')[0])
   if (error instanceof StalledReader) {
-    refused(shared, 'too_slow')
+    countRefusal(shared, 'too_slow')
     shared.logger.warn('disconnected an API client that stopped reading', { path })
     return
   }
@@ -412,7 +394,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
     response.destroy()
     return
   }
-  refused(shared, 'internal')
+  countRefusal(shared, 'internal')
   shared.logger.error('API request failed', { path, error })
   if (response.headersSent) {
     response.destroy()
@@ -431,7 +413,7 @@ function onClientError(shared: Shared, error: NodeJS.ErrnoException, socket: Soc
     return
   }
   const [reason, detail] = describeClientError(error)
-  refused(shared, reason)
+  countRefusal(shared, reason)
   socket.end(rawRefusal(reason, detail))
   // The client may never read the response.
   const timer = clock.after(shared.bounds.checkMs, () => socket.destroy())
@@ -467,6 +449,6 @@ async function stop(shared: Shared, server: Server, path: string): Promise<void>
   timer.stop()
 }
 
-function refused(shared: Shared, reason: ApiReason): void {
+function countRefusal(shared: Shared, reason: ApiReason): void {
   shared.counters.add(`api_refused_${reason}`)
 }

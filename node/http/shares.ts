@@ -1,6 +1,8 @@
 // Divides a limit among users. Each gets at most half of what the others leave, so that no user
 // can exhaust it.
 
+import { addCount } from '../system/add-count.ts'
+
 export interface Shares {
   /**
    * Takes one unit until the result is first disposed. Returns undefined if none is available.
@@ -15,9 +17,7 @@ export function openShares(max: number): Shares {
   let taken = 0
   const add = (user: string | undefined, count: 1 | -1): void => {
     taken += count
-    const own = (takenByUser.get(user) ?? 0) + count
-    if (own === 0) takenByUser.delete(user)
-    else takenByUser.set(user, own)
+    addCount(takenByUser, user, count)
   }
   return {
     take(user) {

@@ -5,10 +5,10 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 import { defaultTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
+import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
-import { creditsArg } from '../admin-log.ts'
 import { chargedJobs } from '../ledger/job-usage-records.ts'
 import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
@@ -37,7 +37,7 @@ export const billingEndpoints = [
       log: ({ job, reason }, response) => [
         'refund',
         job,
-        creditsArg(BigInt(response.amount)),
+        creditsText(BigInt(response.amount)),
         '--reason',
         reason,
       ],
@@ -66,7 +66,7 @@ export const billingEndpoints = [
       remote: 'admin',
       log: ({ payer, name, amount, reason }) => [
         'topup',
-        creditsArg(amount),
+        creditsText(amount),
         `--${payer}`,
         name,
         '--reason',

@@ -24,16 +24,15 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
-import { isJobAction, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
+import { isJobAction, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf, type Viewer } from '../../http/caller.ts'
 import { json, noParams, note } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
-import { requestReasons } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
-import { clock } from '../../system/clock.ts'
 import { remoteInputsOf } from '../../views/jobs/remote-inputs.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
+import { verifyRequest } from '../request-target.ts'
 import type { Services } from '../services.ts'
 import { draftContext } from '../submit/draft-context.ts'
 import {
@@ -202,8 +201,8 @@ export const consoleJobEndpoints = [
     { socket: 'none', browser: 'user', remote: 'none' },
     note(requestBytesMax),
     ofJob(async ({ self: { site }, requests }, job, params, { viewer }) => {
-      const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
-      if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
+      const read = verifyRequest(params.note, { site })
+      if (!read.ok) return read
       const request = read.value
       if (!isJobAction(request.verb) || request.job !== job.id || request.key !== viewer.key) {
         return refused(

@@ -44,7 +44,7 @@ import { drainPreview, queuePage } from '../../views/site/queue-view.ts'
 import { changeCursor, nextChanges } from '../changed-jobs.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
-import { endpoint, ofAllJobs, ofJob, readerOf } from './endpoint.ts'
+import { endpoint, logParams, ofAllJobs, ofJob, readerOf } from './endpoint.ts'
 
 const waitSecondsMax = 25
 const twoDaysMs = 172_800_000
@@ -287,7 +287,7 @@ export const consoleEndpoints = [
     { socket: 'user', browser: 'user', remote: 'user' },
     query({
       ...whichJobs,
-      skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
+      skip: offset,
       limit: count({ min: 1, max: rowsMax, otherwise: 50 }),
       until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
       /** Job ids from an earlier response. Their current state is returned. */
@@ -368,8 +368,7 @@ export const consoleEndpoints = [
     'GET /v1/view/jobs/:id/log',
     { socket: 'user', browser: 'user', remote: 'read' },
     query({
-      task: count({ min: 0, max: limits.taskNumberMax, otherwise: undefined }),
-      stream: oneOf(['stdout', 'stderr'], 'stdout'),
+      ...logParams,
       from: signedOffset,
       count_lines: booleanParam,
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),

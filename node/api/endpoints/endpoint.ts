@@ -1,18 +1,17 @@
 // Helpers for defining the entries of the endpoint table (table.ts).
 
-import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { limits } from '../../../protocol/base/limits.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { readCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import type { Caller, SocketCaller, Viewer } from '../../http/caller.ts'
 import { endpointsFor, type Call } from '../../http/endpoint.ts'
-import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
+import { count, oneOf } from '../../http/params.ts'
+import { refused, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { jobsWithPrefix } from '../../views/jobs/archived-jobs.ts'
 import { maySee, seesOnlyOwn, type JobPart, type Reader } from '../../views/jobs/visibility.ts'
 import { bearerOf } from '../bearer.ts'
-import { checkNotPurged } from '../request-target.ts'
+import { checkNotPurged, resolveJob } from '../request-target.ts'
 import type { Services } from '../services.ts'
 
 export const endpoint = endpointsFor<Services>()
@@ -69,7 +68,9 @@ export function ofJob<Params extends { readonly id: string }, Allowed extends Ca
 ): (node: Services, params: Params, caller: Allowed) => Reply<T> {
   return async (node, params, caller) => {
     const reader = readerOf(node, caller)
-    const job = await resolveJob(node.tables, params.id, reader, partToFind(caller, part))
+    const job = await resolveJob(node.tables, params.id, (id) =>
+      maySee(node.tables, id, reader, partToFind(caller, part)),
+    )
     if (!job.ok) return job
     if (!job.value)
       return refused('not_found', `job ${params.id} not found at this site${listAdvice(caller)}`)
@@ -128,26 +129,14 @@ function checkJobAccess(
       )
 }
 
-async function resolveJob(
-  tables: Tables,
-  id: string,
-  reader: Reader,
-  part: JobPart,
-): Promise<Outcome<Job | undefined, ApiRefusal>> {
-  const found = (await jobsWithPrefix(tables, id)).filter((job) =>
-    maySee(tables, job.id, reader, part),
-  )
-  if (found.length > 1) {
-    return refused(
-      'ambiguous',
-      `job id ${id} is ambiguous (${found.length} matches); add more digits`,
-    )
-  }
-  return ok(found[0])
-}
-
 /** Only commands sign their requests. Programs and browsers may have no command line. */
 function listAdvice(caller: Caller): string {
   if (bearerOf(caller).ok) return '; GET /v1/jobs?state=all lists the jobs that the token can read'
   return caller.via === 'browser' ? '' : "; run 'gridnode status'"
+}
+
+/** The query parameters that select a stream of a task. */
+export const logParams = {
+  task: count({ min: 0, max: limits.taskNumberMax, otherwise: undefined }),
+  stream: oneOf(['stdout', 'stderr'], 'stdout'),
 }

@@ -63,7 +63,7 @@ import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
 import { submitScript } from '../submit/script-submission.ts'
 import { submit } from '../submit/submission.ts'
-import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
+import { endpoint, isTrusted, logParams, ofJob, readerOf } from './endpoint.ts'
 
 const jobsMax = 1_000
 const waitSecondsMax = 300
@@ -249,8 +249,7 @@ export const jobEndpoints = [
     'GET /v1/jobs/:id/log',
     { socket: 'user', browser: 'user', remote: 'read', stable: operations.getLog },
     query({
-      task: count({ ...task, otherwise: undefined }),
-      stream: oneOf(['stdout', 'stderr'], 'stdout'),
+      ...logParams,
       follow: booleanParam,
     }),
     ofJob(async (node, job, { stream, follow, ...params }, { signal }) => {

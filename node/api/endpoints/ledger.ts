@@ -21,7 +21,7 @@ import {
   isStatementKind,
   witnessesMax,
 } from '../../../protocol/rules/ledger/statement.ts'
-import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
+import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import {
   atMost,
   count,
@@ -41,11 +41,10 @@ import { jobDocuments } from '../../views/jobs/job-documents.ts'
 import { federationView } from '../../views/site/federation-view.ts'
 import { openRows } from '../../views/site/open-items.ts'
 import { entryRow, evidenceRows, ledgerSummary } from '../../views/site/site-view.ts'
-import { creditsArg } from '../admin-log.ts'
 import { entryProof } from '../ledger/entry-proof.ts'
 import { previewStatements } from '../ledger/ledger-draft.ts'
 import { digestOf, pairOf, prune, receiptOf, snapshot } from '../ledger/ledger-maintenance.ts'
-import { ledgerNotes } from '../ledger/ledger-notes.ts'
+import { ledgerNotes, notesIn } from '../ledger/ledger-notes.ts'
 import { holdWalk, searchEntries } from '../ledger/ledger-search.ts'
 import { ledgerTar } from '../ledger/ledger-tar.ts'
 import { siteLogFile } from '../ledger/site-log.ts'
@@ -74,15 +73,8 @@ export const ledgerEndpoints = [
       limit: count({ min: 1, max: 1_000, otherwise: 100 }),
     }),
     async ({ store }, { from, limit }) => {
-      const rows = []
-      for await (const [key, note] of store.range(
-        'ledgerEntries',
-        entryKey(from),
-        entryKey(from + limit),
-      )) {
-        rows.push(entryRow(Number(key), note as string))
-      }
-      return ok(rows)
+      const notes = await notesIn(store, from, from + limit)
+      return ok(notes.map(({ index, note }) => entryRow(index, note)))
     },
   ),
 
@@ -106,9 +98,7 @@ export const ledgerEndpoints = [
   endpoint(
     'GET /v1/view/ledger/hold',
     { socket: 'user', browser: 'login', remote: 'user' },
-    query({
-      entry: count({ ...anyIndex, otherwise: 0 }),
-    }),
+    query({ entry: count({ ...anyIndex, otherwise: 0 }) }),
     async (log, { entry }) => ok(await holdWalk(log, entry)),
   ),
 
@@ -116,9 +106,7 @@ export const ledgerEndpoints = [
   endpoint(
     'GET /v1/view/ledger/proof',
     { socket: 'user', browser: 'login', remote: 'user' },
-    query({
-      entry: count({ ...anyIndex, otherwise: 0 }),
-    }),
+    query({ entry: count({ ...anyIndex, otherwise: 0 }) }),
     async (node, { entry }) => entryProof(node, entry),
   ),
 
@@ -302,7 +290,7 @@ export const ledgerEndpoints = [
         'grant',
         grantee,
         name,
-        creditsArg(amount),
+        creditsText(amount),
       ],
     },
     json(
@@ -387,7 +375,7 @@ export const ledgerEndpoints = [
       socket: 'admin',
       browser: 'admin',
       remote: 'admin',
-      log: ({ site, limit }) => ['ledger', 'credit', site, creditsArg(limit)],
+      log: ({ site, limit }) => ['ledger', 'credit', site, creditsText(limit)],
     },
     json(record({ site: siteName(), limit: amount() })),
     async ({ tables, self, loop, watchers }, { site, limit }) => {
@@ -424,7 +412,7 @@ function statementArgs({
     verb.replace('_', ' '),
     ...[hold, settle].flatMap((sid) => (sid ? [sid.slice(0, 12)] : [])),
     ...(site === undefined ? [] : [site]),
-    ...[amount, contested].filter((one) => one !== undefined).map(creditsArg),
+    ...[amount, contested].filter((one) => one !== undefined).map(creditsText),
     ...(reason === undefined ? [] : ['--reason', reason]),
     ...(reference === undefined ? [] : ['--reference', reference]),
   ]

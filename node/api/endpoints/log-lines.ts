@@ -3,14 +3,13 @@
 
 import type { LogLine } from '../../../protocol/api/log-lines.ts'
 import { toBase64 } from '../../../protocol/base/crypto.ts'
-import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { operations } from '../../http/openapi/operations.ts'
-import { atMost, booleanParam, count, oneOf, optional, query } from '../../http/params.ts'
+import { atMost, booleanParam, count, optional, query } from '../../http/params.ts'
 import { taskLogPieces, type LogPiece } from '../../views/jobs/job-streams.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
-import { endpoint, ofJob } from './endpoint.ts'
+import { endpoint, logParams, ofJob } from './endpoint.ts'
 
 /** Keeps a line far below the limit of clients. */
 const lineBytesMax = 256 * 1024
@@ -20,8 +19,7 @@ export const logLineEndpoints = [
     'GET /v1/jobs/:id/log/lines',
     { socket: 'user', browser: 'none', remote: 'read', stable: operations.streamLog },
     query({
-      task: count({ min: 0, max: limits.taskNumberMax, otherwise: undefined }),
-      stream: oneOf(['stdout', 'stderr'], 'stdout'),
+      ...logParams,
       follow: booleanParam,
       tranche: optional('a tranche id', atMost(64)),
       offset: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),

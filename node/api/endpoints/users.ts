@@ -5,20 +5,20 @@ import { dateTimeText } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
-import { readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
+import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { keyRequestBytesMax } from '../../../protocol/rules/jobs/users/key-request.ts'
 import { loginKeyPrefix } from '../../../protocol/rules/jobs/users/token.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { callerName, viewerOf } from '../../http/caller.ts'
 import { json, noParams, note, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
-import { requestReasons } from '../../loop/refusals.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { defaultNotifications, setDefaultNotifications } from '../../users/default-notifications.ts'
 import { addLoginKey, handleKeyRequest, tokensOf } from '../../users/key-requests.ts'
 import { userSummaries } from '../../users/user-summaries.ts'
 import { logAdminAction } from '../admin-log.ts'
+import { verifyRequest } from '../request-target.ts'
 import { endpoint, isTrusted } from './endpoint.ts'
 
 const user = text({ bytesMax: 64, pattern: userPattern })
@@ -54,8 +54,8 @@ export const usersEndpoints = [
     { socket: 'none', browser: 'user', remote: 'none' },
     note(requestBytesMax),
     async ({ self: { site }, requests }, params, { viewer }) => {
-      const read = readRequest(params.note, { site, from: site, nowMs: clock.now() })
-      if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
+      const read = verifyRequest(params.note, { site })
+      if (!read.ok) return read
       const { verb, key, user: name, keys } = read.value
       const isOwn = key === viewer.key && name === viewer.user
       if (verb !== 'account' || !isOwn || keys?.remove === undefined || keys.add !== undefined) {

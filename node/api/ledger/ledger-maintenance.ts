@@ -34,7 +34,7 @@ export async function receiptOf(
   { store, tables, self }: Pick<Services, 'store' | 'tables' | 'self'>,
   entry: string,
 ): Reply<ReceiptResponse> {
-  const named = await entryNamed(store, entry)
+  const named = await entryNamed(store, self.site, entry)
   if (!named) {
     return refused(
       'not_found',
@@ -81,6 +81,7 @@ export async function receiptOf(
 /** Finds an entry by index, or by the sid of a statement whose receipt is stored here. */
 async function entryNamed(
   store: Pick<Store, 'get'>,
+  site: SiteName,
   entry: string,
 ): Promise<{ readonly note: string; readonly receipt?: StoredReceipt } | undefined> {
   if (!parseHash(entry)) {
@@ -88,17 +89,11 @@ async function entryNamed(
     return typeof note === 'string' ? { note } : undefined
   }
   const receipt = (await store.get('receipts', entry)) as StoredReceipt | undefined
-  const site = await ownSite(store)
-  if (!receipt || site === undefined) return undefined
+  if (!receipt) return undefined
   const { peer, e, n } = receipt
   const index = await store.get('ledgerNumbers', numberKey(site, peer, { e, n }))
   const note = await store.get('ledgerEntries', entryKey(Number(index)))
   return typeof note === 'string' ? { note, receipt } : undefined
-}
-
-async function ownSite(store: Pick<Store, 'get'>): Promise<SiteName | undefined> {
-  const head = (await store.get('ledgerHead', 'head')) as { readonly site: SiteName } | undefined
-  return head?.site
 }
 
 export async function digestOf({ store, tables }: Services, day: number): Reply<DigestResponse> {

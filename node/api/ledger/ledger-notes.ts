@@ -22,13 +22,23 @@ export async function* ledgerNotes(
   for (let first = from; first < size; first += pageEntries) {
     signal.throwIfAborted()
     const end = Math.min(first + pageEntries, size)
-    const page: LedgerNote[] = []
-    for await (const [key, note] of store.range('ledgerEntries', entryKey(first), entryKey(end))) {
-      if (typeof note === 'string') page.push({ index: Number(key), note })
-    }
+    const page = await notesIn(store, first, end)
     if (page.length < end - first) {
       throw new Error(`a ledger entry between ${first} and ${end} is missing from the database`)
     }
     yield* page
   }
+}
+
+/** Returns the stored entries with `from` ≤ index < `until`. */
+export async function notesIn(
+  store: Pick<Store, 'range'>,
+  from: number,
+  until: number,
+): Promise<LedgerNote[]> {
+  const page: LedgerNote[] = []
+  for await (const [key, note] of store.range('ledgerEntries', entryKey(from), entryKey(until))) {
+    if (typeof note === 'string') page.push({ index: Number(key), note })
+  }
+  return page
 }

@@ -7,10 +7,10 @@ import type { EntriesPage, LedgerEntryRow } from '../../../protocol/api/ledger.t
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { StatementKind } from '../../../protocol/rules/ledger/statement.ts'
-import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import { get } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import { entryRow } from '../../views/site/site-view.ts'
+import { notesIn } from './ledger-notes.ts'
 
 const entriesMax = 20_000
 const pageEntries = 256
@@ -62,8 +62,8 @@ async function walkBack(
 ): Promise<number> {
   const first = Math.max(firstOf(log), until - entriesMax)
   for (let end = until; end > first; end -= pageEntries) {
-    const page = await notesIn(log, Math.max(first, end - pageEntries), end)
-    for (const [index, note] of page.toReversed()) if (isFound(index, note)) return index
+    const page = await notesIn(log.store, Math.max(first, end - pageEntries), end)
+    for (const { index, note } of page.toReversed()) if (isFound(index, note)) return index
   }
   return first
 }
@@ -74,24 +74,12 @@ const firstOf = ({ tables }: Log): number => get(tables, 'pruned', 'own')?.below
 const isKind = (note: string, kind: StatementKind): boolean =>
   note.startsWith(`gridnode/v1/${kind}\n`)
 
-async function notesIn(
-  { store }: Log,
-  from: number,
-  until: number,
-): Promise<readonly (readonly [number, string])[]> {
-  const page: (readonly [number, string])[] = []
-  for await (const [key, note] of store.range('ledgerEntries', entryKey(from), entryKey(until))) {
-    page.push([Number(key), note as string])
-  }
-  return page
-}
-
 /**
  * Returns, in order, all entries about the same credit hold as entry `index`, or none if it
  * concerns no hold. Entries beyond the scan limit are omitted.
  */
 export async function holdWalk(log: Log, index: number): Promise<readonly LedgerEntryRow[]> {
-  const [[, note] = []] = await notesIn(log, index, index + 1)
+  const [{ note } = {}] = await notesIn(log.store, index, index + 1)
   if (note === undefined) return []
   const row = entryRow(index, note)
   const sid = holdOf(row)
@@ -142,7 +130,7 @@ async function following(
   const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
   const end = Math.min(size, after + entriesMax)
   for (let at = after; at < end; at += pageEntries) {
-    for (const [index, note] of await notesIn(log, at, Math.min(at + pageEntries, end))) {
+    for (const { index, note } of await notesIn(log.store, at, Math.min(at + pageEntries, end))) {
       // Parsing is slow and most entries are unrelated, so the raw text is filtered first.
       if (!note.includes(sid) && !note.includes(terms)) continue
       const row = entryRow(index, note)

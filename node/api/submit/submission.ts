@@ -8,7 +8,7 @@ import { noMemberText } from '../../../protocol/machine/links/directory.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob, type JobDocument, type SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import { readRequest, type JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
 import { inputsOwner, retainInputs } from '../../home/home-work.ts'
 import { loadPieces } from '../../home/job-pieces.ts'
@@ -16,16 +16,16 @@ import type { TicketService } from '../../home/ticket-service.ts'
 import { checkSigner, type Viewer } from '../../http/caller.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import type { Loop } from '../../loop/loop.ts'
-import { refusalOf, requestReasons, stagingRefusal } from '../../loop/refusals.ts'
+import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { StagingError } from '../../staging/staging-error.ts'
-import { clock } from '../../system/clock.ts'
 import { defaultNotifications } from '../../users/default-notifications.ts'
 import type { GatewayInfo } from '../../users/gateway-info.ts'
 import type { Users } from '../../users/users.ts'
 import { whyInputsExceedShare } from '../../views/site/spool-share.ts'
+import { verifyRequest } from '../request-target.ts'
 import type { Uploads } from '../uploads.ts'
 
 interface SubmissionParts {
@@ -185,8 +185,8 @@ function readConstraints(
   { id, document }: SignedJob,
   note: string,
 ): Outcome<JobRequest, ApiRefusal> {
-  const read = readRequest(note, { site, from: site, nowMs: clock.now() })
-  if (!read.ok) return refused(requestReasons[read.refusal.reason], `alter: ${read.refusal.detail}`)
+  const read = verifyRequest(note, { site })
+  if (!read.ok) return refused(read.refusal.reason, `alter: ${read.refusal.detail}`)
   const { verb, job, key } = read.value
   if (verb === 'alter' && job === id && key === document.key) return read
   return refused('malformed', `alter: expected a request to alter job ${id}, signed by its owner`)

@@ -1,11 +1,9 @@
 // The list for the batch commands: all jobs with all their tasks in one response.
 
 import type { BatchRow } from '../../../protocol/api/batch.ts'
-import { limits } from '../../../protocol/base/limits.ts'
 import {
   commonRanges,
   formatRanges,
-  parseRanges,
   rangesOf,
   subtractRanges,
 } from '../../../protocol/base/ranges.ts'
@@ -17,7 +15,7 @@ import { clock } from '../../system/clock.ts'
 import { effectivePriority, schedulingOf, type QueueSource } from '../site/queue-order.ts'
 import { keysSpokenFor } from './archived-jobs.ts'
 import { firstJobs, type JobsQuery } from './job-list.ts'
-import { jobSummary, parkedWait, tasksOf } from './job-view.ts'
+import { jobSummary, numbersOf, parkedWait, tasksOf } from './job-view.ts'
 import { newestFirst } from './lists/job-order.ts'
 import {
   separator,
@@ -149,7 +147,7 @@ function batchRow(source: QueueSource, job: Job, tasks: readonly HomeTask[]): Ba
   const { tables } = source
   const document = documentNow(viewOf(tables), job.id)!
   const placed = tasks.filter(({ state }) => state !== 'waiting')
-  const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
+  const all = numbersOf(tables, job.id)
   const unplaced = subtractRanges(all, rangesOf(placed.map(({ task }) => task)))
   const control = get(tables, 'jobOrders', job.id)
   const dropped =

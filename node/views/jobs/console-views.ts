@@ -20,7 +20,7 @@ import {
 } from './cached-lists.ts'
 import { filterOf, valuesOf, type FilterField, type JobFilter } from './job-filter.ts'
 import { matchingJobs } from './job-list.ts'
-import { taskLog, type LogParts, type LogQuery } from './job-streams.ts'
+import { isTaskOver, taskLog, type LogParts, type LogQuery } from './job-streams.ts'
 import { jobSummary } from './job-view.ts'
 import { noOlderJobs, olderJobs } from './lists/older-jobs.ts'
 import { lastOffset, linesBefore } from './log-tail.ts'
@@ -159,12 +159,8 @@ export async function logPart(
   signal: AbortSignal,
 ): Promise<LogPart> {
   const task = () => get(parts.tables, 'homeTasks', taskKey(query.job, query.task))
-  const { state = 'waiting', tranche = '' } = task() ?? {}
-  const isFinished =
-    state === 'done' ||
-    state === 'failed' ||
-    state === 'cancelled' ||
-    get(parts.tables, 'jobs', query.job)?.state.kind === 'ended'
+  const tranche = task()?.tranche ?? ''
+  const isFinished = isTaskOver(parts.tables, query.job, query.task)
   const follow = query.waitSeconds > 0 && !isFinished
   const until = AbortSignal.any([signal, clock.deadline(query.waitSeconds * 1_000 + 10_000)])
   const soon = AbortSignal.any([signal, clock.deadline(query.waitSeconds * 1_000)])

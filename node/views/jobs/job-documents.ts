@@ -3,12 +3,12 @@
 
 import type { DocumentsResponse } from '../../../protocol/api/ledger.ts'
 import { compareBytes, type JobId } from '../../../protocol/base/ids.ts'
-import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { trancheIdsOf } from '../../../protocol/machine/home/archive/job-records.ts'
 import { formatDocument, type PrivateDocument } from '../../../protocol/rules/audit/documents.ts'
 import { trancheDocument } from '../../../protocol/rules/market/contract.ts'
-import type { ApiRefusal } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import { jobsWithPrefix } from './archived-jobs.ts'
@@ -23,7 +23,7 @@ export async function jobDocuments(
   tables: Tables,
   store: Pick<Store, 'range'>,
   name: string,
-): Promise<Outcome<DocumentsResponse, ApiRefusal>> {
+): Reply<DocumentsResponse> {
   const ids = new Set<string>([
     ...(await jobsWithPrefix(tables, name)).map(({ id }) => id),
     ...sorted(tables, 'hostJobs').flatMap(([, { job }]) => (job.startsWith(name) ? [job] : [])),
@@ -34,13 +34,14 @@ export async function jobDocuments(
     stored.push(...(lines as readonly string[]))
   }
   if (ids.size > 1) {
-    const detail = `job id ${name} is ambiguous; add more digits`
-    return refuse({ reason: 'ambiguous', detail })
+    return refused('ambiguous', `job id ${name} is ambiguous; add more digits`)
   }
   const [job] = ids
   if (job === undefined) {
-    const detail = `job ${name} not found: it is unknown at this site or has been purged`
-    return refuse({ reason: 'not_found', detail })
+    return refused(
+      'not_found',
+      `job ${name} not found: it is unknown at this site or has been purged`,
+    )
   }
   const found: Found = { lines: new Set(), missing: [] }
   atHome(tables, job, found)

@@ -8,12 +8,7 @@ import type { ResultsPage } from '../../../protocol/api/console.ts'
 import type { ResultFile } from '../../../protocol/api/jobs.ts'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import {
-  commonRanges,
-  parseRanges,
-  rangesValues,
-  subtractRanges,
-} from '../../../protocol/base/ranges.ts'
+import { commonRanges, rangesValues, subtractRanges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
@@ -29,7 +24,7 @@ import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
-import { tasksOf } from './job-view.ts'
+import { numbersOf, tasksOf } from './job-view.ts'
 
 interface TaskResults {
   readonly files: ReadonlyMap<string, ManifestFile>
@@ -88,7 +83,7 @@ export async function resultsPage(
 ): Promise<ResultsPage> {
   const { document } = get(tables, 'jobNotes', job.id)!
   const files: ResultFile[] = []
-  const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
+  const all = numbersOf(tables, job.id)
   const placed = subtractRanges(subtractRanges(all, job.waiting), job.parked)
   let scanned = 0
   for (const number of rangesValues(commonRanges(placed, [[from, limits.taskNumberMax]]))) {

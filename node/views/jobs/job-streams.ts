@@ -6,6 +6,7 @@ import { fromBase64 } from '../../../protocol/base/crypto.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
@@ -102,8 +103,7 @@ function* awardsOf(tables: Tables, id: JobId, seen: Set<string>): Iterable<JobEv
       const paid = get(tables, 'homeTranches', tranche)
       if (!paid || seen.has(tranche)) continue
       seen.add(tranche)
-      const tasks = paid.tasks.map(([a, b]) => (a === b ? `${a}` : `${a}-${b}`)).join(',')
-      yield { kind: 'award', site: paid.host, contract, tasks }
+      yield { kind: 'award', site: paid.host, contract, tasks: formatRanges(paid.tasks) }
     }
   }
 }
@@ -278,4 +278,10 @@ export async function* fileBytes(
     if (at + bytes.length > offset) yield bytes.subarray(Math.max(0, offset - at))
     at += bytes.length
   }
+}
+
+/** True if the task or its job has finished. */
+export function isTaskOver(tables: Tables, job: JobId, number: number): boolean {
+  const task = get(tables, 'homeTasks', taskKey(job, number))
+  return get(tables, 'jobs', job)?.state.kind === 'ended' || (task !== undefined && isOver(task))
 }

@@ -3,8 +3,8 @@
 import { csvRows, csvText, type Cell } from '../../../protocol/accounting/csv.ts'
 import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { formatCredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import { jobSummary } from './job-view.ts'
 import { asSeen, type Reader } from './visibility.ts'
 
@@ -67,9 +67,7 @@ function cellsOf({ tasks, ...job }: JobSummary): readonly Cell[] {
   ]
 }
 
-const credits = (amount: string): Cell => ({
-  decimal: formatCredits(BigInt(amount)).replace(' cr', ''),
-})
+const credits = (amount: string): Cell => ({ decimal: creditsText(BigInt(amount)) })
 
 /** Formats a time as `2026-11-20 14:05:09`, UTC. */
 function dateText(epochMs: number): string {

@@ -19,9 +19,10 @@ import type { TaskUsage } from '../../../protocol/machine/model/archive-records.
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { get, resident, viewOf } from '../../loop/tables.ts'
+import { addCount } from '../../system/add-count.ts'
 import { openCachedLists, type CachedLists } from './cached-lists.ts'
 import { openJobOrder, type JobOrder } from './lists/job-order.ts'
-import { delayOf } from './task-row.ts'
+import { delayOf, shownState } from './task-row.ts'
 
 type TaskState = HomeTask['state']
 export type TaskCounts = Readonly<Record<TaskState, number>>
@@ -97,12 +98,6 @@ const noTasks = (): Record<TaskState, number> => ({
   waiting: 0,
 })
 
-function activeState({ state, report }: HomeTask): ActiveState | undefined {
-  if (state === 'queued') return report?.halt === 'held' ? 'held' : 'queued'
-  if (state === 'running') return report?.halt === 'suspended' ? 'suspended' : 'running'
-  return state === 'returning' ? state : undefined
-}
-
 /** A task's usage does not change while its results are being returned. */
 function isSameUse(old: HomeTask['report'], now: HomeTask['report']): boolean {
   return (
@@ -172,11 +167,10 @@ function indexOf(tables: Tables, own: string): Overview {
     if (by === -1) entry.delayed?.delete(task.task)
     else if (delayOf(task) !== undefined) (entry.delayed ??= new Set()).add(task.task)
     const bytes = by * resultBytesOf(task)
-    if (bytes !== 0) for (const user of [entry.user, undefined]) addTo(resultBytes, user, bytes)
-    const shown = activeState(task)
-    if (shown) {
-      const key = `${shown}/${task.host === own ? 'home' : 'away'}`
-      active.set(key, (active.get(key) ?? 0) + by)
+    if (bytes !== 0) for (const user of [entry.user, undefined]) addCount(resultBytes, user, bytes)
+    const shown = shownState(task)
+    if (activeStates.some((state) => state === shown)) {
+      addCount(active, `${shown}/${task.host === own ? 'home' : 'away'}`, by)
     }
     if (task.state !== 'failed') return
     if (by === 1) entry.firstFailed = Math.min(entry.firstFailed ?? Infinity, task.task)
@@ -189,7 +183,7 @@ function indexOf(tables: Tables, own: string): Overview {
     order.note(old, now)
     waitingTasks += waitingOf(now) - waitingOf(old)
     const bytes = inputBytesOf(now) - inputBytesOf(old)
-    if (bytes !== 0) addTo(inputBytes, (now ?? old)!.user, bytes)
+    if (bytes !== 0) addCount(inputBytes, (now ?? old)!.user, bytes)
 
     if (now) entryOf(id).user = now.user
     entryOf(id).records += Number(now !== undefined) - Number(old !== undefined)
@@ -197,7 +191,7 @@ function indexOf(tables: Tables, own: string): Overview {
 
   const countNote = ({ document: { key, user } }: CoreTables['jobNotes'], by: 1 | -1): void => {
     const users = signers.get(key) ?? signers.set(key, new Map()).get(key)!
-    addTo(users, user, by)
+    addCount(users, user, by)
     if (users.size === 0) signers.delete(key)
   }
 
@@ -295,12 +289,6 @@ function indexOf(tables: Tables, own: string): Overview {
 
 function waitingOf(job: Job | undefined): number {
   return job && hasWaiting(job) ? rangesSize(job.waiting) : 0
-}
-
-function addTo<K>(sums: Map<K, number>, key: K, amount: number): void {
-  const sum = (sums.get(key) ?? 0) + amount
-  if (sum === 0) sums.delete(key)
-  else sums.set(key, sum)
 }
 
 /** The inputs of a job are released when it finishes. */

@@ -5,9 +5,10 @@
 import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
-import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { isOver } from '../../../protocol/machine/home/records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
@@ -18,7 +19,7 @@ import {
 } from '../../../protocol/rules/jobs/redirections.ts'
 import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { FileStream } from '../../http/endpoint.ts'
-import type { ApiRefusal } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
@@ -36,11 +37,7 @@ interface TreeParts {
 }
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
-export async function resultTree(
-  parts: TreeParts,
-  job: JobId,
-  number: number,
-): Promise<Outcome<ResultTree, ApiRefusal>> {
+export async function resultTree(parts: TreeParts, job: JobId, number: number): Reply<ResultTree> {
   const tree = await declaredOutputs(parts, job, number)
   if (!tree.ok) return tree
   const { files, directories, links = [], directoryModes } = tree.value
@@ -118,12 +115,11 @@ export async function treeFile(
   parts: TreeParts,
   job: JobId,
   { task, path }: { readonly task: number; readonly path: string },
-): Promise<Outcome<FileStream, ApiRefusal>> {
+): Reply<FileStream> {
   const tree = await declaredOutputs(parts, job, task)
   if (!tree.ok) return tree
   const file = tree.value.files.find((one) => one.path === path)
-  if (!file)
-    return refuse({ reason: 'not_found', detail: `task ${task} has no output file ${path}` })
+  if (!file) return refused('not_found', `task ${task} has no output file ${path}`)
   return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
 }
 
@@ -131,16 +127,15 @@ async function declaredOutputs(
   { tables, chunks }: TreeParts,
   job: JobId,
   number: number,
-): Promise<Outcome<Manifest, ApiRefusal>> {
+): Reply<Manifest> {
   const task = get(tables, 'homeTasks', taskKey(job, number))
   const { document } = get(tables, 'jobNotes', job)!
-  const isFinished = task && ['done', 'failed', 'cancelled'].includes(task.state)
-  if (!isFinished) {
-    return refuse({ reason: 'conflict', detail: `task ${number} of job ${job} has not finished` })
+  if (!task || !isOver(task)) {
+    return refused('conflict', `task ${number} of job ${job} has not finished`)
   }
   const tree = parseHash(task.report?.tree ?? '')
   if (!tree) {
-    return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} has no results` })
+    return refused('not_found', `task ${number} of job ${job} has no results`)
   }
   return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
 }

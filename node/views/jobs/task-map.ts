@@ -2,18 +2,13 @@
 // state of its tasks. The cost depends on the number of failed and active tasks, not on the total.
 
 import type { TaskMap } from '../../../protocol/api/console.ts'
-import { limits } from '../../../protocol/base/limits.ts'
-import {
-  addRanges,
-  formatRanges,
-  parseRanges,
-  rangesHave,
-  type Ranges,
-} from '../../../protocol/base/ranges.ts'
+import { addRanges, formatRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
+import { partitionPoint } from '../partition-point.ts'
+import { numbersOf } from './job-view.ts'
 import { overviewOf } from './overview.ts'
 
 /** Worst first. */
@@ -21,8 +16,7 @@ const states = ['failed', 'cancelled', 'running', 'returning', 'queued', 'waitin
 const rankOf = (state: HomeTask['state']): number => states.indexOf(state)
 
 export function taskMap(tables: Tables, job: Job, fieldsMax: number): TaskMap {
-  const taskRanges = get(tables, 'jobNotes', job.id)?.document.tasks ?? ''
-  const all = parseRanges(taskRanges, { last: limits.taskNumberMax }) ?? []
+  const all = numbersOf(tables, job.id)
   const tasksEach = Math.max(1, Math.ceil(job.total / fieldsMax))
   const fields = fieldsOf(all, tasksEach)
   const worst = fields.map(() => rankOf('done'))
@@ -112,12 +106,7 @@ function positionsIn(all: Ranges): (number: number) => number {
     sum += last - first + 1
   }
   return (number) => {
-    let [low, high] = [0, all.length - 1]
-    while (low < high) {
-      const middle = (low + high + 1) >>> 1
-      if (all[middle]![0] <= number) low = middle
-      else high = middle - 1
-    }
-    return (before[low] ?? 0) + number - (all[low]?.[0] ?? 0)
+    const at = Math.max(0, partitionPoint(all, ([first]) => first <= number) - 1)
+    return (before[at] ?? 0) + number - (all[at]?.[0] ?? 0)
   }
 }

@@ -34,7 +34,7 @@ export function delayOf({ state, report }: HomeTask): string | undefined {
   return isDelayed ? report.detail : undefined
 }
 
-function shownState({ state, report }: HomeTask): TaskRow['state'] {
+export function shownState({ state, report }: HomeTask): TaskRow['state'] {
   if (state === 'queued' && report?.halt === 'held') return 'held'
   if (state === 'running' && report?.halt === 'suspended') return 'suspended'
   return state

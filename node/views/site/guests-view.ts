@@ -7,11 +7,11 @@ import type {
   HostedJobsResponse,
 } from '../../../protocol/api/guests.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { rentedTime } from '../../../protocol/machine/host/rentals/bookings.ts'
 import type { HostPhase, HostTranche } from '../../../protocol/machine/model/host-records.ts'
-import type { ApiRefusal } from '../../http/refusal.ts'
+import { refused, type ApiRefusal } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
 const localIdsMax = 100
@@ -117,15 +117,11 @@ export function guestNamed(tables: Tables, own: SiteName, id: string): Outcome<G
   const jobs = new Set(found.map(({ row }) => `${row.job} of ${row.home}`))
   if (jobs.size > 1) {
     const named = [...jobs].slice(0, 5).join(', ')
-    return refuse({
-      reason: 'ambiguous',
-      detail: `${id} is ambiguous: it matches ${named}; specify the complete id`,
-    })
+    return refused('ambiguous', `${id} is ambiguous: it matches ${named}; specify the complete id`)
   }
   const [first] = found
   if (!first) {
-    const detail = `guest job ${id} not found; run 'gridnode guests'`
-    return refuse({ reason: 'not_found', detail })
+    return refused('not_found', `guest job ${id} not found; run 'gridnode guests'`)
   }
   return ok({ ...first, tranches: found.flatMap(({ tranches }) => tranches) })
 }

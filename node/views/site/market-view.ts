@@ -8,13 +8,13 @@ import type {
   TariffRow,
 } from '../../../protocol/api/console.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
 import { sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import { rings } from './history-rings.ts'
 import type { History } from './history.ts'
 import { entryTime } from './trade.ts'
 
-const [minuteMs, dayMs] = [60_000, 86_400_000] as const
 /** Interval between points by number of days, so that no series has more than 360 points. */
 const marketStepsMs = { 2: 10 * minuteMs, 14: 60 * minuteMs, 90: 360 * minuteMs } as const
 export const marketDays = ['2', '14', '90'] as const

@@ -7,6 +7,7 @@ import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { shareOf } from '../../../protocol/rules/jobs/users/share.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStoreUsage } from '../../staging/chunk-store.ts'
+import { addCount } from '../../system/add-count.ts'
 import { overviewOf } from '../jobs/overview.ts'
 
 interface ResultShare {
@@ -88,13 +89,11 @@ export async function withinShare(
       )
     }
   }
-  users.set(user, own + bytes)
+  addCount(users, user, bytes)
   try {
     await transfer()
   } finally {
-    const left = (users.get(user) ?? 0) - bytes
-    if (left > 0) users.set(user, left)
-    else users.delete(user)
+    addCount(users, user, -bytes)
   }
   return undefined
 }
