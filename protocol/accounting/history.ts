@@ -15,6 +15,7 @@ import {
   type Microcredits,
 } from '../base/units.ts'
 import type { Records } from '../rules/audit/replay-tables.ts'
+import { maxUsage, noUsage } from '../rules/jobs/run.ts'
 import { contractLifeMs } from '../rules/ledger/holds.ts'
 import {
   everybody,
@@ -200,7 +201,7 @@ function requestHold(
     final: undefined,
     accepted: zeroMicrocredits,
     acceptedByHome: zeroMicrocredits,
-    billed: { tasks: 0, core_s: 0, gib_s: 0 },
+    billed: noUsage,
     asks: undefined,
     disputed: false,
     answeredEpochMs: undefined,
@@ -341,7 +342,7 @@ function move(
   const events: HistoryEvent[] = []
   let next: HoldHistory = { ...hold, accepted, state: isDone ? 'done' : hold.state }
   if (moved > 0n) {
-    next = { ...next, billed: atLeast(hold.billed, cited.usage) }
+    next = { ...next, billed: maxUsage(hold.billed, cited.usage) }
     const used = minus(next.billed, hold.billed)
     events.push({ kind: 'accepted', said: ref, hold: next, claim: cited, moved, used })
     if (hold.grant === '') add(accounts.accepted, directionKey(hold.host, hold.home), moved)
@@ -435,14 +436,6 @@ function larger(left: bigint, right: bigint): Microcredits {
 
 function smaller(left: Microcredits | undefined, right: Microcredits): Microcredits {
   return left !== undefined && left < right ? left : right
-}
-
-function atLeast(left: Usage, right: Usage): Usage {
-  return {
-    tasks: Math.max(left.tasks, right.tasks),
-    core_s: Math.max(left.core_s, right.core_s),
-    gib_s: Math.max(left.gib_s, right.gib_s),
-  }
 }
 
 function minus(left: Usage, right: Usage): Usage {

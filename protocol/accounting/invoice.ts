@@ -235,11 +235,9 @@ function sumsFor(
   const lines = all.filter((line) => line.creditor === creditor)
   const total = (amounts: readonly bigint[]): Microcredits =>
     microcredits(amounts.reduce((sum, amount) => sum + amount, 0n))
-  const count = (field: keyof Usage): number =>
-    lines.reduce((sum, { used }) => sum + used[field], 0)
   return {
     lines: lines.reduce((sum, { items = 1 }) => sum + items, 0),
-    used: { tasks: count('tasks'), core_s: count('core_s'), gib_s: count('gib_s') },
+    used: lines.reduce((sum, { used }) => addUsage(sum, used), noUsage),
     amount: total(lines.map(({ amount }) => amount)),
     granted: total(lines.map((line) => line.amount - owedOf(line))),
     settled: total(

@@ -47,15 +47,9 @@ export function findNetting(debts: readonly Debt[]): Netting {
   const circles: DebtCycle[] = []
   for (let sites = findCycle(owed); sites; sites = findCycle(owed)) {
     assert(circles.length < debts.length, 'each cycle must remove a debt')
-    const steps = sites.map((debtor, at) => ({
-      debtor,
-      creditor: sites?.[(at + 1) % sites.length] as SiteName,
-    }))
-    const amount = steps
-      .map(({ debtor, creditor }) => owed.get(debtor)?.get(creditor) ?? 0n)
-      .reduce((least, one) => (one < least ? one : least))
-    for (const { debtor, creditor } of steps) reduceDebt(owed, debtor, creditor, amount)
-    circles.push(cycleOf(sites, microcredits(amount)))
+    const cycle = cycleOf(sites, owed)
+    for (const settlement of cycle.settlements) reduceDebt(owed, settlement)
+    circles.push(cycle)
   }
   const rest = debtsIn(owed)
   return { circles, rest, cleared: sum(debts) - sum(rest) }
@@ -101,28 +95,27 @@ function findCycle(owed: Debts): SiteName[] | undefined {
   return undefined
 }
 
-function reduceDebt(owed: Debts, debtor: SiteName, creditor: SiteName, amount: bigint): void {
+function reduceDebt(owed: Debts, { debtor, creditor, amount }: Debt): void {
   const to = owed.get(debtor)
   const left = (to?.get(creditor) ?? 0n) - amount
   if (left > 0n) to?.set(creditor, left)
   else to?.delete(creditor)
 }
 
-function cycleOf(found: readonly SiteName[], amount: Microcredits): DebtCycle {
+function cycleOf(found: readonly SiteName[], owed: Debts): DebtCycle {
   const least = inOrder(found)[0] as SiteName
   const start = found.indexOf(least)
   const sites = [...found.slice(start), ...found.slice(0, start)]
+  const steps = sites.map((debtor, at) => ({ debtor, creditor: sites[(at + 1) % sites.length]! }))
+  const amounts = steps.map(({ debtor, creditor }) => owed.get(debtor)?.get(creditor) ?? 0n)
+  const amount = microcredits(amounts.reduce((min, one) => (one < min ? one : min)))
   // All sites must compute the same reference, so neither prefix may change.
   const named = sha256Hex(`gridnode netting\n${encode([String(amount), ...sites])}`)
   return {
     sites,
     amount,
     reference: `netting ${named.slice(0, 16)}`,
-    settlements: sites.map((debtor, at) => ({
-      debtor,
-      creditor: sites[(at + 1) % sites.length] as SiteName,
-      amount,
-    })),
+    settlements: steps.map((step) => ({ ...step, amount })),
   }
 }
 

@@ -8,8 +8,8 @@
 
 import { sameBytes } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
-import { leafHash, nodeHash } from '../../base/merkle.ts'
-import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
+import { leafHash } from '../../base/merkle.ts'
+import { tilePath, tileWidth } from '../../base/tiles.ts'
 import { readLeaf } from '../../rules/audit/replay.ts'
 import {
   archivedLedgerTables,
@@ -20,7 +20,7 @@ import {
 import type { LedgerHead } from '../../rules/ledger/tables.ts'
 import { bundlesOf } from './bundles.ts'
 import type { LogFiles } from './log-files.ts'
-import { openTreeFiles } from './tree-files.ts'
+import { openTreeFiles, readTile, rootOf } from './tree-files.ts'
 
 type LogStart =
   /** Nothing was pruned, or there is no snapshot to start from. */
@@ -51,7 +51,6 @@ export interface StartError {
 }
 
 const snapshotBytesMax = 512 * 1024 * 1024
-const hashBytes = 32
 const fromFirstEntry: LogStart = { kind: 'first', index: 0, bundle: 0 }
 
 /** Finds where the replay of a log with `size` entries can start. */
@@ -215,34 +214,4 @@ async function checkBelow(
     open.push({ index: full, hashes: last?.slice(0, rest) ?? [] })
   }
   return { faults, open }
-}
-
-async function readTile(
-  files: LogFiles,
-  {
-    level,
-    index,
-    size,
-  }: {
-    readonly level: number
-    readonly index: number
-    readonly size: number
-  },
-): Promise<readonly Uint8Array[] | undefined> {
-  const nodes = Math.floor(size / tileWidth ** level)
-  const width = Math.min(tileWidth, nodes - index * tileWidth)
-  const bytes = await files.read(tilePath({ level, index, width }), width * hashBytes)
-  const tile = bytes && decodeTile(bytes, width)
-  return tile?.ok ? tile.value : undefined
-}
-
-function rootOf(tile: readonly Uint8Array[]): Uint8Array {
-  let row = tile
-  while (row.length > 1) {
-    const below = row
-    row = below
-      .filter((_, at) => at % 2 === 0)
-      .map((left, at) => nodeHash(left, below[2 * at + 1] as Uint8Array))
-  }
-  return row[0] as Uint8Array
 }

@@ -35,65 +35,62 @@ export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
     level: number,
     index: number,
   ): Promise<readonly Uint8Array[] | undefined> => {
-    const nodes = Math.floor(logSize / tileWidth ** level)
-    const width = Math.min(tileWidth, nodes - index * tileWidth)
-    const path = tilePath({ level, index, width })
-    if (!cached.has(path)) {
+    const name = nodeName(level, index)
+    if (!cached.has(name)) {
       if (cached.size >= tilesCachedMax) cached.clear()
-      const bytes = await files.read(path, width * hashBytes)
-      const tile = bytes && decodeTile(bytes, width)
-      cached.set(path, tile?.ok ? tile.value : undefined)
+      cached.set(name, await readTile(files, { level, index, size: logSize }))
     }
-    return cached.get(path)
+    return cached.get(name)
   }
   const nodeOf = async (level: number, index: number): Promise<Uint8Array | undefined> => {
     const above = level % 8
     const count = 2 ** above
     const first = index * count
     const tile = await tileOf((level - above) / 8, Math.floor(first / tileWidth))
-    let row = tile?.slice(first % tileWidth, (first % tileWidth) + count)
-    if (row?.length !== count) return undefined
-    while (row.length > 1) {
-      const below: readonly Uint8Array[] = row
-      row = below
-        .filter((_, at) => at % 2 === 0)
-        .map((left, at) => nodeHash(left, below[2 * at + 1] as Uint8Array))
-    }
-    return row[0]
+    const row = tile?.slice(first % tileWidth, (first % tileWidth) + count)
+    return row?.length === count ? rootOf(row) : undefined
   }
-  const frontier = async (size: number): Promise<Frontier | undefined> => {
-    const needed: { level: number; index: number }[] = []
-    frontierAt(size, (level, index) => {
-      needed.push({ level, index })
-      return new Uint8Array()
+  const withNodes: TreeFiles['withNodes'] = async (work, known = new Map()) => {
+    const needed = new Map<string, readonly [number, number]>()
+    work((level, index) => {
+      needed.set(nodeName(level, index), [level, index])
+      return new Uint8Array(32)
     })
-    const peaks: Uint8Array[] = []
-    for (const { level, index } of needed) {
-      const hash = await nodeOf(level, index)
+    const nodes = new Map<string, Uint8Array>()
+    for (const [name, [level, index]] of needed) {
+      const hash = known.get(name) ?? (await nodeOf(level, index))
       if (!hash) return undefined
-      peaks.push(hash)
+      nodes.set(name, hash)
     }
-    return { size, peaks }
+    return work((level, index) => nodes.get(nodeName(level, index)) ?? new Uint8Array(32))
   }
+  const frontier = (size: number): Promise<Frontier | undefined> =>
+    withNodes((nodeAt) => frontierAt(size, nodeAt))
   return {
-    async withNodes(work, known = new Map()) {
-      const needed = new Map<string, readonly [number, number]>()
-      work((level, index) => {
-        needed.set(nodeName(level, index), [level, index])
-        return new Uint8Array(32)
-      })
-      const nodes = new Map<string, Uint8Array>()
-      for (const [name, [level, index]] of needed) {
-        const hash = known.get(name) ?? (await nodeOf(level, index))
-        if (!hash) return undefined
-        nodes.set(name, hash)
-      }
-      return work((level, index) => nodes.get(nodeName(level, index)) ?? new Uint8Array(32))
-    },
+    withNodes,
     frontierAt: frontier,
     async rootAt(size) {
       const at = await frontier(size)
       return at && root(at)
     },
   }
+}
+
+/** Reads a tile of a log with `size` entries. Returns undefined if it is missing or malformed. */
+export async function readTile(
+  files: LogFiles,
+  { level, index, size }: Readonly<Record<'level' | 'index' | 'size', number>>,
+): Promise<readonly Uint8Array[] | undefined> {
+  const nodes = Math.floor(size / tileWidth ** level)
+  const width = Math.min(tileWidth, nodes - index * tileWidth)
+  const bytes = await files.read(tilePath({ level, index, width }), width * hashBytes)
+  const tile = bytes && decodeTile(bytes, width)
+  return tile?.ok ? tile.value : undefined
+}
+
+/** Returns the root above a row of hashes whose length is a power of two. */
+export function rootOf(row: readonly Uint8Array[]): Uint8Array {
+  if (row.length <= 1) return row[0]!
+  const half = row.length / 2
+  return nodeHash(rootOf(row.slice(0, half)), rootOf(row.slice(half)))
 }

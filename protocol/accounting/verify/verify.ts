@@ -172,14 +172,7 @@ interface OpenLog {
 /** Verifies the logs one at a time, each using all threads. */
 async function verifyEach(
   logs: readonly OpenLog[],
-  {
-    signal,
-    onProgress,
-    openPool = openPlainPool,
-    openSpill,
-    findingsMax,
-    documents,
-  }: VerifyOptions,
+  { onProgress, openPool = openPlainPool, documents, ...options }: VerifyOptions,
 ): Promise<LogResult[]> {
   const of = logs.reduce((sum, { head }) => sum + head.checkpoint.size, 0)
   const pool = openPool(of)
@@ -193,10 +186,8 @@ async function verifyEach(
           signatures,
           bundlesAhead: 2 * pool.threads + 1,
           onProgress: (done) => onProgress?.({ path: files.name, entries: before + done, of }),
-          ...(openSpill && { openSpill }),
-          ...(findingsMax !== undefined && { findingsMax }),
+          ...options,
           ...(documents && { documents: documents.documents }),
-          ...(signal && { signal }),
         }),
       )
       before += head.checkpoint.size
