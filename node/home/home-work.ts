@@ -7,6 +7,7 @@ import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
 import { inputTrees } from '../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
+import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
 import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
 import { endsWithCheckpoint } from '../../protocol/rules/jobs/run.ts'
 import { largeBytesMin } from '../../protocol/rules/market/locality/staged.ts'
@@ -16,11 +17,10 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
-import { loadPackedTree, packingOf, retainTree } from '../staging/stored-tree.ts'
+import { loadPackedTree, loadTreeIfStored, retainTree } from '../staging/stored-tree.ts'
 import { fetchTree, type TransferProgress } from '../staging/transfer.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
-import { inheritedListChunks } from './inherited-sources.ts'
 import { resultPieces } from './job-pieces.ts'
 
 export interface HomeParts {
@@ -165,8 +165,11 @@ export async function releaseInputs(parts: HomeParts, job: JobId): Promise<void>
     await releaseCheckpoints(parts, job)
     const lists = new Set<Hash>()
     for (const tree of inputTrees(viewOf(loop.tables), job)) {
-      for (const hash of await packingOf(store, tree)) lists.add(hash)
-      for (const hash of await inheritedListChunks(store, tree)) lists.add(hash)
+      const stored = await loadTreeIfStored(store, tree)
+      if (!stored) continue
+      // A finished job passes its inherited list on to its children.
+      const list = stored.manifest.files.find(({ path }) => path === inheritedListPath)
+      for (const hash of [...stored.packing, ...(list?.chunks ?? [])]) lists.add(hash)
     }
     return store.narrow(inputsOwner(job), lists)
   }

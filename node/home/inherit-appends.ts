@@ -11,6 +11,7 @@ import type { Redirection, Redirections } from '../../protocol/rules/jobs/redire
 import { hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile } from '../staging/generated-file.ts'
+import { storedContent } from '../staging/stored-tree.ts'
 
 export interface Appends {
   add(taskFiles: TaskFiles, redirections?: Redirections): void
@@ -190,7 +191,5 @@ function linesBy(text: string, other: string): { shared: string; missing: string
 }
 
 async function textOf(store: ChunkStore, file: ManifestFile | undefined): Promise<string> {
-  const chunks: Uint8Array[] = []
-  for (const hash of file?.chunks ?? []) chunks.push((await store.read(hash)) ?? new Uint8Array(0))
-  return Buffer.concat(chunks).toString('latin1')
+  return (await storedContent(store, file?.chunks ?? [])).toString('latin1')
 }

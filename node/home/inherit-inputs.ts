@@ -46,7 +46,7 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
-import { loadTree, storeTree } from '../staging/stored-tree.ts'
+import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import { messageOf } from '../system/failure.ts'
 import { inputsOwner, type HomeParts } from './home-work.ts'
@@ -56,7 +56,6 @@ import { loadPieces } from './job-pieces.ts'
 
 type MergeInputs = Extract<Effect, { kind: 'mergeInputs' }>
 
-const emptyManifest: Manifest = { files: [], directories: [] }
 const allFiles = parseOutputPatterns(['**'])
 /** Number of parent trees cached in memory. The tasks of an array share their input trees. */
 const cachedTreesMax = 8

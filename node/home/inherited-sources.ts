@@ -1,6 +1,5 @@
 // Reads the lists of uploaded and of inherited files from stored trees [PLACE-4].
 
-import type { Hash } from '../../protocol/base/ids.ts'
 import { dataListBytesMax, decodeDataList } from '../../protocol/rules/jobs/data/data-list.ts'
 import {
   decodeUploadList,
@@ -14,7 +13,6 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
-import { loadTree } from '../staging/stored-tree.ts'
 
 /**
  * Returns the sources that a merged input tree has inherited.
@@ -29,17 +27,6 @@ export async function inheritedSources(
   const list = decodeDataList(bytes)
   if (!list.ok) throw invalid(inheritedListPath, list.refusal.detail)
   return list.value.entries.filter((entry) => entry.kind === 'source')
-}
-
-/** Returns the chunks of a tree's inherited list, which a finished job passes on to its children. */
-export async function inheritedListChunks(store: ChunkStore, tree: Hash): Promise<readonly Hash[]> {
-  try {
-    const { files } = (await loadTree(store, tree)).manifest
-    return files.find(({ path }) => path === inheritedListPath)?.chunks ?? []
-  } catch (error) {
-    if (error instanceof StagingError) return []
-    throw error
-  }
 }
 
 /**

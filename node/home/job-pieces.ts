@@ -19,8 +19,8 @@ import {
 } from '../../protocol/rules/market/locality/pieces.ts'
 import { largeBytesMin } from '../../protocol/rules/market/locality/staged.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { StagingError } from '../staging/staging-error.ts'
-import { loadTree } from '../staging/stored-tree.ts'
+import { ignoreStagingError } from '../staging/staging-error.ts'
+import { loadTreeIfStored, storedContent } from '../staging/stored-tree.ts'
 import { uploadsOf } from './inherited-sources.ts'
 
 /** `inherited` are the sources of a merged tree. */
@@ -30,7 +30,7 @@ export async function loadPieces(
   { key: owner, nonce }: Pick<JobDocument, 'key' | 'nonce'>,
   inherited: DataList['entries'] = [],
 ): Promise<JobPieces | undefined> {
-  const manifest = await manifestOf(store, tree)
+  const manifest = (await loadTreeIfStored(store, tree))?.manifest
   if (!manifest) return undefined
   const own = await listOf(store, manifest)
   const dataList = { ...own, entries: [...(own?.entries ?? []), ...inherited] }
@@ -44,30 +44,20 @@ export async function resultPieces(
   document: JobDocument,
 ): Promise<Piece[]> {
   if (bytes < largeBytesMin) return []
-  const manifest = await manifestOf(store, tree)
+  const manifest = (await loadTreeIfStored(store, tree))?.manifest
   if (!manifest) return []
-  const sources = await uploadsOf(store, { document, task, manifest }).catch((error: unknown) => {
-    if (error instanceof StagingError) return []
-    throw error
+  const sources = await uploadsOf(store, { document, task, manifest }).catch(ignoreStagingError)
+  const pieces = producedPieces({
+    files: manifest.files,
+    sources: sources ?? [],
+    owner: document.key,
   })
-  const pieces = producedPieces({ files: manifest.files, sources, owner: document.key })
   return pieces.filter((piece) => piece.bytes >= largeBytesMin)
-}
-
-async function manifestOf(store: ChunkStore, tree: Hash): Promise<Manifest | undefined> {
-  try {
-    return (await loadTree(store, tree)).manifest
-  } catch (error) {
-    if (error instanceof StagingError) return undefined
-    throw error
-  }
 }
 
 async function listOf(store: ChunkStore, { files }: Manifest): Promise<DataList | undefined> {
   const file = files.find(({ path }) => path === dataListPath)
   if (!file || file.sizeBytes > dataListBytesMax) return undefined
-  const chunks: Buffer[] = []
-  for (const hash of file.chunks) chunks.push((await store.read(hash)) ?? Buffer.alloc(0))
-  const list = decodeDataList(Buffer.concat(chunks))
+  const list = decodeDataList(await storedContent(store, file.chunks))
   return list.ok ? list.value : undefined
 }

@@ -11,7 +11,7 @@ import {
   type Source,
 } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { loadTree, treeRefused } from '../staging/stored-tree.ts'
+import { loadTree, storedContent, treeRefused } from '../staging/stored-tree.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 
 export interface SourceIndex {
@@ -49,9 +49,7 @@ async function loadIndex(
   const file = (await loadTree(store, tree)).manifest.files.find((one) => one.path === path)
   if (!file) return undefined
   if (file.sizeBytes > dataListBytesMax) throw treeRefused(tree, `${path} is too large`)
-  const chunks: Uint8Array[] = []
-  for (const hash of file.chunks) chunks.push((await store.read(hash)) ?? new Uint8Array())
-  const bytes = Buffer.concat(chunks)
+  const bytes = await storedContent(store, file.chunks)
   const list = decodeDataList(bytes)
   if (!list.ok) throw treeRefused(tree, `${path}: ${list.refusal.detail}`)
   const tasks = new Map<string, Map<string, (number | undefined)[]>>()

@@ -8,12 +8,10 @@ import { describeStageRefusal, type Manifest } from '../../protocol/rules/jobs/m
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import type { Collected } from '../staging/collect.ts'
 import { StagingError } from '../staging/staging-error.ts'
-import { loadTree, storeTree } from '../staging/stored-tree.ts'
+import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { invalidList, listFileOf, readDataList } from './data/input-trees.ts'
 import { selectInputs } from './data/select-inputs.ts'
 import { outOwner, type HostParts, type Work } from './host-work.ts'
-
-const noInputs: Manifest = { files: [], directories: [] }
 
 /**
  * @param saved the files that match the job's checkpoint patterns, and the standard streams
@@ -44,7 +42,7 @@ async function copiedInputs(
   const later = tranche.inputs && (await loadTree(store, tranche.inputs.tree)).manifest
   if (later && !document.data) return later
   const hash = parseHash(document.inputs)
-  if (!hash) return noInputs
+  if (!hash) return emptyManifest
   const { manifest: submitted } = await loadTree(store, hash)
   const [list] = document.data ? listFileOf(submitted, dataListPath) : []
   if (!list) return submitted

@@ -31,7 +31,7 @@ import { get } from '../loop/tables.ts'
 import type { Collected, CollectOptions } from '../staging/collect.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
-import { loadTree, storeTree } from '../staging/stored-tree.ts'
+import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { withInputs } from './collect-checkpoint.ts'
@@ -60,7 +60,6 @@ const gridEngineRequeueCode = 99
 /** A task that ended otherwise was cancelled or will run again, so it must not replace objects. */
 const uploadedEnds: readonly string[] = ['exited', 'walltime', 'memory']
 const problemsLoggedMax = 20
-const noInputs: Manifest = { files: [], directories: [] }
 
 export async function collectTask(
   parts: HostParts,
@@ -179,7 +178,7 @@ async function collectResults(
       ? await retryWhileFull(options.signal, () => withInputs(parts, { work, task }, saved))
       : saved
     // The next run needs the inherited sources, to which this directory has only links.
-    const { files } = tranche.inputs ? await inputsOf(parts, work) : noInputs
+    const { files } = tranche.inputs ? await inputsOf(parts, work) : emptyManifest
     return extend(
       parts,
       work,
@@ -292,9 +291,9 @@ async function unmatchedFiles(
 async function inputsOf({ store }: HostParts, work: Work): Promise<Manifest> {
   const tree = inputTreeOf(work)
   try {
-    return tree ? (await loadTree(store, tree)).manifest : noInputs
+    return tree ? (await loadTree(store, tree)).manifest : emptyManifest
   } catch (error) {
-    if (codeOf(error) === 'CHUNK_MISSING') return noInputs
+    if (codeOf(error) === 'CHUNK_MISSING') return emptyManifest
     throw error
   }
 }

@@ -26,6 +26,7 @@ import { get } from '../loop/tables.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
+import { orTimeout } from '../system/waiting.ts'
 import {
   openSessions,
   type SessionDriver,
@@ -218,13 +219,7 @@ async function readOutput(
   session.dropped = Math.max(session.dropped, offset)
   if (session.output.length < bufferedBytesMax) session.process?.resume()
   if (session.output.length === 0 && session.code === undefined) {
-    await new Promise<void>((resolve) => {
-      const timer = clock.after(session.waitMs, resolve)
-      session.wake = () => {
-        timer.stop()
-        resolve()
-      }
-    })
+    await orTimeout(new Promise<void>((resolve) => (session.wake = resolve)), session.waitMs)
     session.wake = undefined
   }
   const bytes = session.output.subarray(0, readBytesMax)

@@ -4,7 +4,7 @@
 import type { FileHandle } from 'node:fs/promises'
 import { codeOf } from '../system/failure.ts'
 import { storeCollected, type Collected, type Collection } from './collect.ts'
-import { openAny, openDirectories, openDirectory } from './confined.ts'
+import { openNested } from './confined.ts'
 import type { CollectPart } from './result-parts.ts'
 import type { SmallFiles } from './small-files-thread.ts'
 import { openTreeBuilder, type TreeBuilder } from './tree-builder.ts'
@@ -52,8 +52,7 @@ async function addLarge(
   { path, names }: { readonly path: string; readonly names: readonly string[] },
 ): Promise<boolean> {
   try {
-    await using parent = await openDirectories(root, names.slice(0, -1), openDirectory)
-    await using found = await openAny(parent, names.at(-1) ?? '')
+    await using found = await openNested(root, names)
     const stats = await found.stat()
     if (stats.isFile()) await builder.file(path, found, stats)
     return stats.isFile()

@@ -47,6 +47,12 @@ export function openAny(directory: FileHandle, name: string | Buffer): Promise<F
   return open(below(directory, name), O_PATH | O_NOFOLLOW)
 }
 
+/** Like `openAny`, for a path of at least one name. Its parents must not be links. */
+export async function openNested(root: FileHandle, names: readonly string[]): Promise<FileHandle> {
+  await using parent = await openDirectories(root, names.slice(0, -1), openDirectory)
+  return await openAny(parent, names.at(-1)!)
+}
+
 /** Returns an O_PATH handle for the target of the link `name`, which may be anywhere. */
 export function openFollowing(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
   return open(below(directory, name), O_PATH)
@@ -64,8 +70,7 @@ export async function reopenWithin(
   const [top, path] = [await realPathOf(root), await realPathOf(target)]
   if (!isWithin(path, top)) return undefined
   const names = path === top ? [] : relative(top, path).split('/')
-  await using parent = await openDirectories(root, names.slice(0, -1), openDirectory)
-  const found = await (names.length > 0 ? openAny(parent, names.at(-1)!) : openRoot(pathOf(root)))
+  const found = await (names.length > 0 ? openNested(root, names) : openRoot(pathOf(root)))
   const [one, other] = [await found.stat(), await target.stat()]
   if (one.dev === other.dev && one.ino === other.ino) return found
   await found.close()
@@ -168,4 +173,15 @@ export async function readAll(
     done += bytesRead
   }
   return done
+}
+
+/** Reads a range of the regular file behind an O_PATH handle. */
+export async function readPart(
+  found: FileHandle,
+  sizeBytes: number,
+  { offset, bytesMax }: { readonly offset: number; readonly bytesMax: number },
+): Promise<Buffer> {
+  await using file = await reopenForReading(found)
+  const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(bytesMax, sizeBytes - offset)))
+  return bytes.subarray(0, await readAll(file, bytes, offset))
 }

@@ -4,14 +4,7 @@
 import type { FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
-import {
-  openAny,
-  openDirectories,
-  openDirectory,
-  readAll,
-  realPathOf,
-  reopenForReading,
-} from './confined.ts'
+import { openNested, readAll, realPathOf, reopenForReading } from './confined.ts'
 import { StagingError } from './staging-error.ts'
 
 export interface ExternalFile {
@@ -32,8 +25,7 @@ export async function externalFile(
     async open() {
       // A process of the task may have moved the file out of the directory.
       if (names[0] === '..' || names[0] === '') throw fileChanged()
-      await using parent = await openDirectories(root.handle, names.slice(0, -1), openDirectory)
-      await using file = await openAny(parent, names.at(-1)!)
+      await using file = await openNested(root.handle, names)
       if (!(await file.stat()).isFile()) throw fileChanged()
       return await reopenForReading(file)
     },

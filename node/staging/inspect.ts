@@ -4,15 +4,7 @@
 import { lstat, opendir, type FileHandle } from 'node:fs/promises'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
-import {
-  below,
-  openAny,
-  openDirectories,
-  openDirectory,
-  pathOf,
-  readAll,
-  reopenForReading,
-} from './confined.ts'
+import { below, openNested, pathOf, readPart } from './confined.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
 export type InspectedPath =
@@ -48,16 +40,11 @@ export async function inspectPath(
   if (error !== undefined) throw refused(path, pathErrorTexts[error])
   try {
     if (names.length === 0) return await listOf(directory)
-    await using parent = await openDirectories(directory, names.slice(0, -1), openDirectory)
-    await using found = await openAny(parent, names.at(-1)!)
+    await using found = await openNested(directory, names)
     const stats = await found.stat()
     if (stats.isDirectory()) return await listOf(found)
     if (!stats.isFile()) throw refused(path, 'is not a regular file')
-    await using file = await reopenForReading(found)
-    const length = Math.max(0, Math.min(range.bytesMax, stats.size - range.offset))
-    const bytes = Buffer.allocUnsafe(length)
-    const read = await readAll(file, bytes, range.offset)
-    return { kind: 'file', bytes: bytes.subarray(0, read), sizeBytes: stats.size }
+    return { kind: 'file', bytes: await readPart(found, stats.size, range), sizeBytes: stats.size }
   } catch (error) {
     const code = codeOf(error)
     if (code === 'ENOENT') throw refused(path, 'does not exist')

@@ -4,8 +4,8 @@
 import { rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
-import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
+import { orTimeout } from '../system/waiting.ts'
 import { freeBytesMinDefault } from './disk-reserve.ts'
 
 export interface JobsSpaceState {
@@ -54,18 +54,12 @@ export function openJobsSpace(directory: string, freeBytesMin = freeBytesMinDefa
   }
   // Callers share one measurement, because each call to a hung file server occupies a thread.
   const check = (): Promise<JobsSpaceState> =>
-    (pending ??= new Promise((resolve) => {
-      const timer = clock.after(timeoutSeconds * 1_000, () =>
-        resolve(faulty(`has not responded for ${timeoutSeconds} s`)),
-      )
-      void measure()
+    (pending ??= orTimeout(
+      measure()
         .catch((error: unknown) => faulty(`cannot be written (${codeOf(error)})`))
-        .then((state) => {
-          timer.stop()
-          pending = undefined
-          resolve(state)
-        })
-    }))
+        .finally(() => (pending = undefined)),
+      timeoutSeconds * 1_000,
+    ).then((state) => state ?? faulty(`has not responded for ${timeoutSeconds} s`)))
 
   return {
     check,

@@ -69,18 +69,13 @@ async function withDirectory(
   where: string,
   work: (directory: FileHandle) => Promise<void>,
 ): Promise<void> {
-  let directory: FileHandle
-  try {
-    directory = await openDirectories(root, names, (at, name) => makeDirectory(at, name))
-  } catch (error) {
-    if (codeOf(error) !== 'ENOTDIR') throw writeError(error, where, 4096)
-    throw conflictError(names.join('/'), where, 'expected a directory, found a link or a file')
-  }
-  try {
-    await work(directory)
-  } finally {
-    await directory.close()
-  }
+  await using directory = await openDirectories(root, names, makeDirectory).catch(
+    (error: unknown) => {
+      if (codeOf(error) !== 'ENOTDIR') throw writeError(error, where, 4096)
+      throw conflictError(names.join('/'), where, 'expected a directory, found a link or a file')
+    },
+  )
+  await work(directory)
 }
 
 async function placeFile(

@@ -75,15 +75,10 @@ async function openToEmpty(
   directory: FileHandle,
   name: string | Buffer,
 ): Promise<FileHandle | undefined> {
-  try {
-    const child = await openDirectory(directory, name)
-    // This fails for a directory of another account, which may still be possible to empty.
-    await chmod(pathOf(child), 0o700).catch(() => undefined)
-    return child
-  } catch (error) {
-    if (codeOf(error) === 'ENOENT' || codeOf(error) === 'ENOTDIR') return undefined
-    throw error
-  }
+  const child = await openDirectory(directory, name).catch(ignoring('ENOENT', 'ENOTDIR'))
+  // This fails for a directory of another account, which may still be possible to empty.
+  if (child) await chmod(pathOf(child), 0o700).catch(() => undefined)
+  return child
 }
 
 /**

@@ -39,12 +39,8 @@ export async function splitFile(
 ): Promise<ManifestFile> {
   if (typeof source !== 'string') return splitHandle(source, path, sink)
   // O_NONBLOCK prevents the open from waiting for a writer if the file is a fifo.
-  const file = await open(source, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
-  try {
-    return await splitHandle(file, path, sink)
-  } finally {
-    await file.close()
-  }
+  await using file = await open(source, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
+  return await splitHandle(file, path, sink)
 }
 
 async function splitHandle(file: FileHandle, path: string, sink: ChunkSink): Promise<ManifestFile> {

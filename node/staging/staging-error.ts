@@ -56,3 +56,7 @@ export function writeError(error: unknown, where: string, sizeBytes: number): un
 export function quoted(path: string): string {
   return JSON.stringify(path.length > 200 ? `${path.slice(0, 200)}…` : path)
 }
+
+export function ignoreStagingError(error: unknown): undefined {
+  if (!(error instanceof StagingError)) throw error
+}

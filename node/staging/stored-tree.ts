@@ -13,7 +13,9 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { StagingError } from './staging-error.ts'
+import { ignoreStagingError, StagingError } from './staging-error.ts'
+
+export const emptyManifest: Manifest = { files: [], directories: [] }
 
 /**
  * Caches the chunk lists of recently stored trees, but only small ones, such as typical task
@@ -115,14 +117,19 @@ export async function withAttributes(
   return { manifest, packing: [...file.chunks, ...packed.packing] }
 }
 
-/** Returns the metadata chunks of a tree, or none if the tree is no longer stored. */
-export async function packingOf(store: ChunkStore, treeHash: Hash): Promise<readonly Hash[]> {
-  try {
-    return (await loadTree(store, treeHash)).packing
-  } catch (error) {
-    if (error instanceof StagingError) return []
-    throw error
-  }
+/** Like `loadTree`, but returns undefined if the tree is invalid or no longer stored. */
+export function loadTreeIfStored(
+  store: ChunkStore,
+  treeHash: Hash,
+): Promise<LoadedTree | undefined> {
+  return loadTree(store, treeHash).catch(ignoreStagingError)
+}
+
+/** Returns the content of a file, without any chunks that are missing. */
+export async function storedContent(store: ChunkSource, hashes: readonly Hash[]): Promise<Buffer> {
+  const pieces: Buffer[] = []
+  for (const hash of hashes) pieces.push((await store.read(hash)) ?? Buffer.alloc(0))
+  return Buffer.concat(pieces)
 }
 
 /** Returns the content of a file of a tree. @throws CHUNK_MISSING */

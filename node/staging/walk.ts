@@ -128,19 +128,16 @@ async function visit(
 ): Promise<boolean> {
   const resolved = await resolve(state, directory, name, path)
   if (!resolved) return false
-  const { found, stats } = resolved
-  try {
-    if (stats.isDirectory()) return true
-    if (!state.walk.takes(path, 'file')) return false
-    if (stats.isFile()) await state.walk.file(path, found, stats)
-    else {
-      const problem = `is a ${kindOf(stats)}; only files can be staged`
-      state.walk.problem({ path, reason: 'special', problem })
-    }
-    return false
-  } finally {
-    await found.close()
+  await using found = resolved.found
+  const { stats } = resolved
+  if (stats.isDirectory()) return true
+  if (!state.walk.takes(path, 'file')) return false
+  if (stats.isFile()) await state.walk.file(path, found, stats)
+  else {
+    const problem = `is a ${kindOf(stats)}; only files can be staged`
+    state.walk.problem({ path, reason: 'special', problem })
   }
+  return false
 }
 
 async function descend(
@@ -152,13 +149,9 @@ async function descend(
 ): Promise<void> {
   const resolved = await resolve(state, directory, name, path)
   if (!resolved) return
-  const { found, stats } = resolved
-  try {
-    // A job may have replaced the entry in the meantime, and only a directory can be listed.
-    if (stats.isDirectory()) await walkDirectory(state, found, path, ancestors)
-  } finally {
-    await found.close()
-  }
+  await using found = resolved.found
+  // A job may have replaced the entry in the meantime, and only a directory can be listed.
+  if (resolved.stats.isDirectory()) await walkDirectory(state, found, path, ancestors)
 }
 
 /** Returns a handle for the entry or, for a link, for its target inside the root. */

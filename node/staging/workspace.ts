@@ -34,13 +34,12 @@ import {
   createFile,
   isWithin,
   makeDirectory,
-  openAny,
   openDirectories,
   openDirectory,
+  openNested,
   openRoot,
   pathOf,
-  readAll,
-  reopenForReading,
+  readPart,
 } from './confined.ts'
 import { freeBytesMinDefault, openDiskReserve } from './disk-reserve.ts'
 import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
@@ -363,17 +362,13 @@ async function peekFile(
   stream: string,
   range: { readonly offset: number; readonly bytesMax: number },
 ): Promise<Peeked> {
-  const { offset, bytesMax } = range
+  const { offset } = range
   try {
-    await using own = await openDirectory(directory, reservedName)
-    await using found = await openAny(own, stream)
+    await using found = await openNested(directory, [reservedName, stream])
     const stats = await found.stat()
     if (!stats.isFile()) throw outputReplaced(stream)
-    await using file = await reopenForReading(found)
-    const length = Math.max(0, Math.min(bytesMax, stats.size - offset))
-    const bytes = Buffer.allocUnsafe(length)
-    const read = await readAll(file, bytes, offset)
-    return { bytes: bytes.subarray(0, read), offset: offset + read, sizeBytes: stats.size }
+    const bytes = await readPart(found, stats.size, range)
+    return { bytes, offset: offset + bytes.length, sizeBytes: stats.size }
   } catch (error) {
     if (codeOf(error) === 'ENOTDIR') throw outputReplaced(stream)
     if (codeOf(error) !== 'ENOENT') throw error

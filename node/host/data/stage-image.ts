@@ -33,7 +33,7 @@ export async function stageImage(
     return { imageReference: await verified.catch((error: unknown) => failSource(staging, error)) }
   }
   const { script, seen_at: seenAt } = document
-  const job = { script, hasPreface: hasPreface(document), ...(seenAt !== undefined && { seenAt }) }
+  const job = { script, hasPreface: hasPreface(document), seenAt }
   const { runtime } = support
   const input = await inputOf(staging, image, submitted)
   try {

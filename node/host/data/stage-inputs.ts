@@ -5,6 +5,7 @@ import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { emptyManifest } from '../../staging/stored-tree.ts'
 import { codeOf } from '../../system/failure.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
 import { checkDataList } from './check-list.ts'
@@ -15,8 +16,6 @@ import { selectInputs, type InputGroup, type LaterTree, type Selection } from '.
 import type { Staging } from './staging.ts'
 
 export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf'>
-
-const noInputs: Manifest = { files: [], directories: [] }
 
 /**
  * Returns undefined if the tranche needs downloads and `staging.mayDownload` is false.
@@ -41,7 +40,7 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
         : [...inheritedIn(found), ...(trees.later ? [] : listFileOf(found, dataListPath))],
     { signal, ...(!data && !roots && { onProgress }) },
   )
-  if (isPlain(manifest ?? noInputs)) return { manifest: manifest ?? noInputs }
+  if (isPlain(manifest ?? emptyManifest)) return { manifest: manifest ?? emptyManifest }
   if (!given || !manifest) throw invalidList('the job has no input tree')
   const [inheritedFile] = inheritedIn(manifest)
   if (inheritedFile && !mayDownload) return undefined
@@ -80,7 +79,7 @@ async function submittedInputs(
   given: Manifest,
 ): Promise<{ readonly submitted: Manifest; readonly dataList: DataList }> {
   const { data } = document
-  if (!data && !document.roots) return { submitted: noInputs, dataList: { entries: [] } }
+  if (!data && !document.roots) return { submitted: emptyManifest, dataList: { entries: [] } }
   if (!trees.submitted) throw invalidList('the job has no input tree')
   const submitted = trees.later
     ? await trees.submitted.fetch((found) => listFileOf(found, dataListPath), { signal })
