@@ -139,23 +139,19 @@ export async function publish(
   content: string,
   { name, bytesMax, nowEpochMs }: { name: string; bytesMax: number; nowEpochMs: number },
 ): Promise<StoredEntry | undefined> {
-  const handle = await fs.open(content, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
-  try {
-    const stats = await handle.stat()
-    const bytes = stats.isDirectory() ? await imageBytes(content) : stats.size
-    if (bytes > bytesMax) return undefined
-    const path = stats.isDirectory()
-      ? join(directory, 'images', `${name}.${bytes}.${toHex(entropy.randomBytes(16))}`)
-      : join(directory, 'files', name)
-    // A power failure must not leave an entry with a valid name and incomplete content.
-    if (stats.isFile()) await handle.sync()
-    else createFile(join(directory, 'unsynced', basename(path)), bootId(), 0o600)
-    await handle.chmod(stats.isDirectory() ? 0o755 : 0o444)
-    await fs.rename(content, path)
-    return { name, path, bytes, modifiedEpochMs: stats.mtimeMs, usedEpochMs: nowEpochMs }
-  } finally {
-    await handle.close()
-  }
+  await using handle = await fs.open(content, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
+  const stats = await handle.stat()
+  const bytes = stats.isDirectory() ? await imageBytes(content) : stats.size
+  if (bytes > bytesMax) return undefined
+  const path = stats.isDirectory()
+    ? join(directory, 'images', `${name}.${bytes}.${toHex(entropy.randomBytes(16))}`)
+    : join(directory, 'files', name)
+  // A power failure must not leave an entry with a valid name and incomplete content.
+  if (stats.isFile()) await handle.sync()
+  else createFile(join(directory, 'unsynced', basename(path)), bootId(), 0o600)
+  await handle.chmod(stats.isDirectory() ? 0o755 : 0o444)
+  await fs.rename(content, path)
+  return { name, path, bytes, modifiedEpochMs: stats.mtimeMs, usedEpochMs: nowEpochMs }
 }
 
 function imageBytes(path: string): Promise<number> {

@@ -39,12 +39,8 @@ export async function syncTree(path: string, signal: AbortSignal): Promise<void>
   const sync = (one: Buffer): Promise<void> =>
     (last = last.then(async () => {
       signal.throwIfAborted()
-      const handle = await fs.open(one, 'r').catch(ignoring('EACCES'))
-      try {
-        await handle?.sync()
-      } finally {
-        await handle?.close()
-      }
+      await using handle = await fs.open(one, 'r').catch(ignoring('EACCES'))
+      await handle?.sync()
     }))
   await walk(Buffer.from(path), {
     onFile: async (file, isRegular) => (isRegular ? sync(file) : undefined),

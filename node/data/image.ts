@@ -11,7 +11,7 @@ import type { TaskImage } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { missingInImage, type ImageJob } from './image-check.ts'
 import { DataError, type DataCache } from './interface.ts'
-import { SpaceExceeded, type UnpackSpace } from './unpack-sandbox.ts'
+import { SpaceExceeded } from './unpack-sandbox.ts'
 import { compressionOf, rootName, unpack, type Archive } from './unpack.ts'
 
 export interface ImageFile {
@@ -82,11 +82,17 @@ async function acquire(request: ImageRequest, input: PackedImage): Promise<Unpac
       const { path } = await cache.acquire({
         name,
         sizeBytes,
-        ...(owner !== undefined && { owner }),
+        owner,
         signal,
         async fill(directory, stop) {
-          archive ??= await fetchArchive(input, stop)
-          await fill(archive, { directory, bytesMax, signal: stop })
+          const fetched = (archive ??= await fetchArchive(input, stop))
+          await withWorkDirectory(directory, async (work) => {
+            const environment = await unpack(fetched, { directory: work, bytesMax, signal: stop })
+            await rename(join(work, rootName), join(directory, rootName))
+            await writeFile(join(directory, environmentName), JSON.stringify(environment), {
+              mode: 0o600,
+            })
+          })
         },
       })
       const stored = await readFile(join(path, environmentName), 'utf8')
@@ -110,22 +116,23 @@ async function fetchArchive(input: PackedImage, signal: AbortSignal): Promise<Ar
   return { kind: 'registry', config: config!, layers }
 }
 
-async function fill(archive: Archive, space: UnpackSpace): Promise<void> {
-  const { directory } = space
+/** Recreates `directory`, and calls `use` with a temporary directory inside it. */
+export async function withWorkDirectory(
+  directory: string,
+  use: (work: string) => Promise<void>,
+): Promise<void> {
   const work = join(directory, 'work')
   await removeTree(directory)
   await mkdir(work, { recursive: true, mode: 0o700 })
   try {
-    const environment = await unpack(archive, { ...space, directory: work })
-    await rename(join(work, rootName), join(directory, rootName))
-    await writeFile(join(directory, environmentName), JSON.stringify(environment), { mode: 0o600 })
+    await use(work)
   } finally {
     await removeTree(work)
   }
 }
 
 /** Removes a tree that may have inaccessible directories, or paths beyond PATH_MAX. */
-export async function removeTree(path: string): Promise<void> {
+async function removeTree(path: string): Promise<void> {
   const script = '[ ! -e "$1" ] || rm -rf "$1" || { chmod -R u+rwx "$1"; rm -rf "$1"; }'
   const { code } = await run(['sh', '-c', `{ ${script}; } 2>/dev/null`, 'sh', path], {
     timeoutMs: 30 * 60_000,

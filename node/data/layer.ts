@@ -1,10 +1,10 @@
 // Unpacks a layer, a read-only root of a job, once into the cache [ROOT-4].
 
-import { mkdir, rename } from 'node:fs/promises'
+import { rename } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { layerCacheName } from '../../protocol/rules/jobs/data/cache-name.ts'
 import type { Layer } from '../../protocol/rules/jobs/roots.ts'
-import { removeTree } from './image.ts'
+import { withWorkDirectory } from './image.ts'
 import type { DataCache } from './interface.ts'
 import { commandFailure, findProgram, unpackSandbox } from './unpack-sandbox.ts'
 import { rootName, unpackTar } from './unpack.ts'
@@ -38,16 +38,11 @@ export async function prepareLayer(request: LayerRequest): Promise<string> {
     signal,
     async fill(directory, stop) {
       const archive = await request.fetch()
-      const work = join(directory, 'work')
-      await removeTree(directory)
-      await mkdir(work, { recursive: true, mode: 0o700 })
-      try {
+      await withWorkDirectory(directory, async (work) => {
         const bytesMax = spareBytes + spareFactor * layer.bytes
         await unpackTar(archive, { directory: work, bytesMax, signal: stop })
         await rename(join(work, rootName), join(directory, rootName))
-      } finally {
-        await removeTree(work)
-      }
+      })
     },
   })
   return join(path, rootName, basename(layer.path))

@@ -5,6 +5,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { UrlOption } from '../../protocol/scripts/options/data-options.ts'
 import { DataError, type HttpClient, type HttpResponse } from './interface.ts'
+import { requestAbout } from './small-response.ts'
 import { statusError, statusText } from './status.ts'
 
 export interface PinRequest extends Pick<UrlOption, 'sha256' | 'bytes'> {
@@ -94,21 +95,17 @@ async function verify(
   throw new DataError('checksum', `${url} has the SHA-256 ${actual}, not ${sha256}`)
 }
 
-async function get(
+function get(
   { client, signal }: Connection,
   { url, requestUrl = url, token }: PinRequest,
   range: string | undefined,
 ): Promise<HttpResponse> {
-  try {
-    return await client.request({
-      url: requestUrl,
-      ...(range && { headers: { range: `bytes=${range}` } }),
-      ...(token !== undefined && { secretHeaders: { authorization: `Bearer ${token}` } }),
-      signal,
-    })
-  } catch (error) {
-    throw error instanceof DataError ? new DataError(error.code, `${url}: ${error.message}`) : error
-  }
+  return requestAbout(client, url, {
+    url: requestUrl,
+    ...(range && { headers: { range: `bytes=${range}` } }),
+    ...(token !== undefined && { secretHeaders: { authorization: `Bearer ${token}` } }),
+    signal,
+  })
 }
 
 function requireSuccess(url: string, { status }: HttpResponse): void {

@@ -17,6 +17,7 @@ import { pbsDialect } from '../scheduler/pbs/driver.ts'
 import { torqueDialect } from '../scheduler/pbs/torque.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { slurmDialect } from '../scheduler/slurm/driver.ts'
+import { messageOf } from '../system/failure.ts'
 
 type BatchKind = Exclude<DriverKind, 'embedded' | 'kubernetes' | 'federation' | 'none' | 'fake'>
 
@@ -156,14 +157,6 @@ async function detectOne(
     ...(isStandardPath ? {} : { bin: directory }),
     ...locationsOf(variables, environment),
   }
-  const shellOf = (dialect: SchedulerDialect): BatchShell =>
-    batchShell(
-      {
-        binDirectory: directory,
-        commandTimeoutMs: timeoutMs,
-      },
-      dialect.environment,
-    )
   const dialect = dialectOf(kind, locations)
   const keys = Object.fromEntries(
     Object.entries(locations).map(([key, value]) => [
@@ -174,12 +167,16 @@ async function detectOne(
   const base = { kind, title: dialect.title, program, version }
   try {
     const signal = new AbortController().signal
-    const capacity = await dialect.capacity(shellOf(dialect), signal)
-    const more = kind === 'grid-engine' ? await gridEngineKeys(shellOf(dialect), signal) : {}
+    const shell = batchShell(
+      { binDirectory: directory, commandTimeoutMs: timeoutMs },
+      dialect.environment,
+    )
+    const capacity = await dialect.capacity(shell, signal)
+    const more = kind === 'grid-engine' ? await gridEngineKeys(shell, signal) : {}
     const gpus = hasGpusKey && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
     return { ...base, capacity, why: '', keys: { ...keys, ...more, ...gpus } }
   } catch (error) {
-    const why = error instanceof Error ? (error.message.split('\n')[0] ?? '') : String(error)
+    const why = messageOf(error).split('\n')[0] ?? ''
     return { ...base, capacity: undefined, why, keys }
   }
 }
@@ -198,29 +195,24 @@ function locationsOf(
 
 function dialectOf(kind: BatchKind, locations: Readonly<Record<string, string>>): SchedulerDialect {
   const stateDirectory = '/'
-  const { conf, server } = locations
-  const named = <Key extends string>(
-    key: Key,
-    value: string | undefined,
-  ): Partial<Record<Key, string>> =>
-    (value === undefined ? {} : { [key]: value }) as Partial<Record<Key, string>>
+  const { conf, server, root, cell } = locations
   switch (kind) {
     case 'slurm':
-      return slurmDialect({ stateDirectory, ...named('confPath', conf) })
+      return slurmDialect({ stateDirectory, ...(conf && { confPath: conf }) })
     case 'pbs':
-      return pbsDialect({ stateDirectory, ...named('server', server) })
+      return pbsDialect({ stateDirectory, ...(server && { server }) })
     case 'torque':
-      return torqueDialect({ stateDirectory, ...named('server', server) })
+      return torqueDialect({ stateDirectory, ...(server && { server }) })
     case 'lsf':
-      return lsfDialect({ stateDirectory, ...named('confDirectory', conf) })
+      return lsfDialect({ stateDirectory, ...(conf && { confDirectory: conf }) })
     case 'htcondor':
-      return htcondorDialect({ stateDirectory, ...named('confPath', conf) })
+      return htcondorDialect({ stateDirectory, ...(conf && { confPath: conf }) })
     case 'grid-engine': {
       const { qmaster_port: qmasterPort, execd_port: execdPort } = locations
       return gridEngineDialect({
         stateDirectory,
-        ...named('root', locations['root']),
-        ...named('cell', locations['cell']),
+        ...(root && { root }),
+        ...(cell && { cell }),
         ...(qmasterPort === undefined ? {} : { qmasterPort: Number(qmasterPort) }),
         ...(execdPort === undefined ? {} : { execdPort: Number(execdPort) }),
       })

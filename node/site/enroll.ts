@@ -11,6 +11,7 @@ import { join as joinPath, resolve } from 'node:path'
 import { fromHex, toHex } from '../../protocol/base/crypto.ts'
 import { parseSiteName, type FederationId, type SiteName } from '../../protocol/base/ids.ts'
 import { isoTime } from '../../protocol/base/iso-time.ts'
+import type { Outcome } from '../../protocol/base/outcome.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
@@ -147,18 +148,8 @@ function plannedConfig(
         `${JSON.stringify(options.site)}`,
     )
   }
-  const { site, cores, memoryBytes, set } = options
-  const text = configText(
-    {
-      site,
-      listen: options.listen ?? defaultListen,
-      scheduler: options.scheduler ?? 'embedded',
-      ...(cores === undefined ? {} : { cores }),
-      ...(memoryBytes === undefined ? {} : { memoryBytes }),
-      ...(set === undefined ? {} : { set }),
-    },
-    machine,
-  )
+  const { listen = defaultListen, scheduler = 'embedded' } = options
+  const text = configText({ ...options, listen, scheduler }, machine)
   return { config: parseConfig(text, configFileName, machine), text }
 }
 
@@ -211,9 +202,7 @@ async function found(
  * Unwraps the outcome of a local statement. Only a name that the configuration allows but the
  * ledger does not could cause a refusal.
  */
-function unwrap<T>(
-  outcome: { ok: true; value: T } | { ok: false; refusal: { readonly reason: string } },
-): T {
+function unwrap<T>(outcome: Outcome<T, { readonly reason: string }>): T {
   if (outcome.ok) return outcome.value
   const why = refusalText(outcome.refusal)
   throw new Problem('config', `the ledger rejected its initial entries: ${why}`)

@@ -47,7 +47,10 @@ export function readKeys<Use extends KeyUse>(directory: string, uses: readonly U
   return eachKey(uses, (use) => readKey(keyPath(directory, use)))
 }
 
-function eachKey<Use extends KeyUse>(uses: readonly Use[], get: (use: Use) => KeyPair): Keys<Use> {
+export function eachKey<Use extends KeyUse>(
+  uses: readonly Use[],
+  get: (use: Use) => KeyPair,
+): Keys<Use> {
   return Object.fromEntries(uses.map((use) => [use, get(use)])) as Keys<Use>
 }
 

@@ -14,7 +14,14 @@ import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { StoreError } from '../store/store-error.ts'
 import { Problem } from '../system/failure.ts'
 import { createFile, syncDirectory } from '../system/files.ts'
-import { generateKey, keyPath, readKey, type Keys, type runningKeyUses } from './identity.ts'
+import {
+  eachKey,
+  generateKey,
+  keyPath,
+  readKey,
+  type Keys,
+  type runningKeyUses,
+} from './identity.ts'
 
 const noteName = 'renewal'
 const keysDirectoryName = 'keys'
@@ -70,12 +77,10 @@ export function openRing<Use extends RingUse>(
   }
   mkdirSync(own, { mode: 0o700, recursive: true })
   syncDirectory(join(directory, keysDirectoryName))
-  const keys = Object.fromEntries(
-    uses.map((use) => {
-      const path = join(own, `${use}.key`)
-      return [use, existsSync(path) ? readKey(path) : generateKey(path)]
-    }),
-  ) as Keys<Use>
+  const keys = eachKey(uses, (use) => {
+    const path = join(own, `${use}.key`)
+    return existsSync(path) ? readKey(path) : generateKey(path)
+  })
   return { directory: own, keys }
 }
 

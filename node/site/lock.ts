@@ -163,13 +163,10 @@ function isFresh(lockDirectory: string, number: number): boolean {
 function touch(path: string): void {
   // Rewriting the file uses the file system's clock; utimes would use the local one.
   void open(path, 'r+')
-    .then(async (file) => {
-      try {
-        const bytes = await file.readFile()
-        await file.write(bytes, 0, bytes.length, 0)
-      } finally {
-        await file.close()
-      }
+    .then(async (handle) => {
+      await using file = handle
+      const bytes = await file.readFile()
+      await file.write(bytes, 0, bytes.length, 0)
     })
     .catch(() => undefined)
 }
