@@ -1,7 +1,7 @@
 // `gridnode users link`, `links` and `unlink`: login links that stay valid for days.
 
 import { linkSecondsMax } from '../../protocol/api/sign-on.ts'
-import { dateTimeText } from '../../protocol/base/months.ts'
+import { isoTime } from '../../protocol/base/months.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { auditSecondsMax } from '../../protocol/rules/jobs/users/login.ts'
 import { durationOption } from '../base/argument-values.ts'
@@ -54,4 +54,4 @@ export async function listLinks(context: Context): Promise<number> {
 }
 
 const minuteText = (epochMs: number): string =>
-  `${dateTimeText(epochMs).slice(0, 16).replace('T', ' ')} UTC`
+  `${isoTime(epochMs).slice(0, 16).replace('T', ' ')} UTC`

@@ -2,8 +2,8 @@
 
 import { realpathSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { ClusterSettings } from '../scheduler/kubernetes/checks/setup-check.ts'
-import { isWithin } from '../staging/confined.ts'
 import type { Config } from './config.ts'
 
 /** Returns undefined at a site with another scheduler. */
@@ -19,14 +19,14 @@ export function whyMisplaced(config: Config, directory: string): string | undefi
   const settings = clusterSettingsOf(config, directory)
   if (!settings) return undefined
   const volume = realPath(settings.volumePath)
-  if (isWithin(realPath(directory), volume)) {
+  if (isInside(realPath(directory), volume)) {
     return (
       `the data directory contains this site's keys, so it must not be on the volume of the pods ` +
       `(${volume}); move it to a local disk`
     )
   }
   const jobs = realPath(resolve(directory, config.staging.jobsDirectory))
-  return isWithin(jobs, volume)
+  return isInside(jobs, volume)
     ? undefined
     : `staging.jobs must be on the volume of the pods; set it to a directory in ${volume}`
 }

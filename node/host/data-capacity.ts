@@ -5,6 +5,7 @@ import { access, constants, realpath, stat } from 'node:fs/promises'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { containerPrograms } from '../../protocol/rules/jobs/container-program.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Config } from '../config/config.ts'
 import { probeImages, type ImageSupport } from '../data/image-support.ts'
@@ -12,7 +13,6 @@ import { canUnpackLayers } from '../data/layer.ts'
 import { findProgram } from '../data/unpack-sandbox.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
-import { isWithin } from '../staging/confined.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 
@@ -143,7 +143,7 @@ async function directoryError(path: string, podVolume?: string): Promise<string 
   try {
     if (!(await stat(path)).isDirectory()) return 'is not a directory'
     await access(path, constants.X_OK)
-    const isVisible = podVolume === undefined || isWithin(await realpath(path), podVolume)
+    const isVisible = podVolume === undefined || isInside(await realpath(path), podVolume)
     return isVisible ? undefined : `is not on the volume of the pods (${podVolume})`
   } catch (error) {
     return codeOf(error) === 'ENOENT' ? 'does not exist' : `is inaccessible (${messageOf(error)})`

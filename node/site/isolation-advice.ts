@@ -3,13 +3,13 @@
 
 import { userInfo } from 'node:os'
 import { isAbsolute, relative, resolve } from 'node:path'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { namedAccounts } from '../../protocol/rules/jobs/users/account-map.ts'
 import { clusterSettingsOf, whyMisplaced } from '../config/cluster.ts'
 import type { Config } from '../config/config.ts'
 import { unisolatedUse, whyFailoverUnsafe } from '../config/isolation.ts'
 import { setupFaults, type ClusterSettings } from '../scheduler/kubernetes/checks/setup-check.ts'
 import { sudoersText, usesSudo } from '../scheduler/processes/switch-account.ts'
-import { isWithin } from '../staging/confined.ts'
 import { Problem } from '../system/failure.ts'
 
 interface IsolationAdvice {
@@ -92,7 +92,7 @@ async function clusterNotes(
   const problems = [
     ...faults.map(({ text, todo }) => `${text}; ${todo}`),
     whyMisplaced(config, directory),
-    isWithin(cluster.volumePath, directory) &&
+    isInside(cluster.volumePath, directory) &&
       `pods cannot see ${cluster.volumePath}; set staging.jobs to the directory at which this ` +
         `machine mounts the volume of the claim ${cluster.volume}`,
     config.accounts.map.length > 0 && 'pods use no job accounts; remove accounts.map',

@@ -17,7 +17,7 @@ import {
 } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { isoTime } from '../../protocol/base/iso-time.ts'
+import { isoTime } from '../../protocol/base/months.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { ledgerHead, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'

@@ -25,7 +25,7 @@ import {
 } from '../../protocol/rules/jobs/roots.ts'
 import { ignoring } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
+import { openAny, openDirectory, realPathOf } from './confined.ts'
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
@@ -151,7 +151,7 @@ export async function storeCollected(
  * Makes an absolute link into the task's directory relative, so that it is valid at other sites.
  */
 function portableTarget(path: string, target: string, roots: readonly string[]): string {
-  const top = target.startsWith('/') ? roots.find((one) => isWithin(target, one)) : undefined
+  const top = target.startsWith('/') ? roots.find((one) => isInside(target, one)) : undefined
   return top === undefined ? target : relative(dirname(join(top, path)), target) || '.'
 }
 

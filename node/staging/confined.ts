@@ -8,6 +8,7 @@
 import { constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { ignoreAbsent, ignoring } from '../system/failure.ts'
 
 /**
@@ -68,7 +69,7 @@ export async function reopenWithin(
   target: FileHandle,
 ): Promise<FileHandle | undefined> {
   const [top, path] = [await realPathOf(root), await realPathOf(target)]
-  if (!isWithin(path, top)) return undefined
+  if (!isInside(path, top)) return undefined
   const names = path === top ? [] : relative(top, path).split('/')
   const found = await (names.length > 0 ? openNested(root, names) : openRoot(pathOf(root)))
   const [one, other] = [await found.stat(), await target.stat()]
@@ -140,10 +141,6 @@ export async function createFile(
 /** Returns the absolute path of the file behind a handle, with links resolved. */
 export function realPathOf(handle: FileHandle): Promise<string> {
   return readlink(pathOf(handle))
-}
-
-export function isWithin(path: string, directory: string): boolean {
-  return path === directory || path.startsWith(directory === '/' ? '/' : `${directory}/`)
 }
 
 /** Writes all of `bytes` at `position`. */

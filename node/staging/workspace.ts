@@ -23,6 +23,7 @@ import {
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { codeOf, ignoreAbsent, ignoring, messageOf } from '../system/failure.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Logger } from '../system/logger.ts'
@@ -32,7 +33,6 @@ import { collectTree, type Collected, type CollectOptions } from './collect.ts'
 import {
   below,
   createFile,
-  isWithin,
   makeDirectory,
   openDirectories,
   openDirectory,
@@ -140,7 +140,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   const spool = resolve(options.spool)
   const first = await mkdir(spool, { recursive: true, mode: 0o700 })
   // Job accounts must be able to traverse the parents that were created.
-  for (let at = dirname(spool); first !== undefined && isWithin(at, first); at = dirname(at)) {
+  for (let at = dirname(spool); first !== undefined && isInside(at, first); at = dirname(at)) {
     await chmod(at, 0o711)
   }
   const root = await openRoot(spool)

@@ -4,7 +4,7 @@
 // whether recognized by field name or by value. A line is dropped and counted if it
 // exceeds the rate limit or stderr is not being read. Logging never blocks or throws.
 
-import { isoTime } from '../../protocol/base/iso-time.ts'
+import { isoTime } from '../../protocol/base/months.ts'
 import { clock } from './clock.ts'
 
 export type Level = 'debug' | 'info' | 'warn' | 'error'

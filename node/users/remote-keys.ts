@@ -1,7 +1,7 @@
 // Authenticates the keys of remote commands and tokens, and reports when such a key is revoked
 // [LOGIN-1] [TOKEN-3].
 
-import { dateTimeText } from '../../protocol/base/months.ts'
+import { isoTime } from '../../protocol/base/months.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { isActive } from '../../protocol/machine/home/users/users.ts'
@@ -60,7 +60,7 @@ export function whyEnded({ token, state, untilEpochMs }: KnownKey, now: number):
 }
 
 function dateText(epochMs: number): string {
-  return `${dateTimeText(epochMs).slice(0, 16).replace('T', ' ')} UTC`
+  return `${isoTime(epochMs).slice(0, 16).replace('T', ' ')} UTC`
 }
 
 export function openKeyWatch(tables: Tables): KeyWatch {

@@ -5,7 +5,7 @@
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
 import { compareBytes, type SiteName } from '../base/ids.ts'
-import { dateTimeText, monthAfter, monthOf, monthStart } from '../base/months.ts'
+import { isoTime, monthAfter, monthOf, monthStart } from '../base/months.ts'
 import { decimalCredits } from '../base/units.ts'
 import type { CreditValue, InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
 import { csvText, type Cell, type CsvForm } from './csv.ts'
@@ -123,7 +123,7 @@ export function inCurrency(microcredits: bigint, { millionths, decimals }: Credi
 
 /** Formats a date as `2026-03-31`, in UTC. */
 export function dayText(epochMs: number): string {
-  return dateTimeText(epochMs).slice(0, 10)
+  return isoTime(epochMs).slice(0, 10)
 }
 
 /**
@@ -144,7 +144,7 @@ export function invoiceCsv(
       creditor,
       debtor,
       accepted.index,
-      dateTimeText(accepted.at),
+      isoTime(accepted.at),
       used.tasks,
       used.core_s,
       used.gib_s,
@@ -161,7 +161,7 @@ export function invoiceCsv(
       creditor,
       debtor,
       said.index,
-      dateTimeText(said.at),
+      isoTime(said.at),
       '',
       '',
       '',

@@ -7,7 +7,7 @@
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
 import type { Sid } from '../base/ids.ts'
-import { dateTimeText, monthAfter, monthStart } from '../base/months.ts'
+import { isoTime, monthAfter, monthStart } from '../base/months.ts'
 import { decimalCredits, type Microcredits } from '../base/units.ts'
 import { jobIdOf } from '../rules/jobs/job.ts'
 import type { RunTimes } from '../rules/jobs/run.ts'
@@ -178,7 +178,7 @@ function apelRecordOf(facts: RecordFacts): MarkupElement {
     'urf:UsageRecord',
     {},
     element('urf:RecordIdentity', {
-      'urf:createTime': dateTimeText(facts.createdEpochMs),
+      'urf:createTime': isoTime(facts.createdEpochMs),
       'urf:recordId': facts.id,
     }),
     element(
@@ -203,8 +203,8 @@ function apelRecordOf(facts: RecordFacts): MarkupElement {
     element('urf:WallDuration', {}, seconds(wallSeconds)),
     element('urf:CpuDuration', { 'urf:usageType': 'all' }, seconds(facts.coreSeconds)),
     element('urf:Processors', {}, String(processors)),
-    element('urf:EndTime', {}, dateTimeText(facts.endedEpochMs)),
-    element('urf:StartTime', {}, dateTimeText(facts.startedEpochMs)),
+    element('urf:EndTime', {}, isoTime(facts.endedEpochMs)),
+    element('urf:StartTime', {}, isoTime(facts.startedEpochMs)),
     element('urf:MachineName', {}, host),
     element('urf:SubmitHost', {}, home),
     named('urf:Queue', facts.queue),
@@ -222,7 +222,7 @@ function recordOf(facts: RecordFacts): MarkupElement {
       'urf:RecordIdentityBlock',
       {},
       element('urf:RecordId', {}, facts.id),
-      element('urf:CreateTime', {}, dateTimeText(facts.createdEpochMs)),
+      element('urf:CreateTime', {}, isoTime(facts.createdEpochMs)),
       element('urf:Site', {}, host),
     ),
     element(
@@ -239,8 +239,8 @@ function recordOf(facts: RecordFacts): MarkupElement {
       {},
       element('urf:CpuDuration', { 'urf:usageType': 'all' }, seconds(facts.coreSeconds)),
       element('urf:WallDuration', {}, seconds(wallSeconds)),
-      element('urf:StartTime', {}, dateTimeText(startedEpochMs)),
-      element('urf:EndTime', {}, dateTimeText(endedEpochMs)),
+      element('urf:StartTime', {}, isoTime(startedEpochMs)),
+      element('urf:EndTime', {}, isoTime(endedEpochMs)),
       element('urf:Processors', {}, String(processors)),
       element('urf:Charge', { 'urf:unit': 'credit' }, decimalCredits(facts.amount)),
     ),

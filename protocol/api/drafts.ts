@@ -9,6 +9,8 @@ import type { PromptLine } from '../scripts/options/prompts.ts'
 /** Canonical JSON (protocol/base/encoding.ts). */
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
 
+export type Members = Readonly<Record<string, Value>>
+
 /** One job setting and its source, as shown by `gridnode explain`. */
 export type DraftRow = Omit<ExplainRow, 'option'>
 

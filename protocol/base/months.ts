@@ -15,7 +15,7 @@ export function monthOf(epochMs: number): string {
 }
 
 /** Formats a timestamp from 1970 to 9999 as ISO 8601, with milliseconds. */
-export function dateTimeText(epochMs: number): string {
+export function isoTime(epochMs: number): string {
   const { month, day } = dateOf(epochMs)
   const inDay = epochMs - Math.floor(epochMs / dayMs) * dayMs
   const part = (unitMs: number, many: number, digits = 2): string =>

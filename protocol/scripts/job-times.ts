@@ -1,8 +1,7 @@
 // Converts a job's begin time, latest start and deadline to timestamps. The caller provides the
 // submitter's clock and time zone.
 
-import { isoTime } from '../base/iso-time.ts'
-import { monthStart } from '../base/months.ts'
+import { isoTime, monthStart } from '../base/months.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
 import { nextTime, type LocalTime } from './options/begin-time.ts'

@@ -3,7 +3,7 @@
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
-import { isoTime } from '../../../protocol/base/iso-time.ts'
+import { isoTime } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional as optionalField, record, text } from '../../../protocol/base/shape.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'

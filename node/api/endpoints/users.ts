@@ -1,7 +1,7 @@
 // Local API endpoints for the site's users and their keys.
 
 import type { AccountResponse } from '../../../protocol/api/users.ts'
-import { dateTimeText } from '../../../protocol/base/months.ts'
+import { isoTime } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
@@ -165,7 +165,7 @@ export const usersEndpoints = [
       const added = await addLoginKey(node, key, { user, isAdmin: false, addedBy: undefined })
       if (!added.ok) return added
       const { about, untilEpochMs } = added.value
-      const until = untilEpochMs ? ` until ${dateTimeText(untilEpochMs).slice(0, 10)}` : ''
+      const until = untilEpochMs ? ` until ${isoTime(untilEpochMs).slice(0, 10)}` : ''
       return ok({ detail: `${about || 'the machine'} is logged in as ${user}${until}` })
     },
   ),

@@ -2,9 +2,9 @@
 
 import { access, constants, realpath } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { DataConfig } from '../../config/data.ts'
 import { DataError } from '../../data/interface.ts'
-import { isWithin } from '../../staging/confined.ts'
 import { ignoring } from '../../system/failure.ts'
 
 interface DatasetAccess {
@@ -29,7 +29,7 @@ export async function resolveDataset(
   const root = dataset && isServed ? await resolved(dataset.path) : undefined
   if (root === undefined) throw new DataError('gone', `${site} has no data set ${name}`)
   const path = await resolved(join(root, subpath))
-  if (path !== undefined && isWithin(path, root)) return { root, path }
+  if (path !== undefined && isInside(path, root)) return { root, path }
   const isSearchable = await access(root, constants.X_OK).then(
     () => true,
     () => false,

@@ -1,12 +1,12 @@
 // Builds the argument lists of Slurm commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
+import { isoTime } from '../../../protocol/base/months.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { BatchCommand, BatchRow, JobRequest, QueryParams, Target } from '../batch/dialect.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
-import { isoTime } from '../batch/rentals/timing.ts'
 import { chunksOf, type Chunk, type ControlAction, type Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'

@@ -2,7 +2,7 @@
 // limits.
 
 import { createLogger, type LoggerOptions } from '../../../node/system/logger.ts'
-import { isoTime } from '../../../protocol/base/iso-time.ts'
+import { isoTime } from '../../../protocol/base/months.ts'
 import { assert, suite } from '../../harness.ts'
 
 function open(options: Partial<LoggerOptions> = {}) {

@@ -1,6 +1,6 @@
 // Compares the month arithmetic with the runtime's calendar.
 
-import { dateTimeText, monthAfter, monthOf } from '../../../protocol/base/months.ts'
+import { isoTime, monthAfter, monthOf } from '../../../protocol/base/months.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
@@ -14,12 +14,12 @@ t('months match the calendar at every boundary', () => {
     assert.equal(monthOf(Date.UTC(1970, month + 1, 1) - 1), name)
     assert.equal(monthAfter('1970-01', month), name)
     const [start, last] = [first, Date.UTC(1970, month + 1, 1) - 1]
-    for (const at of [start, last]) assert.equal(dateTimeText(at), new Date(at).toISOString())
+    for (const at of [start, last]) assert.equal(isoTime(at), new Date(at).toISOString())
   }
   always(
     fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) }), (epochMs) => {
       assert.equal(monthOf(epochMs), new Date(epochMs).toISOString().slice(0, 7))
-      assert.equal(dateTimeText(epochMs), new Date(epochMs).toISOString())
+      assert.equal(isoTime(epochMs), new Date(epochMs).toISOString())
     }),
   )
 })
@@ -30,5 +30,5 @@ t('months are capped at the year 9999', () => {
 })
 
 t('the millisecond before 1970 is formatted as 1969-12-31T23:59:59.999Z', () => {
-  assert.equal(dateTimeText(-1), '1969-12-31T23:59:59.999Z')
+  assert.equal(isoTime(-1), '1969-12-31T23:59:59.999Z')
 })

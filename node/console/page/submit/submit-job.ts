@@ -1,7 +1,12 @@
 // Submits a job as `gridnode submit` does: uploads its files, then sends the job and its
 // constraints, signed with the browser's key.
 
-import type { DraftJob, DraftResponse, TreeResponse } from '../../../../protocol/api/drafts.ts'
+import type {
+  DraftJob,
+  DraftResponse,
+  Members,
+  TreeResponse,
+} from '../../../../protocol/api/drafts.ts'
 import type { SubmitResponse } from '../../../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
 import { signedRequest } from '../jobs/job-requests.ts'
@@ -10,7 +15,7 @@ import { call, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import { draftBody, type DraftText } from './parsed-draft.ts'
 import { sendOnce } from './send-once.ts'
-import { withTimestamps, type Members } from './timestamps.ts'
+import { withTimestamps } from './timestamps.ts'
 import { upload, type Progress } from './upload.ts'
 
 export interface Choice {

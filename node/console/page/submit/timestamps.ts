@@ -1,12 +1,10 @@
 // Converts times entered in the user's time zone to the timestamps that are sent to the site.
 
-import type { DraftJob, LocalTime, Value } from '../../../../protocol/api/drafts.ts'
+import type { DraftJob, LocalTime, Members } from '../../../../protocol/api/drafts.ts'
 import { epochMsOf, timeConstraints } from '../../../../protocol/scripts/job-times.ts'
 import type { BeginOption } from '../../../../protocol/scripts/options/job-options.ts'
 import { localZone } from '../../../system/local-zone.ts'
 import { Refused } from '../shared/session.ts'
-
-export type Members = Readonly<Record<string, Value>>
 
 /** @throws Refused if a time is in the past */
 export function withTimestamps(

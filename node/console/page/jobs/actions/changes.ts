@@ -1,7 +1,7 @@
 // Lists what `gridnode alter` can change, and converts form input into the signed change. The daemon
 // resolves times and dependencies, as it does for a new job.
 
-import type { DraftResponse, Value } from '../../../../../protocol/api/drafts.ts'
+import type { DraftResponse, Members, Value } from '../../../../../protocol/api/drafts.ts'
 import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import { limits } from '../../../../../protocol/base/limits.ts'
 import { ok } from '../../../../../protocol/base/outcome.ts'
@@ -15,7 +15,6 @@ import {
   type AlterableName,
 } from '../../../../../protocol/scripts/options/option-table.ts'
 import { clockText, credits } from '../../shared/format.ts'
-import type { Members } from '../../submit/timestamps.ts'
 
 export const changeGroups = ['Limits', 'Schedule', 'Placement', 'Name and mail'] as const
 
