@@ -1,12 +1,12 @@
 // Builds the argument lists of Slurm commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
-import { isoTime } from '../../../protocol/base/months.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { BatchCommand, BatchRow, JobRequest, QueryParams, Target } from '../batch/dialect.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
+import { slurmTime } from '../batch/rentals/timing.ts'
 import { chunksOf, type Chunk, type ControlAction, type Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
@@ -45,7 +45,7 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
       ...selectorValues(resources.nodeSelectors, 'nodelist').map((one) => `--nodelist=${one}`),
       ...constraintArguments(resources, options.extraArguments),
       ...exclusionArguments(resources, options.extraArguments),
-      ...(beginsEpochMs === undefined ? [] : [`--begin=${isoTime(beginsEpochMs)}`]),
+      ...(beginsEpochMs === undefined ? [] : [`--begin=${slurmTime(beginsEpochMs)}`]),
       ...(reservationId === undefined ? [] : [`--reservation=${reservationId}`]),
       ...(submission.chargeAccount ? [`--account=${submission.chargeAccount}`] : []),
     ]),

@@ -12,7 +12,7 @@ import type {
   ReservationRefusal,
   ReservationRequest,
 } from '../batch/dialect.ts'
-import { isoTime, utc } from '../batch/rentals/timing.ts'
+import { slurmTime, utc } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import { chunksOf, type Chunk, type Submission } from '../driver.ts'
 import { parseNodeRows, type NodeRow } from './capacity.ts'
@@ -94,8 +94,8 @@ function createArguments({ name, user, timing, submission }: ReservationRequest)
     'create',
     'reservation',
     `ReservationName=${name}`,
-    `StartTime=${beginsEpochMs === undefined ? 'now' : isoTime(beginsEpochMs)}`,
-    `EndTime=${isoTime(endsEpochMs)}`,
+    `StartTime=${beginsEpochMs === undefined ? 'now' : slurmTime(beginsEpochMs)}`,
+    `EndTime=${slurmTime(endsEpochMs)}`,
     `Users=${user}`,
     // Slurm deletes the reservation after five minutes without a job, even if the daemon is down.
     'Flags=PURGE_COMP',

@@ -59,13 +59,13 @@ export function rentalTiming({
 }
 
 /** Formats a time for Slurm: `2030-01-18T17:55:00`. */
-export function isoTime(epochMs: number): string {
+export function slurmTime(epochMs: number): string {
   return new Date(epochMs).toISOString().slice(0, 19)
 }
 
 /** Formats a time for Grid Engine, PBS and Torque: `203001181755.00`. */
 export function posixTime(epochMs: number): string {
-  const digits = isoTime(epochMs).replaceAll(/\D/g, '')
+  const digits = slurmTime(epochMs).replaceAll(/\D/g, '')
   return `${digits.slice(0, 12)}.${digits.slice(12)}`
 }
 
@@ -74,7 +74,7 @@ export function posixTime(epochMs: number): string {
  * still covers the wait.
  */
 export function lsfTime(epochMs: number): string {
-  return isoTime(Math.ceil(epochMs / 60_000) * 60_000)
+  return slurmTime(Math.ceil(epochMs / 60_000) * 60_000)
     .slice(0, 16)
     .replaceAll(/\D/g, ':')
 }

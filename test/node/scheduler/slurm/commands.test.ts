@@ -65,6 +65,13 @@ t("requests a task's resources, rounded up to Slurm's units", () => {
   assert.ok(array.includes('--array=0-2') && array.includes('--partition=short'))
 })
 
+t('passes a begin time without fractions or a zone, which sbatch rejects', () => {
+  const request = { ...submission(), beginsEpochMs: Date.UTC(2030, 0, 18, 17, 55, 30) }
+  assert.ok(
+    submitArguments(request, { extraArguments: [] }).includes('--begin=2030-01-18T17:55:30'),
+  )
+})
+
 t('requests nodes, processes and the GPU model with the options of sbatch', () => {
   const asked = (resources: Partial<Submission['resources']>): string =>
     submitArguments(
