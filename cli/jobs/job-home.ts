@@ -152,9 +152,11 @@ export async function signForHome(
 
 /** Signs and sends a request. Throws if it is rejected. */
 async function sendSigned(context: Context, request: HomeRequest): Promise<AskResponse> {
+  // A renewed note keeps its nonce, because the first one may have taken effect.
+  const nonce = request.nonce ?? freshNonce()
   for (let renewals = 0; ; renewals++) {
     const startEpochMs = context.terminal.nowEpochMs()
-    const { note, home } = await signForHome(context, request)
+    const { note, home } = await signForHome(context, { ...request, nonce })
     const body: AskBody = { site: home, note, args: request.args ?? {} }
     try {
       return await context.client().call('POST /v1/ask', { body })
