@@ -44,7 +44,10 @@ export function* resolveDependencies(
     if (!jobs.ok) return jobs
     // Finished jobs satisfy `afterany`, so a long history of one name must not exceed the limit.
     const skipsFinished =
-      kind === 'afterany' && !isGridEngine && jobs.value.length > dependenciesMax
+      kind === 'afterany' &&
+      !dependencies?.any &&
+      !isGridEngine &&
+      jobs.value.length > dependenciesMax
     const selected: FoundJobs = skipsFinished ? yield { kind: 'open', name: reference } : jobs.value
     for (const job of selected === 'ambiguous' ? [] : selected) {
       found.set(`${kind} ${job}`, { kind, job, delay_seconds: delaySeconds })

@@ -16,7 +16,7 @@ import { packSnapshot } from '../../submit/inputs.ts'
 import { digestOf } from '../../submit/share/file-hashes.ts'
 import { listShare, selectAgain, type Listing } from '../../submit/share/list-share.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
-import { openRecords, type PendingRescan, type Records } from './records.ts'
+import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
 
 /** Time that a program has after submission to write the job's files. */
 export const rescanDelayMs = 1_000
@@ -72,11 +72,12 @@ export async function rescanHeld(context: Context, job: string): Promise<void> {
   const rescan = row.taskRows.length === 0 && row.waiting === '' && records.rescanOf(job)
   // An earlier rescan may have replaced the tree, and the owner may have changed the begin time.
   const again = rescan && { ...rescan, tree: '', epochMs: 0 }
+  // No task of such a job has run, so its only messages are those of rescans.
+  if (again) records.takeNotes([job])
   if (again && (await rescanDirectory(context, records, [again], !records.awaitsRescan(job))))
     return
-  await context.terminal.err.write(
-    records.takeNotes([job]) || `gridnode: job ${decimalOf(job)} ${staleText}\n`,
-  )
+  const reported = again ? records.takeNotes([job]) : ''
+  await context.terminal.err.write(reported || `gridnode: job ${decimalOf(job)} ${staleText}\n`)
 }
 
 /** Returns whether all jobs have received the current files. */
@@ -119,7 +120,7 @@ async function rescanDirectory(
   async function begin({ job, tree, epochMs, beginEpochMs }: PendingRescan): Promise<void> {
     const hasChanged = now !== undefined && now.tree !== '' && now.tree !== tree
     let reason = problem
-    if (keepsBegin && !hasChanged) return reportStale(records, job, reason)
+    if (keepsBegin && !hasChanged) return reportStale(context, records, job, reason)
     try {
       const change = {
         ...(!keepsBegin && { begin_ms: beginEpochMs }),
@@ -127,7 +128,9 @@ async function rescanDirectory(
       }
       await requestValue(context, { site: '', job, verb: 'alter', params: { change } })
       const record = records.get(job)
-      if (hasChanged && record && !record.whole) records.put(record, listingOf(now!.listing))
+      if (hasChanged && record && !record.whole) {
+        records.put(withStaleNote(record), listingOf(now!.listing))
+      }
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error
       isCurrent = false
@@ -135,17 +138,32 @@ async function rescanDirectory(
       // The job was cancelled, has already started, or exceeds its owner's share of the spool.
       if (hasChanged) reason = error.message
     }
-    reportStale(records, job, reason)
+    await reportStale(context, records, job, reason)
     records.finishRescan(job)
   }
 }
 
 /** The next command prints the message, and a task that fails has it in its error file. */
-function reportStale(records: Records, job: string, reason: string | undefined): void {
+async function reportStale(
+  context: Context,
+  records: Records,
+  job: string,
+  reason: string | undefined,
+): Promise<void> {
   if (reason === undefined) return
-  const text = `${staleText}: ${reason}`
-  records.addNotes(job, `gridnode: job ${decimalOf(job)} ${printable(text)}\n`)
+  const detail = await context
+    .client()
+    .call('GET /v1/jobs/:id', { id: job })
+    .catch(() => undefined)
+  if (detail?.state === 'cancelled') return
+  records.addNotes(job, `gridnode: job ${decimalOf(job)} ${staleText}: ${printable(reason)}\n`)
   const record = records.get(job)
-  if (!record || record.whole) return
-  records.put({ ...record, omissions: [...(record.omissions ?? []), `the job ${text}`] })
+  if (record && !record.whole) records.put(withStaleNote(record, reason))
+}
+
+/** Replaces the outcome of an earlier rescan. */
+function withStaleNote(record: JobRecord, reason?: string): JobRecord {
+  const prefix = `the job ${staleText}: `
+  const others = record.omissions?.filter((line) => !line.startsWith(prefix)) ?? []
+  return { ...record, omissions: reason === undefined ? others : [...others, prefix + reason] }
 }

@@ -109,7 +109,7 @@ static int report(int code, const char *more, char *error, size_t length) {
   return code;
 }
 
-/* Reads one line into `unread.text`; returns its length, or 0 if the helper has exited. */
+/* Reads one nonempty line into `unread.text`; returns its length, or 0 if the helper has exited. */
 static size_t read_line(void) {
   char piece[4096];
   unread.length = 0;
@@ -122,7 +122,7 @@ static size_t read_line(void) {
     /* A reply is one line, and the helper sends nothing unsolicited. */
     if (unread.text[unread.length - 1] != '\n') continue;
     unread.text[--unread.length] = 0;
-    return unread.length;
+    if (unread.length > 0) return unread.length;
   }
 }
 
