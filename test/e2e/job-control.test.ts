@@ -72,7 +72,7 @@ t('a job is held, queried, altered and released from a third site', async () => 
   const script = 'echo "$GRIDNODE_SITE"; mkdir -p made/empty'
   const job = await submit(script, '--out', 'made', '--hold', '--sites', 'b.example')
   assert.match(await done(site('c'), 'status', job.slice(0, 6)), 'held until released by its owner')
-  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'no auction has taken place')
+  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'no auction was held')
   await done(site('c'), 'alter', '--rename', 'other', '--walltime', '10m', job)
   assert.match(await done(site('c'), 'status', '--home', 'a.example'), 'other')
   await done(site('c'), 'release', job)

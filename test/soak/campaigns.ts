@@ -97,7 +97,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
       1,
       'the leader token on a model of a shared file system',
       'test/node/site/failover/model/model.test.ts',
-      'no takeover loses',
+      'no failover loses',
     ),
     properties(root),
     ofTests(
@@ -112,9 +112,9 @@ export function allCampaigns(root: string): readonly Campaign[] {
       ...ofTests(
         'recovery',
         4,
-        'real nodes, killed at random moments',
+        'real daemons, killed at random times',
         'test/e2e/recovery.test.ts',
-        'random moments',
+        'at random times',
         {
           GRIDNODE_E2E_ROUNDS: String(roundsOfKills),
         },
@@ -126,7 +126,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
       ...ofTests(
         'namespaces',
         4,
-        `${killsInNamespaces} kills while lines are cut (needs root)`,
+        `${killsInNamespaces} kills during network partitions (needs root)`,
         'test/e2e/namespaces.test.ts',
         '',
         { GRIDNODE_E2E_KILLS: String(killsInNamespaces) },

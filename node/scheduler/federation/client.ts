@@ -91,7 +91,7 @@ export class Client {
     schema: Schema & NoInfer<Provides<R, v.InferInput<Schema>>>,
     signal: AbortSignal,
   ): Promise<v.InferOutput<Schema>> {
-    const parsed = v.safeParse(schema, await readJson(this.#send(call, signal)))
+    const parsed = v.safeParse(schema, await readJson(this.send(call, signal)))
     if (parsed.success) return parsed.output
     throw new SchedulerFailure(
       'malformed',
@@ -101,10 +101,13 @@ export class Client {
 
   /** @throws SchedulerFailure, Rejected */
   bytes(call: RouteRequest<BytesRoute | LinesRoute>, signal: AbortSignal): AsyncIterable<Buffer> {
-    return this.#send(call, signal)
+    return this.send(call, signal)
   }
 
-  async *#send(call: RouteRequest, signal: AbortSignal): AsyncGenerator<Buffer, void, undefined> {
+  protected async *send(
+    call: RouteRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<Buffer, void, undefined> {
     if (!this.#credential) await this.account()
     const credential = this.#credential!
     try {

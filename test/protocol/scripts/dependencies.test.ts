@@ -7,9 +7,12 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('dependencies on a name pattern')
 
 /** Returns the selected jobs, or the error message. */
-function resolve(kind: 'afterany' | 'afterok', total: number, open: number, any = false) {
+function resolve(kind: 'afterany' | 'afterok', total: number, open: number, isAlternative = false) {
   const all = Array.from({ length: total }, (_, at) => `job${at}`)
-  const steps = resolveDependencies({ any, list: [{ kind, job: 's-*', delaySeconds: 0 }] })
+  const steps = resolveDependencies({
+    any: isAlternative,
+    list: [{ kind, job: 's-*', delaySeconds: 0 }],
+  })
   let step = steps.next()
   while (!step.done) step = steps.next(step.value.kind === 'open' ? all.slice(0, open) : all)
   return step.value.ok ? step.value.value.map(({ job }) => job) : step.value.refusal.detail

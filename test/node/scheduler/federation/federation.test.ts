@@ -30,7 +30,7 @@ class ScriptedClient extends Client {
     this.#respond = respond
   }
 
-  override async *bytes(call: RouteRequest): AsyncGenerator<Buffer, void, undefined> {
+  protected override async *send(call: RouteRequest): AsyncGenerator<Buffer, void, undefined> {
     yield Buffer.from(JSON.stringify(this.#respond(call)))
   }
 }
