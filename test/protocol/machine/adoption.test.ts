@@ -30,7 +30,7 @@ const [minute, hour] = [60_000, 3_600_000]
 const leaseMs = minute
 
 /** Starts all tasks of a job at `host`. The site `spare` accepts work after `openSpare`. */
-function open(fields: Partial<JobDocument> = {}) {
+function open(fields: Partial<JobDocument> = {}, { isStarted = true } = {}) {
   const [world, ...sites] = federation(3, [{ notifiesOwners: true }])
   const [home, host, spare] = sites as [Site, Site, Site]
   const drain = (site: Site, more: { drain: boolean; untilEpochMs?: number }) => {
@@ -70,7 +70,8 @@ function open(fields: Partial<JobDocument> = {}) {
     carry(world)
   }
   const id = submit(host)
-  for (const task of rangesValues(job.tasks)) start(host, id, task)
+  for (const task of rangesValues(isStarted ? job.tasks : [])) start(host, id, task)
+  carry(world)
   const end = (task: number, how: 'exited' | 'cancelled' = 'exited', exitCode = 0): void => {
     const startedEpochMs = view(host).get('hostTasks', taskKey(id, task))!.started_ms
     const status = {
@@ -251,6 +252,30 @@ t(
     pass(world, 30_000)
     takeAll(world, home)
     assert.equal([task().state, outage.paid(), outage.wasCancelled()], ['done', [1], false])
+  },
+)
+
+t(
+  '[ADOPT-4] a held rerun is released if a delayed report makes the home drop the first run',
+  () => {
+    const outage = open({}, { isStarted: false })
+    const { world, home, host, spare, id, cut, openSpare, submit, start, task } = outage
+    cut()
+    pass(world, 2 * leaseMs)
+    openSpare()
+    const tranche = submit(spare)
+    start(host, id, 0)
+    meet(world, home, host)
+    assert.equal(task().recall, 'hold')
+    const delayed = { tranche: id, revision: 0, phase: 'running', tasks: [], drops: 1 } as const
+    tell(world, host, home, { kind: 'reports', reports: [delayed] })
+    carry(world)
+    assert.equal(
+      view(spare)
+        .get('hostOrders', tranche)!
+        .open.map(({ verb }) => verb),
+      ['hold', 'release'],
+    )
   },
 )
 

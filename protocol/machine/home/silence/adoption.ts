@@ -64,6 +64,8 @@ export function onHostReturned(turn: Turn, id: TrancheId, report: Report): void 
     (known) =>
       isQueued(known) && (known.state !== 'waiting' || hasCommands || rangesHave(held, known.task)),
   )
+  // A delayed report can omit a task whose replacement an earlier report has put on hold.
+  cancelRecalls(turn, tranche, needless)
   loseRuns(turn, id, numbersOf(needless), 'replaced')
   const left = turn.view.get('homeTranches', id)!
   const isWhole = !left.dropped && tasks.every(({ state }) => state === 'waiting')
@@ -180,9 +182,13 @@ function recall(turn: Turn, queued: readonly HomeTask[]): void {
 }
 
 /** Lets the replacements that were held for this tranche start after all. */
-export function cancelRecalls(turn: Turn, tranche: HomeTranche): void {
+export function cancelRecalls(
+  turn: Turn,
+  tranche: HomeTranche,
+  tasks: readonly HomeTask[] = undecided(turn, tranche),
+): void {
   const { held = [] } = turn.view.get('jobOrders', tranche.job) ?? {}
-  const recalled = undecided(turn, tranche).filter(
+  const recalled = tasks.filter(
     ({ state, recall, task }) => state === 'queued' && recall === 'hold' && !rangesHave(held, task),
   )
   command(turn, recalled, 'release')
