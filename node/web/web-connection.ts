@@ -104,7 +104,8 @@ function proxyRefusal(proxy: URL, target: string, status: number): Failure {
       ? 'it rejected the user name or password'
       : 'it requires a password, as in http://USER:PASSWORD@HOST:PORT'
   }
-  return new Failure('proxy', `${authorityOf(proxy)} refused ${target} with ${status}: ${reason}`)
+  const message = `${authorityOf(proxy)} refused ${target} with ${status}: ${reason}`
+  return Object.assign(new Failure('proxy', message), { status })
 }
 
 function certificateFailure(target: string, cause: unknown): Failure {
