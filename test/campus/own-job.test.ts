@@ -18,7 +18,12 @@ function project(name: string, host: Id, compat: UserRunOptions['compat'] = 'slu
   const ada = campus.site(host === 'embedded' ? 'sge' : 'embedded').user('ada')
   const options = { cwd: name, compat: compat!, host: campus.site(host) }
   return {
-    run: (script: string) => ada.run(script, options),
+    run: (script: string) =>
+      ada.run(script, options).catch((error: Error & { details?: string }) => {
+        // The user's output does not show why a task stays queued.
+        error.details = `${error.details}\n${options.host.log().slice(-3_000)}`
+        throw error
+      }),
     attempt: (script: string) => ada.attempt(script, options),
     write: (path: string, ...lines: string[]) =>
       ada.write(`${name}/${path}`, `${lines.join('\n')}\n`),
