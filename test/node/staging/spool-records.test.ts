@@ -154,12 +154,15 @@ t(
   },
 )
 
-t('the sweep of jobs that retain data visits each job once per cycle, in pages', async (ctx) => {
-  const { store, put } = await open(ctx)
-  for (const owner of 'abc') await store.retain(owner, [await put('x')])
-  const next = () => store.owners(2)
-  assert.equal([await next(), await next(), await next()], [['a', 'b'], ['c'], ['a', 'b']])
-})
+t(
+  'repeated calls list the jobs with stored data two at a time, and then begin again',
+  async (ctx) => {
+    const { store, put } = await open(ctx)
+    for (const owner of 'abc') await store.retain(owner, [await put('x')])
+    const next = () => store.owners(2)
+    assert.equal([await next(), await next(), await next()], [['a', 'b'], ['c'], ['a', 'b']])
+  },
+)
 
 t(
   'after a database restore, the disk usage is recomputed from the existing chunk files',

@@ -77,7 +77,7 @@ t('Nextflow: sends bin/ of a pipeline that also has lib/', async (ctx) => {
 })
 
 t(
-  "sends a Python venv and an input file separately when both are in Nextflow's work/",
+  "from Nextflow's work/, sends only the Python venv and the input file that the script uses",
   async (ctx) => {
     const layout = { ...venv('~/project/work/env', '/usr/bin/python3'), '~/project/work/ef/in': '' }
     const bench = await shareBench(ctx, layout, { cwd: task })

@@ -76,17 +76,14 @@ t('reports a container as lost if CRI-O has no exit code for it', () => {
   assert.equal(phases(edited(listing('array'), '|7\n', '|-1\n'))?.[3], '3 lost')
 })
 
-t(
-  'a task stays queued until the start timeout if its pod creation error predates the last pod',
-  () => {
-    const text = edited(listing('array'), /^(Job\|[^|]*).*/, '$1||||')
-    const refusals = new Map([[`gn-${tag}`, { message: 'the webhook timed out', sinceEpochMs: 0 }]])
-    const remaining = (hours: number): string | undefined =>
-      parseRows(text, { ...hoursAfter(text, hours), startTimeoutMs: 600_000, refusals })?.at(-1)
-        ?.phase
-    assert.equal([remaining(0), remaining(1)], ['queued', 'stuck'])
-  },
-)
+t('an outdated pod creation error does not fail a queued task before the start timeout', () => {
+  const text = edited(listing('array'), /^(Job\|[^|]*).*/, '$1||||')
+  const refusals = new Map([[`gn-${tag}`, { message: 'the webhook timed out', sinceEpochMs: 0 }]])
+  const remaining = (hours: number): string | undefined =>
+    parseRows(text, { ...hoursAfter(text, hours), startTimeoutMs: 600_000, refusals })?.at(-1)
+      ?.phase
+  assert.equal([remaining(0), remaining(1)], ['queued', 'stuck'])
+})
 
 t('parses quantities', () => {
   const valid = {

@@ -112,7 +112,7 @@ runs('concurrent commands each return their own output', async (run) => {
 })
 
 t(
-  'if the starter helper dies, its command is killed, the call fails, and later commands still run',
+  'if the process that spawns commands dies, its running command fails and later commands still run',
   async (ctx) => {
     const { pid, ended } = await sleeper(starter.run, ctx)
     // Messages arrive in order, so after this response the sleeper is known and can be killed.
