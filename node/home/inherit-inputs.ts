@@ -62,7 +62,7 @@ const cachedTreesMax = 8
 
 export async function mergeInputs(
   { loop, store, logger }: HomeParts,
-  { job, wish, tasks }: MergeInputs,
+  { job, generation, tasks }: MergeInputs,
   signal: AbortSignal,
 ): Promise<void> {
   const view = viewOf(loop.tables)
@@ -72,7 +72,7 @@ export async function mergeInputs(
   // The current inputs are merged like the outputs of one more parent.
   const previous = known?.inputs && known.from.length > 0 ? known.inputs.tree : undefined
   const left = newParentOutputs(view, job)
-  const ids = { job, wish, tasks }
+  const ids = { job, generation, tasks }
   try {
     const trees = openTreeCache(store)
     const sent = await trees.of(parseHash(document.inputs) ?? '')

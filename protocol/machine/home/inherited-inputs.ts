@@ -61,7 +61,7 @@ export function inputBytes(turn: Turn, id: JobId): number {
 export function requestInputs(turn: Turn, job: JobId, tasks: Ranges): void {
   if (turn.effects.some((effect) => effect.kind === 'mergeInputs' && effect.job === job)) return
   const generation = turn.view.get('inherited', job)?.wish ?? 0
-  turn.effects.push({ kind: 'mergeInputs', job, wish: generation, tasks })
+  turn.effects.push({ kind: 'mergeInputs', job, generation, tasks })
 }
 
 /** Invalidates earlier input requests after the job's dependencies have changed. */
@@ -75,7 +75,7 @@ export function inheritAgain(turn: Turn, id: JobId): void {
 export function noteInputs(turn: Turn, event: EventOf<'inputsMerged'>, waits: boolean): boolean {
   const { sources: before, ...known } = turn.view.get('inherited', event.job) ?? nothingYet
   const job = turn.view.get('jobs', event.job)
-  if (!job || known.wish !== event.wish) return false
+  if (!job || known.wish !== event.generation) return false
   const { inputs, past, from, sources } = event
   const isMore = inputs.bytes > known.bytesCalled
   // The inputs will grow further while other parents are still active.
@@ -103,10 +103,10 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsMerged'>, waits: bo
 /** Returns the number of failed attempts, or undefined if these inputs are no longer needed. */
 export function noteFailure(
   turn: Turn,
-  { job, wish }: EventOf<'inputsMergeFailed'>,
+  { job, generation }: EventOf<'inputsMergeFailed'>,
 ): number | undefined {
   const known = turn.view.get('inherited', job) ?? nothingYet
-  if (known.wish !== wish) return undefined
+  if (known.wish !== generation) return undefined
   turn.view.put('inherited', job, { ...known, tries: known.tries + 1 })
   return known.tries + 1
 }

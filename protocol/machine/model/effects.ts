@@ -188,12 +188,11 @@ export type Effect =
     }
   /**
    * Merge the parents' files with the submitted inputs; `inputsMerged` or `inputsMergeFailed` follows.
-   * `wish` is the generation of the request.
    */
   | {
       readonly kind: 'mergeInputs'
       readonly job: JobId
-      readonly wish: number
+      readonly generation: number
       readonly tasks: Ranges
     }
   /** Delete the inputs of a job that has ended, or all files of a job that was purged. */

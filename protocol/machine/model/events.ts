@@ -364,7 +364,7 @@ export type Event = { readonly at: number } & (
   | {
       readonly kind: 'inputsMerged'
       readonly job: JobId
-      readonly wish: number
+      readonly generation: number
       readonly tasks: Ranges
       readonly inputs: InputTree
       readonly past: Past
@@ -375,7 +375,7 @@ export type Event = { readonly at: number } & (
   | {
       readonly kind: 'inputsMergeFailed'
       readonly job: JobId
-      readonly wish: number
+      readonly generation: number
       readonly tasks: Ranges
       /** Set if a retry cannot succeed, for example because there are too many files. */
       readonly permanent: boolean

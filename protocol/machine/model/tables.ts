@@ -395,7 +395,7 @@ export interface Pace {
 export interface InheritedInputs {
   /**
    * Generation, incremented when the owner alters the dependencies. Older merge results are
-   * ignored.
+   * ignored. The field keeps its stored name.
    */
   readonly wish: number
   readonly inputs?: InputTree

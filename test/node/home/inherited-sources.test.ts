@@ -85,7 +85,11 @@ async function openHome(ctx: Context) {
       })
     },
     async merge(job: JobId) {
-      await mergeInputs(parts, { kind: 'mergeInputs', job, wish: 0, tasks: [[0, 0]] }, ctx.signal)
+      await mergeInputs(
+        parts,
+        { kind: 'mergeInputs', job, generation: 0, tasks: [[0, 0]] },
+        ctx.signal,
+      )
       const event = events.at(-1)!
       if (event.kind === 'inputsMergeFailed') throw new Error(`${event.permanent}: ${event.detail}`)
       put('inherited', job, event)

@@ -391,7 +391,7 @@ function lay(
   process: Process,
   {
     job,
-    wish,
+    generation,
     tasks,
     over,
   }: Extract<Work, { kind: 'mergeInputs' }> & { readonly over: () => void },
@@ -402,7 +402,7 @@ function lay(
   world.time.after(random.between(1, 1_000), () => {
     over()
     if (!process.alive) return
-    const named = { job, wish, tasks }
+    const named = { job, generation, tasks }
     if (random.bernoulli(world.faults().stagingFails)) {
       const detail = 'the spool is full'
       return result(machine, process, {

@@ -103,17 +103,17 @@ t("[INHERIT-4] a job with the inherits option receives its dependencies' outputs
     [1, 2, 3, 4].map((task) => `${parent.id} ${task}`),
   )
   const inputs = { tree: sha256Hex('laid'), bytes: 12_345 }
-  const { wish, tasks } = asked[0]!
+  const { generation, tasks } = asked[0]!
   const laid = {
     kind: 'inputsMerged',
     job: child.id,
-    wish,
+    generation,
     tasks,
     inputs,
     past: [],
     from: withParentOutputs([], left),
   } as const
-  dispatch(world, home!, { ...laid, wish: wish + 1 })
+  dispatch(world, home!, { ...laid, generation: generation + 1 })
   assert.equal(jobOf(home!, child).round, 0, 'the result of a merge for other parents is ignored')
   const said: Message[] = []
   const listen = (message: Message): boolean => said.push(message) === 0
@@ -148,7 +148,7 @@ t(
     const failed = {
       kind: 'inputsMergeFailed',
       job: child.id,
-      wish: 0,
+      generation: 0,
       tasks: [[1, 4]],
       permanent: false,
       detail: 'full',
