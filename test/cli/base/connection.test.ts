@@ -9,7 +9,7 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('connections to a remote site through a proxy')
 
-t('status 503 means that the site is unreachable for now, and 403 is final', async (ctx) => {
+t('status 503 means that the site is temporarily unreachable, and 403 is final', async (ctx) => {
   let status = 0
   const proxy = createServer((socket) => {
     socket.on('error', () => undefined)

@@ -51,6 +51,8 @@ export interface Rig {
   readonly requests: Record<string, unknown>[]
   /** If set, the daemon refuses job control requests with this message. */
   refusal?: string
+  /** The daemon reports the last job as cancelled. */
+  isCancelled?: boolean
   /** Runs before the daemon serves a file of the task. */
   meanwhile?: () => Promise<unknown>
   call(as: string, ...args: readonly string[]): Promise<Ran>
@@ -152,6 +154,9 @@ export async function openRig(
               write: (response: ServerResponse) => void meanwhile().then(() => response.end(text)),
             }
           }
+        }
+        if (rig.isCancelled && name === `GET /v1/jobs/${job().id}`) {
+          return () => ({ json: { state: 'cancelled' } })
         }
         if (name === 'GET /v1/jobs') {
           return ({ query }: { query: Record<string, string> }) => ({

@@ -79,9 +79,17 @@ t(
     rig.refusal = 'the spool is full'
     assert.equal(await messageAfter({}), '')
     assert.match(await messageAfter({ small: 'x' }), `${stale}the spool is full`)
-    const { omissions } = openRecords({ env: rig.env } as unknown as Terminal).get(rig.job().id)!
-    assert.equal(omissions, [`the job ${stale}the spool is full`])
+    const records = openRecords({ env: rig.env } as unknown as Terminal)
+    const { id } = rig.job()
+    assert.equal(records.get(id)!.omissions, [`the job ${stale}the spool is full`])
+    rig.isCancelled = true
+    assert.equal(await messageAfter({ other: 'x' }), '')
+    rig.isCancelled = false
     delete rig.refusal
+    // A later rescan that succeeds removes the report.
+    records.scheduleRescan(records.rescanOf(id)!, true)
+    await rescan(rescanDelayMs)
+    assert.equal(records.get(id)!.omissions, [])
     assert.match(await messageAfter({ large: 'x'.repeat(1_025) }), `${stale}the directory now`)
   },
 )

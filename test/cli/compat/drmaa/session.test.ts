@@ -104,3 +104,27 @@ t(
     assert.equal(codes, ['23', '23', '2', '2'])
   },
 )
+
+t('an unexpected error fails one request, and the session continues', async (ctx) => {
+  const replies: string[] = []
+  const context = {
+    terminal: {
+      env: { HOME: ctx.tmp() },
+      out: { write: async (text: string) => void replies.push(text) },
+      keyboard: {
+        onBytes(bytes: (some: Uint8Array) => void, end: () => void) {
+          bytes(Buffer.from('hello\nhello\n'))
+          end()
+        },
+      },
+    },
+    client: () => ({
+      call: async () => {
+        if (replies.length === 0) throw new Error('broken')
+        return { site: 'a.example' }
+      },
+    }),
+  } as unknown as Context
+  await drmaaSession('slurm')(context)
+  assert.equal(replies, ['1\tError: broken\n', '0\ta.example\n'])
+})
