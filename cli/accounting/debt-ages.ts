@@ -4,10 +4,10 @@ import { ageOfDebt, type DebtAge } from '../../protocol/accounting/debt-age.ts'
 import type { HistoryEvent } from '../../protocol/accounting/history.ts'
 import { dayText, inCurrency } from '../../protocol/accounting/invoice-document.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { dayMs } from '../../protocol/base/units.ts'
+import { dayMs, plural } from '../../protocol/base/units.ts'
 import type { InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'
-import { credits, itemTable, plural } from '../base/output.ts'
+import { credits, itemTable } from '../base/output.ts'
 
 interface AgedDebt extends DebtAge {
   readonly debtor: SiteName

@@ -7,8 +7,9 @@ import {
   type InvoiceLine,
   type InvoiceSums,
 } from '../../protocol/accounting/invoice.ts'
+import { plural } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
-import { credits, instant, itemTable, jsonText, plural } from '../base/output.ts'
+import { credits, instant, itemTable, jsonText } from '../base/output.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 
 /** Formats one JSON document. Amounts are decimal strings of microcredits; times are epoch ms. */

@@ -147,10 +147,6 @@ export function day(epochMs: number): string {
   return instant(epochMs).slice(0, 10)
 }
 
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${count} ${count === 1 ? one : many}`
-}
-
 /** Formats one document for --json. Amounts become decimal strings. */
 export function jsonText(value: unknown): string {
   const plain = (_: string, one: unknown): unknown => (typeof one === 'bigint' ? String(one) : one)

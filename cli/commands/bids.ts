@@ -2,11 +2,11 @@
 // outcome.
 
 import type { BidsResponse, CallRow } from '../../protocol/api/bids.ts'
-import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
+import { formatDuration, formatPermille, plural } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, itemTable, plural, two } from '../base/output.ts'
+import { credits, itemTable, two } from '../base/output.ts'
 
 export const bids: Command = {
   usage: ['[options]'],

@@ -1,9 +1,10 @@
 // `gridnode cancel`: cancels jobs with a request signed by their owner.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
-import { jsonText, plural, printable } from '../base/output.ts'
+import { jsonText, printable } from '../base/output.ts'
 import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
 import { cancelOwnJob, homeOf, requestValue } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'

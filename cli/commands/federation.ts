@@ -7,13 +7,14 @@ import {
   formatCredits,
   parseCredits,
   parseDurationSeconds,
+  plural,
   type Microcredits,
 } from '../../protocol/base/units.ts'
 import { siteArgument } from '../base/argument-values.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, instant, itemTable, plural } from '../base/output.ts'
+import { credits, instant, itemTable } from '../base/output.ts'
 import { printIssued } from './ledger/statements.ts'
 
 export const federation: Command = {

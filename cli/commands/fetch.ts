@@ -1,10 +1,10 @@
 // `gridnode fetch`: downloads the results of a job into a directory.
 
 import type { ResultFile } from '../../protocol/api/jobs.ts'
-import { formatBytes } from '../../protocol/base/units.ts'
+import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { itemTable, plural, printable } from '../base/output.ts'
+import { itemTable, printable } from '../base/output.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'

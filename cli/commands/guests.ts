@@ -3,20 +3,12 @@
 
 import type { GuestRow, GuestsResponse } from '../../protocol/api/guests.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import {
-  age,
-  clockText,
-  credits,
-  day,
-  instant,
-  itemTable,
-  plural,
-  printable,
-} from '../base/output.ts'
+import { age, clockText, credits, day, instant, itemTable, printable } from '../base/output.ts'
 import { showHistory, straysText } from './guests/history.ts'
 import { printIssued } from './ledger/statements.ts'
 

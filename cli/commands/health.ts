@@ -5,7 +5,7 @@ import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FailoverStatus, Finding, HealthResponse } from '../../protocol/api/health.ts'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
-import { parseDurationSeconds } from '../../protocol/base/units.ts'
+import { parseDurationSeconds, plural } from '../../protocol/base/units.ts'
 import { rejectWords } from '../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import {
@@ -16,7 +16,7 @@ import {
   messageOf,
   usageFailure,
 } from '../base/failure.ts'
-import { age, jsonText, plural, printable } from '../base/output.ts'
+import { age, jsonText, printable } from '../base/output.ts'
 import type { Terminal } from '../base/terminal.ts'
 
 export const health: Command = {

@@ -2,11 +2,11 @@
 // and the new site redeems it.
 
 import type { InvitesResponse } from '../../protocol/api/site.ts'
-import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
+import { formatDuration, parseDurationSeconds, plural } from '../../protocol/base/units.ts'
 import { readAtMost } from '../base/bounded-read.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { instant, itemTable, jsonText, plural } from '../base/output.ts'
+import { instant, itemTable, jsonText } from '../base/output.ts'
 
 export const invite: Command = {
   usage: ['[options]', 'list', 'revoke ID'],

@@ -2,11 +2,12 @@
 
 import { resolve } from 'node:path'
 import type { BackupResponse } from '../../protocol/api/site.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
 import { rejectWords } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { hasCode, usageFailure } from '../base/failure.ts'
-import { inLocalTime, plural } from '../base/output.ts'
+import { inLocalTime } from '../base/output.ts'
 import { futureTime } from '../submit/constraints.ts'
 
 export const reload: Command = {

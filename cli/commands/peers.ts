@@ -2,9 +2,9 @@
 
 import type { PeerRow, PeerTransfer } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
-import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { credits, itemTable, plural, printable } from '../base/output.ts'
+import { credits, itemTable, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { paintState } from '../jobs/job-text.ts'
 

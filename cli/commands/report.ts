@@ -5,12 +5,13 @@ import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
 import { jobRecords, type RecordFormat } from '../../protocol/accounting/usage-records.ts'
 import type { ReportResponse } from '../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { reportHtml } from '../accounting/report-html.ts'
 import { reportTable } from '../accounting/report-table.ts'
 import { rejectWords } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { credits, jsonText, plural, table } from '../base/output.ts'
+import { credits, jsonText, table } from '../base/output.ts'
 
 export const report: Command = {
   usage: ['[options]'],

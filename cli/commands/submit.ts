@@ -2,7 +2,7 @@
 // signs and submits the job.
 
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
-import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
+import { formatBytes, formatCredits, plural } from '../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -11,7 +11,7 @@ import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { clockText, jsonText, plural } from '../base/output.ts'
+import { clockText, jsonText } from '../base/output.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { watchJob } from '../jobs/watch.ts'
 import { postJob } from '../submit/constraints.ts'

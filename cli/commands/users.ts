@@ -2,11 +2,12 @@
 
 import type { Done } from '../../protocol/api/routes.ts'
 import type { ForgetResponse } from '../../protocol/api/users.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
-import { day, itemTable, plural } from '../base/output.ts'
+import { day, itemTable } from '../base/output.ts'
 import { issueLink, listLinks } from './login-links.ts'
 
 export const users: Command = {

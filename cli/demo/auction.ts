@@ -1,6 +1,7 @@
 // Waits for a job's first auction to close and shows the bids.
 
-import { credits, plural } from '../base/output.ts'
+import { plural } from '../../protocol/base/units.ts'
+import { credits } from '../base/output.ts'
 import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
 

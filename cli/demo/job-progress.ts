@@ -3,9 +3,9 @@
 
 import type { JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
 import { rangesValues } from '../../protocol/base/ranges.ts'
-import { formatBytes } from '../../protocol/base/units.ts'
+import { formatBytes, plural } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
-import { plural, printable, type Style } from '../base/output.ts'
+import { printable, type Style } from '../base/output.ts'
 import { taskRanges } from '../jobs/task-rows.ts'
 import { siteNames } from './federation.ts'
 import type { Screen } from './screen.ts'

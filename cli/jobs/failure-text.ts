@@ -1,10 +1,11 @@
 // Formats the failed tasks of a job: one paragraph per cause, with the end of the log.
 
 import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { cut, plural, printable } from '../base/output.ts'
+import { cut, printable } from '../base/output.ts'
 
 const groupsShown = 10
 

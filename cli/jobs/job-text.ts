@@ -1,9 +1,10 @@
 // Formats the job descriptions that several commands share.
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../protocol/api/jobs.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { age, credits, inLocalTime, plural, printable, type Style } from '../base/output.ts'
+import { age, credits, inLocalTime, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
 
 /**

@@ -10,7 +10,7 @@ import {
 } from '../../protocol/api/jobs.ts'
 import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
-import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
 import { inputFacts } from '../../protocol/rules/jobs/data/input-text.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
@@ -26,7 +26,6 @@ import {
   inLocalTime,
   instant,
   itemTable,
-  plural,
   printable,
 } from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'

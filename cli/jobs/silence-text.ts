@@ -1,7 +1,8 @@
 // Describes the unreachable hosts of a job, and what happens to their tasks.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
-import { clockText, plural } from '../base/output.ts'
+import { plural } from '../../protocol/base/units.ts'
+import { clockText } from '../base/output.ts'
 
 export function silenceTexts({ contracts }: JobDetail, nowEpochMs: number): string[] {
   return contracts.flatMap(({ site, waitsUntilEpochMs, adoptable }) => {

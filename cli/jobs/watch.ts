@@ -2,13 +2,13 @@
 // Ctrl-C stops watching without cancelling the job. The command reconnects if the daemon restarts.
 
 import type { JobDetail, JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
-import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
 import { exitCodes, messageOf } from '../base/failure.ts'
-import { credits, inLocalTime, plural, printable } from '../base/output.ts'
+import { credits, inLocalTime, printable } from '../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
 import { resumed } from '../base/resume.ts'
 import type { Terminal } from '../base/terminal.ts'

@@ -1,7 +1,7 @@
 // Formats a quote as a table of plans.
 
 import type { PlanRow, QuotedSite, QuoteResponse } from '../../protocol/api/quotes.ts'
-import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import { formatBytes, formatCredits, formatDuration, plural } from '../../protocol/base/units.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { JobPieces } from '../../protocol/rules/market/locality/pieces.ts'
@@ -9,7 +9,7 @@ import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.t
 import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
-import { clockText, credits, inLocalTime, plural, printable, table } from '../base/output.ts'
+import { clockText, credits, inLocalTime, printable, table } from '../base/output.ts'
 import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
 
 const sitesNamed = 2

@@ -3,10 +3,10 @@
 
 import { findingText, firstCauses } from '../../protocol/accounting/verify/report.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
-import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import { formatCredits, formatDuration, plural } from '../../protocol/base/units.ts'
 import type { PairReport } from '../../protocol/rules/audit/pairs.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { credits, instant, itemTable, plural, printable, type ItemColumn } from '../base/output.ts'
+import { credits, instant, itemTable, printable, type ItemColumn } from '../base/output.ts'
 
 const shownMax = 50
 

@@ -171,3 +171,7 @@ export function formatBytes(bytes: number): string {
   const text = tenths % 10 === 0 ? String(tenths / 10) : `${Math.floor(tenths / 10)}.${tenths % 10}`
   return `${text} ${units[power]}`
 }
+
+export function plural(count: number, one: string, many = `${one}s`): string {
+  return `${count} ${count === 1 ? one : many}`
+}

@@ -1,12 +1,13 @@
 // Lists the options parsed from a script as rows of text: each requested value, and the line or
 // default that it comes from.
 
+import { plural } from '../base/units.ts'
 import type { Directives } from './directives.ts'
 import { jobDefaults, sizeOf } from './job-document.ts'
 import type { OptionLayers } from './option-layers.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { optionNames, optionTable, rowOf, type OptionName } from './options/option-table.ts'
-import { mib, plural } from './options/table/resources.ts'
+import { mib } from './options/table/resources.ts'
 import { tasksVariable } from './slurm/layout.ts'
 
 export interface ExplainRow {

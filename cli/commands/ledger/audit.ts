@@ -8,10 +8,10 @@
 import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
+import { plural } from '../../../protocol/base/units.ts'
 import type { Client } from '../../base/client.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { failure, hasCode, usageFailure } from '../../base/failure.ts'
-import { plural } from '../../base/output.ts'
 import { lightAudit, type LightReport } from '../../verify/light-audit.ts'
 import { checkLogs } from './verify.ts'
 

@@ -8,7 +8,7 @@ import {
 import type { PairSums } from '../../../protocol/accounting/history.ts'
 import { findNetting, type Debt, type Netting } from '../../../protocol/accounting/netting.ts'
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
+import { microcredits, plural } from '../../../protocol/base/units.ts'
 import { allocationText } from '../../accounting/allocation-text.ts'
 import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
@@ -23,7 +23,7 @@ import {
 import { siteArgument } from '../../base/argument-values.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
-import { credits, plural, table } from '../../base/output.ts'
+import { credits, table } from '../../base/output.ts'
 
 export const balance: Command = {
   usage: ['[options] [SITE]', '[options] --from DIR... [SITE]', '--netting --from DIR...'],

@@ -2,9 +2,9 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { plural } from '../../../protocol/base/units.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
-import { plural } from '../../base/output.ts'
 import { requireLocal } from '../../base/site-selection.ts'
 
 interface Recovered {

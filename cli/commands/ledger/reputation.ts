@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/accounting/hold-outcomes.ts'
 import { openScore, type Reputation } from '../../../protocol/accounting/reputation.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import { dayMs, formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
+import { dayMs, formatCredits, plural, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
 import {
   fromDirectories,
@@ -24,7 +24,7 @@ import { siteArgument } from '../../base/argument-values.ts'
 import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
-import { credits, instant, itemTable, plural } from '../../base/output.ts'
+import { credits, instant, itemTable } from '../../base/output.ts'
 
 export const reputation: Command = {
   usage: ['[options] SITE', '[options] SITE --from DIR...'],

@@ -7,11 +7,12 @@ import { resolve } from 'node:path'
 import type { IssuedResponse, OpenRow } from '../../../protocol/api/ledger.ts'
 import type { StatementBody } from '../../../protocol/api/request-bodies.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { plural } from '../../../protocol/base/units.ts'
 import { creditsArgument, expectArguments, siteArgument } from '../../base/argument-values.ts'
 import type { OptionTable } from '../../base/arguments.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
-import { age, credits, day, itemTable, plural, printable } from '../../base/output.ts'
+import { age, credits, day, itemTable, printable } from '../../base/output.ts'
 
 export const statementOptions: OptionTable = {
   contest: { kind: 'value', value: 'CREDITS', help: 'dispute: the contested part of the claim' },

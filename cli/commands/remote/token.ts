@@ -7,6 +7,7 @@ import { keyPairFromSeed, toHex, type KeyPair } from '../../../protocol/base/cry
 import {
   parseCredits,
   parseDurationSeconds,
+  plural,
   type Microcredits,
 } from '../../../protocol/base/units.ts'
 import {
@@ -22,15 +23,7 @@ import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { signVouch, vouchOutlastsMs } from '../../../protocol/rules/jobs/users/vouch.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
-import {
-  clockText,
-  credits,
-  day,
-  itemTable,
-  jsonText,
-  plural,
-  type ItemColumn,
-} from '../../base/output.ts'
+import { clockText, credits, day, itemTable, jsonText, type ItemColumn } from '../../base/output.ts'
 import { freshSeed, openUser } from '../../base/user-key.ts'
 import { requestKeys } from '../../jobs/key-requests.ts'
 

@@ -1,10 +1,10 @@
 // Formats a job's resolved data: the summary of `submit`, and the pins of `explain`.
 
-import { formatBytes } from '../../../protocol/base/units.ts'
+import { formatBytes, plural } from '../../../protocol/base/units.ts'
 import type { DataEntry } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Context } from '../../base/command.ts'
-import { plural, printable, table } from '../../base/output.ts'
+import { printable, table } from '../../base/output.ts'
 import type { ResolvedData } from './data-summary.ts'
 
 const entriesShown = 20

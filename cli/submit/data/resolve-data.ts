@@ -8,6 +8,7 @@ import { DataError, type HttpClient } from '../../../node/data/interface.ts'
 import { resolveImage } from '../../../node/data/registry.ts'
 import { inParallel } from '../../../node/system/parallel.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
+import { plural } from '../../../protocol/base/units.ts'
 import type { DataEntry, Image } from '../../../protocol/rules/jobs/data/data-list.ts'
 import {
   datasetEntry,
@@ -27,7 +28,6 @@ import {
 } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
-import { plural } from '../../base/output.ts'
 import { bar, liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { openUser, type User } from '../../base/user-key.ts'

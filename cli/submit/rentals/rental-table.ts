@@ -1,12 +1,12 @@
 // Formats the result of a search for a rental: the table of plans, or why there is none.
 
 import type { QuotedSite, RentalPlan, RentalQuoteResponse } from '../../../protocol/api/quotes.ts'
-import { formatDuration } from '../../../protocol/base/units.ts'
+import { formatDuration, plural } from '../../../protocol/base/units.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, type CommandFailure } from '../../base/failure.ts'
-import { inLocalTime, plural, printable, styleFor, table } from '../../base/output.ts'
+import { inLocalTime, printable, styleFor, table } from '../../base/output.ts'
 import type { Sink } from '../../base/terminal.ts'
 import { exactClockText } from '../../jobs/rental-text.ts'
 import { verdictText } from '../../jobs/why-text.ts'

@@ -2,7 +2,7 @@
 
 import { ok, type Outcome } from '../../../base/outcome.ts'
 import { formatRanges, rangesSize } from '../../../base/ranges.ts'
-import { divUp, formatDuration, parseBytes } from '../../../base/units.ts'
+import { divUp, formatDuration, parseBytes, plural } from '../../../base/units.ts'
 import { readEach, readImage } from '../data-options.ts'
 import { readLicenses } from '../dependency-syntax.ts'
 import {
@@ -172,8 +172,4 @@ function licenseTexts(licences: NonNullable<JobOptions['licences']>): string[] {
 
 export function mib(count: number): string {
   return count % 1_024 === 0 ? `${count / 1_024} GiB` : `${count} MiB`
-}
-
-export function plural(count: number, one: string): string {
-  return `${count} ${count === 1 ? one : `${one}s`}`
 }
