@@ -50,24 +50,59 @@ export async function openBridge(
   }
 }
 
-/** Checks that the current user owns the `port` end of a loopback connection to `ours`. */
-export async function isOwnAccount(port: number, ours: number): Promise<boolean> {
-  if (!existsSync('/proc/net/tcp')) return isOwnByLsof(port, ours)
+/** Checks that the current user owns the `port` end of a loopback connection to `address:ours`. */
+export async function isOwnAccount(
+  port: number,
+  ours: number,
+  address = loopback,
+): Promise<boolean> {
+  if (!existsSync('/proc/net/tcp')) return isOwnByLsof(port, ours, address)
   // The table is read in chunks, so a line can be missed if connections close between two reads.
   for (let left = attemptsMax; left > 0; left--) {
-    const account = peerUid(readFileSync('/proc/net/tcp', 'utf8'), port, ours)
+    const account = peerUid(socketTable(), port, ours, address)
     if (account !== undefined) return account === process.getuid?.()
   }
   return false
 }
 
+/**
+ * Checks that the current user owns every listener that could receive a connection to this loopback
+ * port. Returns undefined if there is none, or if the system does not show those of other users.
+ */
+export async function isOwnListener(port: number): Promise<boolean | undefined> {
+  if (!existsSync('/proc/net/tcp')) {
+    const names = await ownSocketsByLsof([`-iTCP:${port}`, '-sTCP:LISTEN'])
+    return [loopback, '*'].some((host) => names.includes(`n${host}:${port}`)) || undefined
+  }
+  const row = new RegExp(`: (?:0+|0100007F):${hexOf(port, 4)} \\S+ 0A(?: \\S+){3} +([0-9]+)`, 'g')
+  for (let left = attemptsMax; left > 0; left--) {
+    const rows = [...socketTable().matchAll(row)]
+    if (rows.length > 0) return rows.every(([, uid]) => Number(uid) === process.getuid?.())
+  }
+  return undefined
+}
+
+/** Java uses IPv6 sockets for IPv4 too. Their addresses are returned in the form of IPv4. */
+function socketTable(): string {
+  const paths = ['/proc/net/tcp', '/proc/net/tcp6'].filter((path) => existsSync(path))
+  const table = paths.map((path) => readFileSync(path, 'utf8')).join('')
+  return table.replaceAll(' 0000000000000000FFFF0000', ' ')
+}
+
 /** For systems without /proc, such as macOS. If lsof fails, the connection is rejected. */
-export function isOwnByLsof(port: number, ours: number): Promise<boolean> {
-  const args = ['-nP', '-a', '-u', String(process.getuid?.()), `-iTCP@${loopback}:${port}`, '-Fn']
+export async function isOwnByLsof(
+  port: number,
+  ours: number,
+  address = loopback,
+): Promise<boolean> {
+  const names = await ownSocketsByLsof([`-iTCP@${loopback}:${port}`])
+  return names.includes(`n${loopback}:${port}->${address}:${ours}`)
+}
+
+function ownSocketsByLsof(selection: readonly string[]): Promise<string[]> {
+  const args = ['-nP', '-a', '-u', String(process.getuid?.()), ...selection, '-Fn']
   return new Promise((resolve) => {
-    execFile('lsof', args, { timeout: lsofMs }, (_, output) => {
-      resolve(output.split('\n').includes(`n${loopback}:${port}->${loopback}:${ours}`))
-    })
+    execFile('lsof', args, { timeout: lsofMs }, (_, output) => resolve(output.split('\n')))
   })
 }
 
@@ -75,12 +110,25 @@ export function isOwnByLsof(port: number, ours: number): Promise<boolean> {
  * Returns the uid that owns the `port` end of a connection to `ours`, or undefined if there is
  * none.
  */
-export function peerUid(table: string, port: number, ours: number): number | undefined {
-  const end = (number: number): string =>
-    `0100007F:${number.toString(16).toUpperCase().padStart(4, '0')}`
+export function peerUid(
+  table: string,
+  port: number,
+  ours: number,
+  address = loopback,
+): number | undefined {
+  const [from, to] = [tableAddress(loopback, port), tableAddress(address, ours)]
   for (const line of table.split('\n')) {
     const [, local, remote, , , , , account] = line.trim().split(/\s+/)
-    if (local === end(port) && remote === end(ours)) return Number(account)
+    if (local === from && remote === to) return Number(account)
   }
   return undefined
+}
+
+function tableAddress(address: string, port: number): string {
+  const bytes = address.split('.').map((byte) => hexOf(Number(byte), 2))
+  return `${bytes.toReversed().join('')}:${hexOf(port, 4)}`
+}
+
+function hexOf(value: number, digits: number): string {
+  return value.toString(16).toUpperCase().padStart(digits, '0')
 }
