@@ -20,6 +20,7 @@ import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
+import { accountFiles } from './account-files.ts'
 import { tokenName } from './children/task-commands.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import { initialFiles } from './initial-files.ts'
@@ -42,6 +43,8 @@ export interface DirectoryPlan {
   readonly copies?: EarlyCopies
   /** [CHILD-2] The token with which the tasks submit jobs. */
   readonly token?: string | undefined
+  /** Further files for `.gridnode`, by name. */
+  readonly ownFiles?: ReadonlyMap<string, string>
   /** [DATA-4] Set if the tasks have different inputs. `manifest` then has the common files. */
   readonly inputsOf?: ((task: number) => TaskInputs) | undefined
 }
@@ -89,7 +92,11 @@ export async function createTaskDirectories(
   given: DirectoryPlan,
   signal: AbortSignal,
 ): Promise<void> {
-  const plan = { ...given, manifest: initialFiles(given, clock.now()) }
+  const plan = {
+    ...given,
+    manifest: initialFiles(given, clock.now()),
+    ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
+  }
   const { tranche, account } = plan
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
@@ -234,10 +241,12 @@ function scriptsOf({
   manifest,
   isBatchHost = false,
   token,
+  ownFiles,
 }: DirectoryPlan): Map<string, string> {
   const refusesSubmissions =
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   const files = scriptFiles(document.script, environment, { refusesSubmissions })
+  for (const [name, text] of ownFiles ?? []) files.set(name, text)
   // Hides `.gridnode` from `git status`, also if the repository is above the task's directory.
   if (document.seen_at !== undefined || manifest.files.some(({ path }) => path === '.git/HEAD')) {
     files.set('.gitignore', '*\n')

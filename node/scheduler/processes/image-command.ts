@@ -11,7 +11,9 @@ import {
   selectChangeRoot,
   unsetHostSoftware,
 } from './image-entry.ts'
-import { imageMounts, workingDirectoryOf } from './image-mounts.ts'
+import { imageMounts, rootBinds, workingDirectoryOf } from './image-mounts.ts'
+import { inputLinkError } from './mount-aliases.ts'
+import { taskMounts } from './root-mounts.ts'
 import { checkSeenAt, sandboxImageRoot, type SandboxOptions } from './sandbox.ts'
 import { restoreTaskSignals, taskSignals } from './signal-shield.ts'
 import type { RenamedVariables } from './task-variables.ts'
@@ -41,13 +43,19 @@ export function imageEntry(
 
 /** Returns the reason why the submission cannot run in its image, or undefined if it can. */
 export function checkImage(submission: Submission, sandbox?: SandboxOptions): string | undefined {
-  const { image, seenAt, resources, readOnly = [], tasks } = submission
+  const { image, seenAt, resources, readOnly = [], roots = [], tasks } = submission
   if (!image) return undefined
   const nodes = resources.chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1
   if (nodes > 1) return 'a task on several nodes cannot run in an image'
+  const mounts = taskMounts(workingDirectoryOf(submission), roots)
+  for (const { directory } of roots.length > 0 ? tasks : []) {
+    const error = inputLinkError(mounts, directory, readOnly)
+    if (error !== undefined) return error
+  }
   if (image.runtime === 'apptainer') {
     if (sandbox) return 'Apptainer cannot run inside the sandbox of the embedded executor'
-    const path = [seenAt ?? '', tasks[0]!.directory, ...readOnly].find((one) => /[,:]/.test(one))
+    const paths = [...mounts.map((one) => one.path), tasks[0]!.directory, ...readOnly]
+    const path = paths.find((one) => /[,:]/.test(one))
     if (path !== undefined) return `Apptainer cannot mount ${path}: it contains a comma or a colon`
   } else if (resources.gpusPerTask) return 'a GPU job in an image requires Apptainer'
   if (sandbox && !sandbox.changeRoot) return noChangeRootMessage
@@ -85,6 +93,10 @@ function withApptainer(submission: Submission, image: TaskImage): string {
   const binds = [
     { path: '/tmp', bind: `${here}/.gridnode/tmp:/tmp` },
     { path: directory, bind: `${here}:${directory}` },
+    ...rootBinds({ ...submission, image, directory: here }).map(({ source, path, isReadOnly }) => ({
+      path,
+      bind: `${source}:${path}${isReadOnly ? ':ro' : ''}`,
+    })),
     ...(submission.readOnly ?? []).map((path) => ({ path, bind: `${path}:${path}:ro` })),
   ]
     .sort((a, b) => a.path.length - b.path.length)

@@ -1,17 +1,19 @@
 // Builds the bubblewrap arguments that assemble the file system of a task's image: the image,
-// read-only, with the task's directory, /tmp, the system's files and its inputs on top [IMAGE-3].
+// read-only, with the task's directory, roots and inputs, /tmp and system files on top [IMAGE-3].
 //
 // Invariants: nothing is created in the image, and none of its symbolic links is followed. A
 // directory that lacks a mount point is replaced by an in-memory copy with the same entries.
 
 import { existsSync, lstatSync, readdirSync, readlinkSync, statSync } from 'node:fs'
 import { join, normalize } from 'node:path'
-import type { TaskImage } from '../driver.ts'
+import { uncoveredImagePath } from '../../../protocol/rules/jobs/roots.ts'
+import type { TaskImage, TaskMount } from '../driver.ts'
 
 interface ImageTask {
   readonly image: TaskImage
   readonly directory: string
   readonly seenAt?: string | undefined
+  readonly roots?: readonly TaskMount[] | undefined
   readonly readOnly?: readonly string[] | undefined
 }
 
@@ -31,6 +33,19 @@ export function workingDirectoryOf({ seenAt }: Pick<ImageTask, 'seenAt'>): strin
   return seenAt === undefined ? '/gridnode/task' : normalize(seenAt)
 }
 
+/** [ROOT-3] Lists the mounts for the roots of a task in an image, which are all writable. */
+export function rootBinds({ image, directory, roots = [] }: ImageTask) {
+  if (roots.length === 0) return []
+  return [
+    ...roots.map(({ source, path }) => ({
+      source: `${directory}/${source}`,
+      path,
+      isReadOnly: false,
+    })),
+    { source: image.root, path: uncoveredImagePath, isReadOnly: true },
+  ]
+}
+
 /** Returns the arguments that assemble the image at `root`. */
 export function imageMounts(
   task: ImageTask,
@@ -47,7 +62,14 @@ export function imageMounts(
     mount('/sys', ['--ro-bind-try', '/sys']),
     mount('/tmp', ['--bind', `${task.directory}/.gridnode/tmp`]),
     ...hostFiles.map((name) => mount(`/etc/${name}`, ['--ro-bind-try', `/etc/${name}`], true)),
+    // A task that an earlier version has staged lacks these files, and sees those of the host.
+    ...['passwd', 'group'].map((name) =>
+      mount(`/etc/${name}`, ['--ro-bind-try', `${task.directory}/.gridnode/${name}`], true),
+    ),
     mount(workingDirectoryOf(task), ['--bind', task.directory]),
+    ...rootBinds(task).map(({ source, path, isReadOnly }) =>
+      mount(path, [isReadOnly ? '--ro-bind' : '--bind', source]),
+    ),
     ...(task.readOnly ?? []).map((path) =>
       mount(path, ['--ro-bind', path], existsSync(path) && !statSync(path).isDirectory()),
     ),

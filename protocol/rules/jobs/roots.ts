@@ -12,6 +12,8 @@ import { dataDirectory } from './data/data-list.ts'
 import { pathErrorOf, type Manifest } from './manifest.ts'
 
 export const rootsDirectory = '.gridnode-roots'
+/** [ROOT-3] Where a task sees the files of its image that its roots cover. No root can be there. */
+export const uncoveredImagePath = '/.gridnode/image'
 const archivesDirectory = `${dataDirectory}/layers`
 export const directoriesMax = 64
 export const layersMax = 128
@@ -121,7 +123,9 @@ export function rootsError(job: {
   const { seen_at: seenAt, roots } = job
   if (!roots) return undefined
   if (seenAt === undefined) return 'roots require seen_at'
-  if (job.data?.image) return 'a job in an image cannot have roots'
+  if (job.data?.image && roots.layers.length + roots.links.length + roots.in_place.length > 0) {
+    return 'a job in an image can have only writable roots'
+  }
   if (roots.in_place.length > 0 && job.place !== 'home') return 'in_place requires the place home'
   const mounted = [seenAt, ...rootPaths(roots), ...roots.in_place.map((one) => one.path)]
   const invalid = [...mounted, roots.home, ...roots.hidden].find((one) => !isMountPoint(one))

@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { accountFiles } from '../../../../node/host/account-files.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { checkImage, imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
@@ -100,6 +101,63 @@ t(
     assert.equal([task.output(), readdirSync(outside)], ['data\n0\n0\n', ['secret']])
   },
 )
+
+t('[ROOT-3] a task in an image sees its roots, and the files that they cover', async (ctx) => {
+  usesProgram(ctx, 'apptainer')
+  const roots = ['/opt', '/new/run 1'].map((path) => ({
+    kind: 'task' as const,
+    source: '.gridnode/tmp',
+    path,
+  }))
+  const script = 'echo written >/opt/file; cat /new/*/file; /.gridnode/image/opt/tools/greet'
+  for (const [runtime, isSandboxed] of [
+    ['bubblewrap', true],
+    ['bubblewrap', false],
+    ['apptainer', false],
+  ] as const) {
+    const more = { image: busyboxImage(ctx, runtime), roots, seenAt: '/gridnode/task' }
+    const task = await submitScript(ctx, await openDriver(ctx, { isSandboxed }), script, more)
+    await task.ended()
+    assert.equal(task.output(), 'written\nhello\n')
+  }
+})
+
+t('[ROOT-3] an input is not mounted through a link in a root of an image', (ctx) => {
+  const directory = ctx.tmp()
+  mkdirSync(join(directory, 'work'))
+  symlinkSync(ctx.tmp(), join(directory, 'work/jobs'))
+  const error = checkImage({
+    tag: 'feedfacefeedface',
+    jobName: 'link',
+    tasks: [{ taskIndex: 0, directory }],
+    command: ['true'],
+    environment: {},
+    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 },
+    image: busyboxImage(ctx, 'bubblewrap'),
+    roots: [{ kind: 'task', source: 'work', path: '/work' }],
+    readOnly: ['/work/jobs/data'],
+  })
+  assert.match(error!, 'is a symbolic link')
+})
+
+t('[IMAGE-3] an account that is not in /etc/passwd has its name in an image', async (ctx) => {
+  const ids = isRoot
+    ? { uid: 54_321, gid: 54_321 }
+    : { uid: process.getuid!(), gid: process.getgid!() }
+  const account = { ...nobody, ...ids, groups: [ids.gid], name: 'from-ldap' }
+  const driver = await openDriver(ctx)
+  const submit = driver.submit.bind(driver)
+  driver.submit = (submission, ...rest) => {
+    for (const [name, text] of accountFiles(account)) {
+      writeFileSync(join(submission.tasks[0]!.directory, '.gridnode', name), text)
+    }
+    return submit(submission, ...rest)
+  }
+  const more = { image: busyboxImage(ctx, 'bubblewrap'), ...(isRoot && { account }) }
+  const task = await submitScript(ctx, driver, 'id -gn >/dev/null && id -un', more)
+  await task.ended()
+  assert.equal(task.output(), 'from-ldap\n')
+})
 
 t('the Python fallback for an old unshare changes the root directory to the image', (ctx) => {
   const { root } = busyboxImage(ctx, 'bubblewrap')

@@ -18,7 +18,7 @@ function errorOf(change: Partial<Roots>, place = 'home'): string | undefined {
 }
 
 t(
-  '[ROOT-2] extra paths are rejected for a container job, and in-place paths for a job that may run remotely',
+  '[ROOT-2] layers are rejected for a container job, and in-place paths for a job that may run remotely',
   () => {
     assert.equal(
       [errorOf({}, 'anywhere'), errorOf(original('/lustre/ada/big'))],
@@ -27,8 +27,10 @@ t(
     assert.equal(rootsError({ roots, place: 'home' }), 'roots require seen_at')
     assert.equal(
       rootsError({ ...withRoots, place: 'home', data: { image: {} } }),
-      'a job in an image cannot have roots',
+      'a job in an image can have only writable roots',
     )
+    const writable = { seen_at: seenAt, roots: { ...roots, layers: [], links: [] } }
+    assert.equal(rootsError({ ...writable, place: 'home', data: { image: {} } }), undefined)
     assert.equal(errorOf(original('/big'), 'anywhere'), 'in_place requires the place home')
   },
 )
