@@ -41,6 +41,7 @@ type Volatile =
   | 'tariffsByRates'
   | 'tariffsAsked'
   | 'stagings'
+  | 'calendar'
   | (typeof volatileQueueTables)[number]
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 
