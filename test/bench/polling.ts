@@ -1,11 +1,14 @@
-// Measures a site whose 500 users each send the request of `squeue` every ten seconds, and the delay
+// Measures a site whose 500 users each send the requests of `squeue` every ten seconds, and the delay
 // that this causes for other requests. The clients do not parse the responses.
 //
-//   GRIDNODE_BENCH_OPEN=5000   the number of open jobs
+//   GRIDNODE_BENCH_OPEN=20000   the number of open jobs
 
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { finished } from 'node:stream/promises'
 import { setTimeout as pause } from 'node:timers/promises'
+import { cursorAt } from '../../cli/jobs/job-filter.ts'
+import type { BatchRow } from '../../protocol/api/batch.ts'
 import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import type { Identity } from '../e2e/remote/callers.ts'
 import { siteAt, type Site } from '../e2e/site.ts'
@@ -17,7 +20,7 @@ import { generateSite, users } from './generated-site.ts'
 import { currentProgram } from './programs.ts'
 import { median, seconds, type Figure } from './results.ts'
 
-const openJobs = Number(process.env['GRIDNODE_BENCH_OPEN'] ?? 5_000)
+const openJobs = Number(process.env['GRIDNODE_BENCH_OPEN'] ?? 20_000)
 const [intervalMs, rounds] = [10_000, 3]
 
 export async function pollingFigures(): Promise<Figure[]> {
@@ -29,45 +32,55 @@ export async function pollingFigures(): Promise<Figure[]> {
     site.configure(ctx, { 'api.socket_mode': '"0660"' })
     await site.start()
     const path = '/v1/batch?state=open&limit=10000'
+    const pages = [path]
+    for (;;) {
+      const rows = (await json(await request(site, users[0]!, pages.at(-1)!))) as BatchRow[]
+      if (rows.length < 5_000) break
+      pages.push(`${path}&before=${cursorAt(rows.at(-1)!)}`)
+    }
     return [
-      await measure(site, 'squeue --me', ({ user }) => `${path}&user=${user}`),
-      await measure(site, 'squeue', () => path),
+      await measure(site, 'squeue --me', ({ user }) => [`${path}&user=${user}`]),
+      await measure(site, 'squeue', () => pages),
     ]
   } finally {
     await ctx.end()
   }
 }
 
-function timedRequest(site: Site, { user, signer }: Identity, path: string): Promise<number> {
+async function request(site: Site, { user, signer }: Identity, path: string) {
   const caller = signCaller(user, signer.key, { target: `GET ${path}`, nowMs: Date.now() })
   const socketPath = join(site.directory, 'node.sock')
   const via = () => ({ socketPath, headers: { 'x-gridnode-caller': caller } })
+  const response = await send(via, `GET ${path}`)
+  assert.equal(response.statusCode, 200)
+  return response
+}
+
+function timedRequests(site: Site, user: Identity, paths: readonly string[]): Promise<number> {
   return seconds(async () => {
-    const response = await send(via, `GET ${path}`)
-    assert.equal(response.statusCode, 200)
-    await finished(response.resume())
+    for (const path of paths) await finished((await request(site, user, path)).resume())
   })
 }
 
 async function measure(
   site: Site,
   name: string,
-  pathOf: (user: Identity) => string,
+  pathsOf: (user: Identity) => readonly string[],
 ): Promise<Figure> {
   const alone: number[] = []
-  for (const user of users.slice(0, 5)) alone.push(await timedRequest(site, user, pathOf(user)))
+  for (const user of users.slice(0, 5)) alone.push(await timedRequests(site, user, pathsOf(user)))
   const [startMs, before] = [performance.now(), cpuSeconds(site)]
   const [polls, others]: [number[], number[]] = [[], []]
   const polling = users.map(async (user, at) => {
     for (let round = 0; round < rounds; round++) {
       const dueMs = startMs + (round + at / users.length) * intervalMs
       await pause(Math.max(0, dueMs - performance.now()))
-      polls.push(await timedRequest(site, user, pathOf(user)))
+      polls.push(await timedRequests(site, user, pathsOf(user)))
     }
   })
   const bystander = async (): Promise<void> => {
     while (polls.length < users.length * rounds) {
-      others.push(await timedRequest(site, users[0]!, '/v1/info'))
+      others.push(await timedRequests(site, users[0]!, ['/v1/info']))
       await pause(100)
     }
   }

@@ -43,6 +43,8 @@ export const batchJobsMax = 10_000
 const rowsPerBatch = 200
 /** A shorter listing is cheap enough to be computed for every request. */
 const sharedJobsMin = 1_000
+/** A longer listing would not fit in the cache. */
+const sharedJobsMax = 50_000
 
 /** Streams the matching jobs, newest first, as a JSON array of `BatchRow`. */
 export async function* batchText(
@@ -71,7 +73,7 @@ async function* currentRows(
   }
 }
 
-/** Returns undefined unless a user lists all open jobs of a busy site in one response. */
+/** Returns undefined unless a user lists all open jobs of a busy site in large pages. */
 async function sharedRows(
   source: QueueSource,
   query: BatchQuery,
@@ -81,20 +83,18 @@ async function sharedRows(
   if (reader === 'unrestricted' || reader.isAdmin || reader.others === 'none') return undefined
   // Without a key, the reader's own jobs cannot be identified.
   if (reader.key === '') return undefined
-  if (query.state !== 'open' || query.jobs || query.user !== undefined || query.before) {
-    return undefined
-  }
+  if (query.state !== 'open' || query.jobs || query.user !== undefined) return undefined
   const open = overviewFor(tables).order.countOpen()
-  if (open < sharedJobsMin || open >= query.limit) return undefined
+  if (Math.min(open, query.limit) < sharedJobsMin || open > sharedJobsMax) return undefined
   const stranger = { user: '', key: '', isAdmin: false, others: reader.others }
-  const listing = await sharedListing(tables, reader.others, () =>
-    serializedRows(source, { ...query, limit: batchJobsMax }, stranger),
+  const listing = await sharedListing(tables, { name: reader.others, jobs: open }, () =>
+    serializedRows(source, { ...query, before: undefined, limit: Infinity }, stranger),
   )
+  if (!listing) return undefined
   // Both must use the same keys, which can change while the jobs are read.
   const signers = keysSpokenFor(tables, reader.key)
   const own = await firstJobs(tables, { ...query, ownedBy: reader.key })
-  if (!listing || listing.rows.length + own.length >= query.limit) return undefined
-  return withOwnRows(listing, signers, serializedRows(source, own, reader))
+  return withOwnRows(listing, query, signers, serializedRows(source, own, reader))
 }
 
 async function* serializedRows(

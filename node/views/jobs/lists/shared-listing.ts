@@ -28,7 +28,9 @@ interface Cached {
 }
 
 export const separator = ',\n'
+/** A listing is valid for this long per `jobsPerPeriod`, which bounds the CPU share of renewals. */
 export const sharedListingMs = 2_000
+const jobsPerPeriod = 5_000
 const bytesMax = 64 * 2 ** 20
 const caches = new WeakMap<Tables, Map<string, Cached>>()
 
@@ -38,7 +40,7 @@ const caches = new WeakMap<Tables, Map<string, Cached>>()
  */
 export function sharedListing(
   tables: Tables,
-  name: string,
+  { name, jobs }: { readonly name: string; readonly jobs: number },
   build: () => AsyncIterable<readonly SerializedRow[]>,
 ): Promise<SharedListing | undefined> {
   const cache = caches.get(tables) ?? caches.set(tables, new Map()).get(tables)!
@@ -47,7 +49,7 @@ export function sharedListing(
   const cached: Cached = {
     expiresMs: Infinity,
     listing: collect(build()).finally(() => {
-      cached.expiresMs = clock.monotonicMs() + sharedListingMs
+      cached.expiresMs = clock.monotonicMs() + sharedListingMs * Math.ceil(jobs / jobsPerPeriod)
     }),
   }
   cache.set(name, cached)
@@ -71,26 +73,30 @@ async function collect(
   return { rows, bytes: Buffer.concat(pieces) }
 }
 
-/** Yields the listing with the rows of `signers` replaced by `own`, both newest first. */
+/** Yields a page of the listing with the rows of `signers` replaced by `own`, both newest first. */
 export async function* withOwnRows(
   { rows, bytes }: SharedListing,
+  { before, limit }: { readonly before?: Ordered | undefined; readonly limit: number },
   signers: ReadonlySet<string>,
   own: AsyncIterable<readonly SerializedRow[]>,
 ): AsyncIterable<Buffer> {
-  let at = 0
+  let at = before ? rows.findLastIndex((row) => newestFirst(row, before) <= 0) + 1 : 0
+  let left = limit
   function* othersBefore(next?: Ordered): Iterable<Buffer> {
     const offset = (): number => rows[at - 1]?.end ?? 0
     let start = offset()
-    for (; at < rows.length && (!next || newestFirst(rows[at]!, next) < 0); at++) {
-      if (!signers.has(rows[at]!.signer)) continue
-      yield bytes.subarray(start, offset())
-      start = rows[at]!.end
+    for (; left > 0 && at < rows.length && (!next || newestFirst(rows[at]!, next) < 0); at++) {
+      if (signers.has(rows[at]!.signer)) {
+        yield bytes.subarray(start, offset())
+        start = rows[at]!.end
+      } else left--
     }
     yield bytes.subarray(start, offset())
   }
   for await (const batch of own) {
     for (const row of batch) {
       yield* othersBefore(row)
+      if (left-- === 0) return
       yield Buffer.from(row.text)
     }
   }

@@ -52,9 +52,9 @@ function busySite(ctx: Context, jobs: number) {
     const query = { jobs: undefined, state: 'open', user: undefined, limit: 10_000 } as const
     return (await json(batchText({ tables, self }, { ...query, ...more }, reader))) as BatchRow[]
   }
-  /** A cursor before all jobs selects the same rows without the shared listing. */
+  /** No job has finished, so this selects the same rows without the shared listing. */
   const current = (reader: Reader, more: Partial<BatchQuery> = {}) =>
-    list(reader, { ...more, before: { id: '', submittedEpochMs: 2 ** 50 } })
+    list(reader, { ...more, state: 'all' })
   const remove = (at: number): void => write([{ table: 'jobs', key: idOf(at), value: undefined }])
   return { write, put, remove, list, current, pass: (ms: number) => (passedMs += ms) }
 }
@@ -104,14 +104,35 @@ t(
   },
 )
 
-t('a listing that has a row limit or hides other users bypasses the cache', async (ctx) => {
-  const { list, current } = busySite(ctx, 1_200)
+t('the pages of a long listing come from the cache and contain each job once', async (ctx) => {
+  const { put, list, current } = busySite(ctx, 2_500)
+  const expected = await current(readerOf(1))
   await list(readerOf(0))
-  for (const limit of [10, 1_201, 1_202]) {
-    assert.equal(await list(readerOf(1), { limit }), await current(readerOf(1), { limit }))
+  put(3, { name: 'new' })
+  // Pages end at one of the reader's jobs, and before and after one.
+  for (const limit of [1_000, 1_001, 1_002]) {
+    const rows = await list(readerOf(1), { limit })
+    for (const size of [limit, 2_501 - 2 * limit, 0]) {
+      const { job: id, submittedEpochMs } = rows.at(-1)!
+      const page = await list(readerOf(1), { limit, before: { id, submittedEpochMs } })
+      assert.equal(page.length, size)
+      rows.push(...page)
+    }
+    assert.equal(rows, expected)
   }
-  assert.equal((await list({ ...readerOf(1), others: 'none' })).length, 400)
 })
+
+t(
+  'a listing observes its row limit, and hides other users if the site requires it',
+  async (ctx) => {
+    const { list, current } = busySite(ctx, 1_200)
+    await list(readerOf(0))
+    for (const limit of [10, 1_201, 1_202]) {
+      assert.equal(await list(readerOf(1), { limit }), await current(readerOf(1), { limit }))
+    }
+    assert.equal((await list({ ...readerOf(1), others: 'none' })).length, 400)
+  },
+)
 
 t(
   'registering another key for a user during a listing neither hides nor repeats jobs',
