@@ -5,7 +5,7 @@ import { statfs } from 'node:fs/promises'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { get } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { freeBytesMinDefault } from '../staging/disk-reserve.ts'
+import { diskBudgetOf } from '../store/disk-budget.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
@@ -34,7 +34,7 @@ interface SpoolSpaceOptions {
   readonly directory: string
   readonly bytesMax: number
   readonly chunks: ChunkStore
-  /** Returns the free space on the file system of `directory`. Defaults to statfs. */
+  /** Returns the free space of the file system beyond its reserve. Defaults to statfs. */
   readonly diskBytesFree?: () => Promise<number>
 }
 
@@ -43,14 +43,11 @@ export function openSpoolSpace(options: SpoolSpaceOptions): SpoolSpace {
   const diskBytesFree =
     options.diskBytesFree ??
     (async () => {
-      const { bavail, bsize } = await statfs(directory)
-      return bavail * bsize
+      const disk = await statfs(directory)
+      return disk.bavail * disk.bsize - diskBudgetOf(disk).reserveBytes
     })
   const bytesFree = async (): Promise<number> =>
-    Math.max(
-      0,
-      Math.min((await diskBytesFree()) - freeBytesMinDefault, bytesMax - chunks.usage().bytes),
-    )
+    Math.max(0, Math.min(await diskBytesFree(), bytesMax - chunks.usage().bytes))
   let collectedMs = -collectEveryMs
   return {
     async bytesFree() {

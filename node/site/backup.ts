@@ -12,7 +12,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { ownTemplatesDirectory, templatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import { configFileName } from '../config/config.ts'
-import { freeBytesMinDefault, openDiskReserve } from '../staging/disk-reserve.ts'
+import { openDiskReserve } from '../staging/disk-reserve.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
 import { snapshotsDirectory } from '../store/snapshot-files.ts'
@@ -120,11 +120,12 @@ async function requireSpace(directory: string, building: string): Promise<void> 
     // A compaction may delete a file meanwhile.
     sizeBytes += (await stat(join(database, name)).catch(() => undefined))?.size ?? 0
   }
-  if (sizeBytes <= (await (await openDiskReserve(building)).bytesFree())) return
+  const reserve = await openDiskReserve(building)
+  if (sizeBytes <= (await reserve.bytesFree())) return
   throw new Problem(
     'system',
     `a backup of ${formatBytes(sizeBytes)} would leave less than ` +
-      `${formatBytes(freeBytesMinDefault)} free on the disk of ${directory}; put it on another disk`,
+      `${formatBytes(reserve.reserveBytes)} free on the disk of ${directory}; put it on another disk`,
   )
 }
 

@@ -54,7 +54,7 @@ export interface ChunkStoreOptions {
   readonly database?: SpoolDatabase
   /** Maximum total size of the chunks. */
   readonly bytesMax: number
-  /** Disk space to leave free. The default is 64 MiB. */
+  /** Disk space to leave free. The default depends on the disk. */
   readonly freeBytesMin?: number
   /** How long an unretained chunk is kept after its last use. The default is one hour. */
   readonly graceMs?: number

@@ -6,18 +6,18 @@
 
 import { stat, statfs } from 'node:fs/promises'
 import { formatBytes } from '../../protocol/base/units.ts'
+import { diskBudgetOf } from '../store/disk-budget.ts'
 import { clock } from '../system/clock.ts'
 import { spoolFull } from './staging-error.ts'
 
 export interface DiskReserve {
+  readonly reserveBytes: number
   /** Measures the free space beyond the reserve and the claims. It may be negative. */
   bytesFree(): Promise<number>
   /** Claims space until the result is disposed of, after the write. @throws SPOOL_FULL */
   claim(sizeBytes: number): Promise<Disposable>
 }
 
-/** Disk space that staging leaves free for the database and other programs. */
-export const freeBytesMinDefault = 64 * 1024 * 1024
 /** Small claims share a measurement until it is this old, or they add up to this size. */
 const [measuredMsMax, unmeasuredBytesMax] = [1_000, 1024 * 1024]
 
@@ -32,8 +32,9 @@ const accountsByDevice = new Map<number, Account>()
 /** The directory must exist. */
 export async function openDiskReserve(
   directory: string,
-  reserveBytes = freeBytesMinDefault,
+  freeBytesMin?: number,
 ): Promise<DiskReserve> {
+  const reserveBytes = freeBytesMin ?? diskBudgetOf(await statfs(directory)).reserveBytes
   const { dev } = await stat(directory)
   const account = accountsByDevice.get(dev) ?? { claimedBytes: 0, writtenBytes: 0 }
   accountsByDevice.set(dev, account)
@@ -50,6 +51,7 @@ export async function openDiskReserve(
   const unmeasuredBytes = (): number => account.claimedBytes - measured.writtenBytes
   const available = (): number => measured.freeBytes - reserveBytes - unmeasuredBytes()
   return {
+    reserveBytes,
     bytesFree: () => measure().then(available),
     async claim(sizeBytes) {
       const isCurrent =

@@ -4,9 +4,9 @@
 import { rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
+import { diskBudgetOf } from '../store/disk-budget.ts'
 import { codeOf } from '../system/failure.ts'
 import { orTimeout } from '../system/waiting.ts'
-import { freeBytesMinDefault } from './disk-reserve.ts'
 
 export interface JobsSpaceState {
   /** Free space beyond the reserve; 0 if there is a fault. */
@@ -29,7 +29,7 @@ const timeoutSeconds = 20
 /** Larger than what file systems store in the inode. */
 const probeBytes = 64 * 1024
 
-export function openJobsSpace(directory: string, freeBytesMin = freeBytesMinDefault): JobsSpace {
+export function openJobsSpace(directory: string, freeBytesMin?: number): JobsSpace {
   const faulty = (why: string): JobsSpaceState => ({
     bytesFree: 0,
     fault: `the job directory ${directory} (staging.jobs) ${why}`,
@@ -43,9 +43,10 @@ export function openJobsSpace(directory: string, freeBytesMin = freeBytesMinDefa
     // A daemon that was killed during a write has left the file.
     if (mayHaveProbe) await rm(probe, { force: true })
     mayHaveProbe = false
-    const { bavail, bsize } = await statfs(directory)
-    const bytesFree = bavail * bsize - freeBytesMin
-    if (bytesFree <= 0) return faulty(`has less than ${formatBytes(freeBytesMin)} of free space`)
+    const disk = await statfs(directory)
+    const reserveBytes = freeBytesMin ?? diskBudgetOf(disk).reserveBytes
+    const bytesFree = disk.bavail * disk.bsize - reserveBytes
+    if (bytesFree <= 0) return faulty(`has less than ${formatBytes(reserveBytes)} of free space`)
     if (isWriteDue) {
       await writeProbe(probe)
       isWriteDue = false

@@ -41,7 +41,7 @@ import {
   pathOf,
   readPart,
 } from './confined.ts'
-import { freeBytesMinDefault, openDiskReserve } from './disk-reserve.ts'
+import { openDiskReserve } from './disk-reserve.ts'
 import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
 import { placeTree } from './place.ts'
@@ -121,7 +121,7 @@ interface WorkspaceOptions {
   /** Created if it does not exist. */
   readonly spool: string
   readonly store: ChunkStore
-  /** Minimum disk space to leave free when placing files. The default is 64 MiB. */
+  /** Minimum disk space to leave free when placing files. The default depends on the disk. */
   readonly freeBytesMin?: number
   /** Receives a warning if the small-file thread exits. */
   readonly logger?: Pick<Logger, 'warn'>
@@ -144,8 +144,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     await chmod(at, 0o711)
   }
   const root = await openRoot(spool)
-  const freeBytesMin = options.freeBytesMin ?? freeBytesMinDefault
-  const reserve = await openDiskReserve(spool, freeBytesMin)
+  const reserve = await openDiskReserve(spool, options.freeBytesMin)
   /** Returns the tranche and task components of a job's directory. */
   const namesOf = (directory: string): readonly [string, string] => {
     const [tranche, task, ...more] = relative(spool, resolve(directory)).split('/')
@@ -239,7 +238,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     async placeSmall(request) {
       // The account must be able to traverse the spool, as in `changeOwner`.
       if (request.account) await chmod(pathOf(root), 0o711)
-      return small.place({ ...request, freeBytesMin })
+      return small.place({ ...request, freeBytesMin: reserve.reserveBytes })
     },
     async collect(directory, patterns, collectOptions) {
       const { owner, bytesMax, streams, attributes, external } = collectOptions

@@ -4,10 +4,12 @@
 // because the disk's state is unknown until the next start.
 //
 // LevelDB silently drops damaged parts of its files, so each commit writes a mark with the sum of
-// the checksums of all hot records. A gap between marks indicates a lost commit, a wrong sum a lost
-// record, and fewer commits than in the commit count file a lost tail. (Cold records belong to the
-// ledger, whose Merkle tree detects losses.)
+// the checksums of all hot records, and deletes the previous mark. A surviving older mark indicates
+// a lost commit, a wrong sum a lost record, and fewer commits than in the commit count file a lost
+// tail. (Cold records belong to the ledger, whose Merkle tree detects losses.)
 
+import { statfs } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { Level } from 'level'
 import { attachArchive } from '../../protocol/base/archive.ts'
 import { integer, record, shaped } from '../../protocol/base/shape.ts'
@@ -17,6 +19,7 @@ import { syncDirectory } from '../system/files.ts'
 import { attachRanges, type ReadRange } from './archive-range.ts'
 import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
 import { findDatabase, preserveFiles, type PreservedFiles } from './database-files.ts'
+import { diskBudgetOf } from './disk-budget.ts'
 import {
   boundsOf,
   hotRanges,
@@ -60,8 +63,6 @@ const [firstLayout, archiveLayout] = [1, 2]
  */
 const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTables])
 const versionKey = storedKey(ownNamespace, 'version')
-/** Number of marks retained: more commits than fit in the 4 MiB write-ahead log. */
-const marksRetained = 16_384
 const pageSize = 1_000
 
 export interface OpenOptions {
@@ -96,10 +97,13 @@ export async function openDatabase(
   try {
     const exists = findDatabase(directory)
     preserved = exists && !options.isCopy ? preserveFiles(directory) : undefined
+    // Opening the database creates a missing parent, or reports why it cannot.
+    const disk = await statfs(exists ? directory : dirname(directory)).catch(() => undefined)
     database = new Level(directory, {
       keyEncoding: 'utf8',
       valueEncoding: 'utf8',
       createIfMissing: !exists,
+      ...(disk && { writeBufferSize: diskBudgetOf(disk).writeBufferBytes }),
     })
     await database.open()
     const layout = await checkVersion(database)
@@ -138,7 +142,7 @@ function storeOn(
 ): Store {
   const { checks } = found
   const reads = pointReads(database)
-  let { layout } = found
+  let { layout, oldestMark } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
   const note = (key: string, check: number | undefined): void => {
@@ -167,8 +171,7 @@ function storeOn(
     sequence += 1
     const key = markKey(sequence)
     batch.push({ type: 'put', key, value: sealRecord(key, { sequence, count, sum }) })
-    if (sequence > marksRetained)
-      batch.push({ type: 'del', key: markKey(sequence - marksRetained) })
+    while (oldestMark < sequence) batch.push({ type: 'del', key: markKey(oldestMark++) })
     reads.beforeBatch(batch)
     await database.batch(batch, { sync: true })
     commits.set(sequence)
@@ -356,6 +359,8 @@ interface Mark {
 
 interface Survey {
   readonly mark: Mark
+  /** The sequence number of the oldest mark. Released versions retain thousands. */
+  readonly oldestMark: number
   /** The checksum of each hot record, by stored key. */
   readonly checks: Map<string, number>
 }
@@ -367,7 +372,7 @@ const sumModulus = 2 ** 52
 
 /** Checks every mark and every hot record. Throws CORRUPT if any is missing. */
 async function survey(database: Level, directory: string): Promise<Survey> {
-  const mark = await lastMark(database, directory)
+  const { mark, oldestMark } = await readMarks(database, directory)
   const checks = new Map<string, number>()
   let sum = 0
   await readHot(database, (_, key, value) => {
@@ -381,12 +386,13 @@ async function survey(database: Level, directory: string): Promise<Survey> {
       `commit ${mark.sequence} left ${mark.count} records, but ${checks.size} were found`,
     )
   }
-  return { mark, checks }
+  return { mark, oldestMark, checks }
 }
 
-async function lastMark(database: Level, directory: string): Promise<Mark> {
+async function readMarks(database: Level, directory: string): Promise<Omit<Survey, 'checks'>> {
   const { first, end } = boundsOf(ownNamespace)
   let last: Mark | undefined
+  let oldestMark = 1
   await readPages(database, { gte: first, lt: end }, (page) => {
     for (const [stored, sealed] of page) {
       const [key, value] = [innerKey(stored), openRecord(stored, sealed)]
@@ -396,10 +402,11 @@ async function lastMark(database: Level, directory: string): Promise<Mark> {
       if (last && mark.value.sequence !== last.sequence + 1) {
         throw lost(directory, `commit ${last.sequence + 1} is missing`)
       }
+      if (!last) oldestMark = mark.value.sequence
       last = mark.value
     }
   })
-  return last ?? { sequence: 0, count: 0, sum: 0 }
+  return { mark: last ?? { sequence: 0, count: 0, sum: 0 }, oldestMark }
 }
 
 function lost(directory: string, what: string): StoreError {

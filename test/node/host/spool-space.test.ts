@@ -61,8 +61,7 @@ t(
     })
     await put(chunks, 1, 30 * 1024)
     now += 10_000
-    const reserve = 64 * 1024 * 1024
-    const diskBytesFree = async (): Promise<number> => reserve + 40 * 1024 - chunks.usage().bytes
+    const diskBytesFree = async (): Promise<number> => 40 * 1024 - chunks.usage().bytes
     const room = openSpoolSpace({ directory, bytesMax: 2 ** 40, chunks, diskBytesFree })
     assert.equal(await room.bytesFree(), 40 * 1024)
   },

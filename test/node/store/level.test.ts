@@ -175,6 +175,24 @@ async function flipAll(folder: string, source: string, states: readonly Tables[]
   assert.ok(found > 20, `flips were found as damage (${found})`)
 }
 
+t('a lost commit is detected even if it wrote only disk-only tables', async (ctx) => {
+  const directory = join(ctx.tmp(), 'store')
+  const store = await openStore(directory)
+  // LevelDB drops the damaged block of 32 KiB from its log, and continues with the next commit.
+  for (const letter of 'abcd') await store.commit([put('receipts', letter, letter.repeat(70_000))])
+  await store.close()
+  const log = join(
+    directory,
+    readdirSync(directory).find((name) => name.endsWith('.log'))!,
+  )
+  const bytes = readFileSync(log)
+  bytes[bytes.indexOf('b'.repeat(100)) + 35_000]! ^= 1
+  writeFileSync(log, bytes)
+  const error = (await openStore(directory).catch((cause: unknown) => cause)) as StoreError
+  assert.equal(error.code, 'CORRUPT')
+  assert.match(error.message, 'commit 2 is missing')
+})
+
 t('every stored table has a unique number', () => {
   const numbers = storedTables.map(namespaceOf)
   assert.equal(new Set(numbers).size, numbers.length)
