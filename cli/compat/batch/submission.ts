@@ -132,6 +132,7 @@ async function submitOnce(
     ),
     inheritsEnvironment: batch.wholeEnvironment,
     sends: 'directory',
+    declared: inputs.local.map(({ from, path }) => resolve(from, path)),
     isMoved: batch.hasNoDirectory ?? false,
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),

@@ -44,6 +44,8 @@ interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
   /** The real paths of the files that `--in` sends. */
   readonly inputs?: readonly string[]
+  /** The paths that `#GRID --in` of a batch command names. They are sent with the directory. */
+  readonly declared?: readonly string[]
   /** Whether the job gets a path of its directory in another way, or creates it. */
   readonly isProvided?: (path: string) => boolean
   /** The real path of a local image. */
@@ -81,11 +83,11 @@ const noSoftware: FoundSoftware = {
 /** @throws CommandFailure `usage`, `no_export`, `share_too_large`, `no_input` */
 export async function planJobShare(context: Context, request: ShareRequest): Promise<JobShare> {
   const { terminal } = context
-  const { options, directory, sends, script, inheritsEnvironment } = request
+  const { options, directory, sends, script, inheritsEnvironment, declared = [] } = request
   const { sites = [], noShare = false } = options
   const listed = listedPaths(options, terminal)
   const top = sends === 'directory' ? topOf(directory, listed) : directory
-  const rules = openPathRules(top, terminal)
+  const rules = openPathRules(top, terminal, declared)
   const { env, scanned, startup } = scanWithStartup(request, terminal.env, rules)
   const scan = {
     ...scanned,
@@ -168,6 +170,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   }
   return {
     ...arranged,
+    share: { ...arranged.share, ...(declared.length > 0 && { declared }) },
     draft,
     isHomeChosen,
     options: { ...options, ...(place && { place }), ...platformOf(draft), ...variables },

@@ -21,13 +21,17 @@ export interface PathRules extends PrivatePaths {
 }
 
 /** @param top the directory that is sent with the job */
-export function openPathRules(top: string, terminal: Terminal): PathRules {
+export function openPathRules(
+  top: string,
+  terminal: Terminal,
+  inputs?: readonly string[],
+): PathRules {
   const home = resolveLinks(resolve(terminal.env['HOME'] || homedir())).real
   return {
     home,
     isIgnored: matcherOf(ignoreName, top),
     isResult: matcherOf(resultsName, markedAbove(top, resultsName) ?? top),
-    ...openPrivatePaths(home, terminal),
+    ...openPrivatePaths(home, terminal, inputs),
   }
 }
 

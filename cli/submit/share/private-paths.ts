@@ -53,8 +53,15 @@ export interface PrivatePaths {
   namesOf(path: string): readonly string[]
 }
 
-/** @param home the real path of HOME */
-export function openPrivatePaths(home: string, terminal: Terminal): PrivatePaths {
+/**
+ * @param home the real path of HOME
+ * @param inputs the paths that `--in` names, which are sent even if they look like credentials
+ */
+export function openPrivatePaths(
+  home: string,
+  terminal: Terminal,
+  inputs: readonly string[] = [],
+): PrivatePaths {
   const { GRIDNODE_USER_KEY: key, GRIDNODE_TOKEN_FILE: token } = terminal.env
   // In a task, the token is among the files of the host [CHILD-2].
   const ofTask = token && basename(dirname(token)) === reservedName && dirname(token)
@@ -75,6 +82,7 @@ export function openPrivatePaths(home: string, terminal: Terminal): PrivatePaths
     if (ownKeys.some((one) => isInside(path, one))) return 'own_key'
     const names = namesOf(path)
     if (names.some((one) => startupNames.test(basename(one)))) return 'startup'
+    if (inputs.includes(path) && statusOf(path)?.isFile()) return undefined
     return names.some((one) => isCredential(home, one)) ? 'credential' : undefined
   }
   return { privacyOf, namesOf }

@@ -31,6 +31,8 @@ export interface Share extends Destination {
   readonly generated: readonly (readonly [path: string, text: string])[]
   /** Paths that a rescan must not add, because the job may leave the site. */
   readonly excluded: readonly string[]
+  /** The paths that `#GRID --in` names, which a rescan keeps even if they look like credentials. */
+  readonly declared?: readonly string[]
 }
 
 export function destinationOf({

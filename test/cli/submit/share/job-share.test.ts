@@ -504,3 +504,14 @@ t(
     assert.match((await bench.wrap('MODULEPATH=~/modules; ml c')).err, 'computes the path of its')
   },
 )
+
+t('sbatch sends a private key only if #GRID --in names the file itself', async (ctx) => {
+  const key = `-----BEGIN PRIVATE KEY-----\n${'A'.repeat(100)}\n`
+  const bench = await shareBench(ctx, {
+    '~/job/named.key': key,
+    '~/job/other.key': key,
+    '~/job/job.sh': '#!/bin/sh\n#GRID --in named.key\ncat named.key\n',
+  })
+  const { files, place, err } = await bench.submit('sbatch', 'job.sh')
+  assert.equal([files, place], [['~/job/job.sh', '~/job/named.key'], 'anywhere'], err)
+})
