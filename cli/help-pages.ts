@@ -3,6 +3,7 @@
 import { directiveNamed } from '../protocol/scripts/options/option-table.ts'
 import { aliasesOf } from './base/arguments.ts'
 import { reasonsHelp } from './jobs/why-reasons.ts'
+import { dataHelp } from './submit/data/data-help.ts'
 import { jobOptionTable } from './submit/option-help.ts'
 
 interface HelpPage {
@@ -132,13 +133,11 @@ const files = `Files and environment variables
   $GRIDNODE_USER_KEY                        your key file; default: gridnode/user.key in
                                             $XDG_CONFIG_HOME or ~/.config, created on first use
   $GRIDNODE_USER                            your user name at the site; default: your login name
-  $AWS_ACCESS_KEY_ID, $AWS_REGION, ...      the key, region and $AWS_ENDPOINT_URL for s3:// URLs
-  $REGISTRY_AUTH_FILE                       logins for private registries; also read from the
-                                            files of podman, apptainer and docker, and from
-                                            $APPTAINER_DOCKER_USERNAME and _PASSWORD
-    $GRIDNODE_SHARE                           entries of --share for all jobs, separated by colons
+  ~/.aws/, $AWS_PROFILE, $AWS_*             settings for s3:// URLs; see 'gridnode help data'
+  ~/.docker/, $REGISTRY_AUTH_FILE           logins for registries; see 'gridnode help data'
+  $GRIDNODE_SHARE                           entries of --share for all jobs, separated by colons
   $GRIDNODE_SHARE_BYTES                     size limit for the copied files that a script names
-  $GRIDNODE_SHARE_LOGIN                      registries without a token service whose password
+  $GRIDNODE_SHARE_LOGIN                     registries without a token service whose password
                                             hosts may receive, separated by commas
   $NO_COLOR                                 disables colors
   $GRIDNODE_DEBUG                           prints the stack trace of an unexpected error
@@ -267,6 +266,7 @@ export const tablePages: Readonly<
 export const helpPages: Readonly<Record<string, HelpPage>> = {
   directives: { summary: 'options in job scripts: #GRID, #SBATCH and others', text: directives },
   expressions: { summary: 'expressions that select and rank sites', text: expressions },
+  data: { summary: 'URLs, S3 profiles and registry logins', text: dataHelp },
   reasons: { summary: 'reasons why a site does not run a job', text: reasonsHelp() },
   'exit-codes': { summary: 'exit codes', text: exitCodesPage },
   json: { summary: 'the output of --json', text: json },

@@ -30,7 +30,7 @@ export const orders: Readonly<Record<string, string>> = {
     'batch | embedded | federation → no-scheduler | processes → tranche-store | largest → driver → job-account',
   cli:
     'build | main → command-table → help | completion | man → ' +
-    'command-syntax → demo.ts | help-pages → commands → compat | demo → accounting | ' +
+    'command-syntax → demo.ts | help-pages → commands → tes → compat | demo → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
@@ -59,6 +59,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/scheduler/processes/exec.ts',
       'node/scheduler/processes/starter.ts',
       'node/scheduler/processes/starter-process.ts',
+      'node/data/logins/login-sources.ts',
       'cli/demo/',
       'cli/compat/batch/copy-back-helper.ts',
       'cli/submit/share/pack-layer.ts',
@@ -123,14 +124,15 @@ const lazyForCli = [
   'node/console/page-build.ts',
   'node/data/client.ts',
   'node/data/s3.ts',
+  'node/data/logins/s3-settings.ts',
   'node/data/proxy.ts',
   'node/data/registry.ts',
 ]
 
 /** These files use the daemon's data clients. Other files load them only with import(). */
-const dataResolvers = ['resolve-data', 'remote-inputs', 'pin'].map(
-  (name) => `cli/submit/data/${name}.ts`,
-)
+const dataResolvers = ['resolve-data', 'resolver', 'remote-inputs', 's3-inputs', 'local-image']
+  .map((name) => `cli/submit/data/${name}.ts`)
+  .concat('cli/tes/upload-outputs.ts')
 
 /** Returns the import violations of one file, each with its line number. */
 export function importViolations(path: string, source: string): string[] {

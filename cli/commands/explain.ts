@@ -13,6 +13,7 @@ import {
 import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
 import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
 import { planSelection } from '../../protocol/scripts/node-selection.ts'
+import { urlsOf } from '../../protocol/scripts/options/data-options.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import {
   formatDirectiveError,
@@ -130,8 +131,8 @@ async function runExplain(context: Context): Promise<number> {
 }
 
 /** Users explain scripts that they do not trust yet, so a directive must not disclose a variable. */
-function tokenVariableOfScript({ inputs = [], outTo }: JobOptions): string | undefined {
-  return [...inputs.map(({ source }) => source), outTo].find((url) => url?.token)?.token
+function tokenVariableOfScript(options: JobOptions): string | undefined {
+  return urlsOf(options).find(({ token }) => token)?.token
 }
 
 /** Applies the site's rules. The default budget depends on the prices known to the daemon. */

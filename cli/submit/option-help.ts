@@ -45,7 +45,7 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
         "input for the job's directory (repeatable): a file or directory (append ,readonly to let " +
         'tasks share it); an http(s) or s3 URL, optionally followed by ,name=PATH ,sha256=HEX ' +
         ",bytes=A-B or ,token=VARIABLE; or a site's data set, data:NAME[/PATH]. {task} is " +
-        'replaced by the task number',
+        "replaced by the task number. For S3 profiles, see 'gridnode help data'",
     },
     share: {
       value: 'PATH[,readonly]',
@@ -56,7 +56,9 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     'no-share': { help: 'do not send the software and files that the script uses' },
     image: {
       value: 'IMAGE',
-      help: 'container image: docker://REFERENCE, a .sif or .sqsh file, a directory, or data:NAME/PATH',
+      help:
+        'container image: docker://REFERENCE, oras://REFERENCE, a .sif or .sqsh file or its URL, ' +
+        'a directory, or data:NAME/PATH',
     },
     out: {
       short: 'o',
@@ -67,7 +69,7 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     },
     'out-to': {
       value: 'URL/',
-      help: 'upload the --out files from the host to S3 or WebDAV; also takes ,token=VARIABLE',
+      help: 'upload the --out files from the host to S3 or WebDAV; also takes ,token=VARIABLE or ,profile=NAME',
     },
     checkpoint: {
       value: 'PATTERN',

@@ -5,6 +5,7 @@
 
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { http } from '../system/http.ts'
@@ -26,8 +27,6 @@ import {
 } from './interface.ts'
 import { environmentProxy, parseProxy, proxyError, type Environment } from './proxy.ts'
 import { networkError } from './status.ts'
-
-export { statusError, statusText } from './status.ts'
 
 export type HttpClientOptions = (
   | { readonly policy: () => AddressPolicy }
@@ -57,7 +56,8 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
 
   /** A changed policy yields another key, so connections from the old policy are not reused. */
   function poolOf(route: Route): Pool {
-    const key = JSON.stringify([route.url.origin, route.proxy?.href, route.guard])
+    const trust = route.certificates && sha256Hex(route.certificates)
+    const key = JSON.stringify([route.url.origin, route.proxy?.href, route.guard, trust])
     const known = pools.get(key)
     if (known) return known
     for (const [other, { agent, requests }] of pools) {
@@ -108,7 +108,7 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
       const redirectOrigins: string[] = []
       while (redirectOrigins.length <= redirectsMax) {
         if (!url) throw new DataError('denied', 'the URL or the target of its redirect is invalid')
-        const route = routeOf(url, options)
+        const route = { ...routeOf(url, options), certificates: request.certificates }
         const response = await send(route, request)
         const { statusCode: status = 0, headers } = response
         if (status === 407 && route.proxy) {
@@ -120,7 +120,9 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
         response.destroy()
         url = URL.parse(headers.location, url.href)
         redirectOrigins.push(url?.origin ?? '')
-        if (url?.origin !== route.url.origin) request = { ...request, secretHeaders: {} }
+        if (url?.origin === route.url.origin) continue
+        if (request.body?.isSecret) throw new DataError('denied', 'redirected to another server')
+        request = { ...request, secretHeaders: {} }
       }
       throw new DataError('denied', `more than ${redirectsMax} redirects`)
     },
@@ -187,7 +189,7 @@ function createRequest(
         'accept-encoding': 'identity',
         ...withoutFraming({ ...headers, ...secretHeaders }),
         ...(isForwarded && proxyHeaders(proxy)),
-        ...(method !== 'GET' && { 'content-length': String(body?.sizeBytes ?? 0) }),
+        ...(!isRead(method) && { 'content-length': String(body?.sizeBytes ?? 0) }),
         host: url.host,
       },
     })
@@ -234,7 +236,11 @@ function exchange(
 
 /** 303 reports the result of a completed upload, which must not be repeated. */
 function isRedirect(status: number, { method = 'GET' }: HttpRequest): boolean {
-  return [301, 302, 307, 308].includes(status) || (status === 303 && method === 'GET')
+  return [301, 302, 307, 308].includes(status) || (status === 303 && isRead(method))
+}
+
+function isRead(method: string): boolean {
+  return method === 'GET' || method === 'HEAD'
 }
 
 function responseOf(body: IncomingMessage): HttpResponse {

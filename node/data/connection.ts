@@ -8,6 +8,7 @@ import { once } from 'node:events'
 import { connect, isIP, isIPv6, type Socket, type TcpNetConnectOpts } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { ConnectionOptions, SecureContext } from 'node:tls'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { hostOf, portOf } from '../web/web-connection.ts'
 import { isPublicAddress } from './guard.ts'
 import { DataError } from './interface.ts'
@@ -27,13 +28,14 @@ export interface Route {
   readonly proxy: URL | undefined
   /** With `none`, the server need not have a public address. */
   readonly guard: { readonly never: readonly string[]; readonly proxyResolves: boolean } | 'none'
+  readonly certificates?: string | undefined
 }
 
 /** The number of addresses of one name that are tried through a proxy. */
 const tunnelAttemptsMax = 4
 
-/** Is created at the first TLS connection, because loading the certificates takes time. */
-let sharedContext: SecureContext | undefined
+/** By additional certificates. Each is created at its first use, because loading them takes time. */
+const contexts = new BoundedMap<string, SecureContext>(8)
 
 export const systemNetwork: Network = {
   resolve: async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
@@ -64,10 +66,10 @@ export async function openConnection(
 ): Promise<Socket> {
   const { url, proxy } = route
   const addresses = await checkedAddresses(route, network)
-  if (!proxy) return dial(url, addresses, network, signal)
+  if (!proxy) return dial(route, addresses, network, signal)
   const dialProxy = async (): Promise<Socket> => {
     try {
-      return await dial(proxy, undefined, network, signal)
+      return await dial({ url: proxy }, undefined, network, signal)
     } catch (error) {
       throw networkError(error, 'cannot connect to the proxy')
     }
@@ -84,7 +86,7 @@ export async function openConnection(
       failure ??= error
       continue
     }
-    const tunneled = process.getBuiltinModule('node:tls').connect({ socket, ...tlsOptions(url) })
+    const tunneled = process.getBuiltinModule('node:tls').connect({ socket, ...tlsOptions(route) })
     return established(tunneled, 'secureConnect', signal)
   }
   throw failure
@@ -118,13 +120,16 @@ async function checkedAddresses(
   throw forbiddenAddress()
 }
 
+type Server = Pick<Route, 'url' | 'certificates'>
+
 async function dial(
-  url: URL,
+  server: Server,
   addresses: readonly string[] | undefined,
   network: Network,
   signal: AbortSignal,
 ): Promise<Socket> {
   signal.throwIfAborted()
+  const { url } = server
   const all = addresses?.map((address) => ({ address, family: isIP(address) }))
   const options: TcpNetConnectOpts = {
     host: hostOf(url),
@@ -136,14 +141,22 @@ async function dial(
     ...(all && { lookup: (_name, _options, done) => process.nextTick(done, null, all) }),
   }
   if (url.protocol !== 'https:') return established(network.connect(options), 'connect', signal)
-  const socket = network.connectTls({ ...options, ...tlsOptions(url) })
+  const socket = network.connectTls({ ...options, ...tlsOptions(server) })
   return established(socket.setNoDelay(), 'secureConnect', signal)
 }
 
-function tlsOptions(url: URL): { host: string; secureContext: SecureContext; servername?: string } {
+function tlsOptions({ url, certificates = '' }: Server): {
+  host: string
+  secureContext: SecureContext
+  servername?: string
+} {
   const host = hostOf(url)
-  sharedContext ??= process.getBuiltinModule('node:tls').createSecureContext()
-  return { host, secureContext: sharedContext, ...(isIP(host) ? {} : { servername: host }) }
+  const tls = process.getBuiltinModule('node:tls')
+  const secureContext =
+    contexts.get(certificates) ??
+    tls.createSecureContext(certificates ? { ca: [...tls.getCACertificates(), certificates] } : {})
+  contexts.set(certificates, secureContext)
+  return { host, secureContext, ...(isIP(host) ? {} : { servername: host }) }
 }
 
 async function established(socket: Socket, event: string, signal: AbortSignal): Promise<Socket> {

@@ -9,11 +9,11 @@ import { mebibyte } from '../../protocol/base/units.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
-import { entropy } from '../system/entropy.ts'
 import { freeBuffer } from './free-buffer.ts'
 import { DataError, type HttpClient, type HttpResponse, type TicketSource } from './interface.ts'
 import { connectionsMax, openPartialFile, type PartialFile, type Range } from './partial-file.ts'
-import { networkError, statusError } from './status.ts'
+import { openRetries, type Retries } from './retries.ts'
+import { networkError, statusError, ticketError } from './status.ts'
 
 export interface DownloadOptions {
   readonly client: HttpClient
@@ -24,12 +24,13 @@ export interface DownloadOptions {
   readonly signal: AbortSignal
   readonly onBytes?: ((bytesDone: number) => void) | undefined
   readonly counters?: Pick<Counters, 'add'> | undefined
-  /** The delays between consecutive attempts that make no progress. */
-  readonly retryDelaysMs?: readonly number[]
+  /** Downloads that share it also share the limits of their servers. */
+  readonly retries?: Retries
 }
 
 interface Transfer extends DownloadOptions {
   readonly file: PartialFile
+  readonly retries: Retries
 }
 
 /** The part of the source that a body contains. `start` is negative if it starts before the part. */
@@ -40,7 +41,6 @@ interface Extent {
   readonly isEntireFile: boolean
 }
 
-const defaultRetryDelaysMs = [250, 1_000, 2_000, 4_000, 8_000, 15_000]
 /** The most that is discarded to reach `offset` if the server does not support ranges. */
 const skippedBytesMax = 64 * mebibyte
 /** A slower response is treated as interrupted, because other tranches may wait for the file. */
@@ -48,15 +48,16 @@ const bytesPerMinuteMin = 64 * 1024
 
 /** @throws DataError, the reason of `signal`, and errors of the file system or of `ticket` */
 export async function download(options: DownloadOptions): Promise<void> {
-  const { source, path, signal } = options
+  const { source, path, signal, retries = openRetries() } = options
   signal.throwIfAborted()
   const file = await openPartialFile(path, source)
+  const transfer = { ...options, file, retries }
   try {
     options.onBytes?.(file.bytesDone())
     // An empty source is requested too, to verify its pin.
-    if (source.size_bytes === 0) await fetchRanges({ ...options, file }, [...file.ranges])
+    if (source.size_bytes === 0) await fetchRanges(transfer, [...file.ranges])
     while (file.ranges.some(isMissing)) {
-      await fetchRanges({ ...options, file }, file.ranges.filter(isMissing))
+      await fetchRanges(transfer, file.ranges.filter(isMissing))
     }
     const actual = await file.finish()
     if (actual !== source.sha256) throw checksumError(actual ?? '', source.sha256 ?? '')
@@ -82,8 +83,11 @@ export function checksumError(actual: string, expected: string): DataError {
   return new DataError('checksum', `has the SHA-256 ${found}, not ${wanted}`)
 }
 
-function changedError(): DataError {
-  return new DataError('changed', 'has changed since the job was submitted; submit it again')
+function changedError(advice = ''): DataError {
+  return new DataError(
+    'changed',
+    `has changed since the job was submitted; submit it again${advice}`,
+  )
 }
 
 function isMissing({ next, end }: Range): boolean {
@@ -99,11 +103,23 @@ async function fetchRanges(outer: Transfer, queue: Range[]): Promise<void> {
   const transfer = { ...outer, signal: AbortSignal.any([outer.signal, failed.signal]) }
   setMaxListeners(0, transfer.signal)
   const workers: Promise<void>[] = []
+  let working = 0
   const work = async (): Promise<void> => {
+    working++
     for (let range = queue.shift(); range; range = queue.shift()) {
       const current = range
-      await withRetries(transfer, current, (isRejected) => attempt(current, isRejected))
+      try {
+        await withRetries(transfer, current, (isRejected) => attempt(current, isRejected))
+      } catch (error) {
+        // The server may refuse only additional connections, so another worker takes the range.
+        const isRefusal =
+          error instanceof DataError && ['unavailable', 'denied'].includes(error.code)
+        if (!isRefusal || working === 1) throw error
+        queue.unshift(current)
+        break
+      }
     }
+    working--
   }
   const start = (): void => void workers.push(work().catch((error) => failed.abort(error)))
   const attempt = async (range: Range, isRejected: boolean): Promise<void> => {
@@ -130,32 +146,22 @@ async function fetchRanges(outer: Transfer, queue: Range[]): Promise<void> {
   if (isStuck) throw new DataError('unavailable', 'the server does not support ranges consistently')
 }
 
-/** The ticket was rejected, perhaps because it has expired. */
-class RejectedTicket extends DataError {}
-
-async function withRetries(
-  { signal, counters, retryDelaysMs = defaultRetryDelaysMs }: Transfer,
+function withRetries(
+  { source, signal, counters, retries }: Transfer,
   range: Range,
   attempt: (isRejected: boolean) => Promise<void>,
 ): Promise<void> {
-  let [failures, isRejected] = [0, false]
-  for (;;) {
-    const before = range.next
-    try {
-      return await attempt(isRejected)
-    } catch (error) {
-      signal.throwIfAborted()
-      const wasRejected: boolean = isRejected
-      isRejected = error instanceof RejectedTicket
-      if (isRejected && !wasRejected) continue
-      if (!(error instanceof DataError) || error.code !== 'unavailable') throw error
-      if (range.next - before >= mebibyte) failures = 0
-      const delayMs = retryDelaysMs[failures++]
-      if (delayMs === undefined) throw error
-      counters?.add('data_retries')
-      await clock.sleep(entropy.jitter(delayMs), signal)
-    }
+  let before = range.next
+  const operation = {
+    origin: URL.parse(source.url)?.origin ?? '',
+    signal,
+    hasProgressed: () => range.next - before >= mebibyte,
+    onRetry: () => counters?.add('data_retries'),
   }
+  return retries.run(operation, (isRejected) => {
+    before = range.next
+    return attempt(isRejected)
+  })
 }
 
 async function requestRange(
@@ -179,9 +185,7 @@ async function requestRange(
   if (status === 200 || status === 206) return response
   response.body.destroy()
   if (status === 412 || status === 416) throw changedError()
-  const error = statusError(status)
-  const isRenewable = ticket !== undefined && (status === 401 || status === 403)
-  throw isRenewable ? new RejectedTicket(error.code, error.message) : error
+  throw ticket ? ticketError(response) : statusError(response)
 }
 
 /** A registry serves a manifest only if the request names its media type. */
@@ -197,7 +201,7 @@ function extentOf({ status, headers }: HttpResponse, source: Source, range: Rang
     (source.etag === undefined
       ? headers['last-modified'] === source.last_modified
       : headers['etag'] === source.etag)
-  if (!isSame) throw changedError()
+  if (!isSame) throw changedError(', with ,sha256=HEX if the URL is served by several mirrors')
   const { offset = 0, size_bytes: sizeBytes } = source
   const verifyTotal = (total: string | undefined): void => {
     if (total === undefined || total === '*') return

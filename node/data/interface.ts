@@ -42,12 +42,14 @@ export interface AddressPolicy {
 
 export interface HttpRequest {
   readonly url: string
-  readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE' | 'MKCOL'
+  readonly method?: 'GET' | 'HEAD' | 'PUT' | 'POST' | 'DELETE' | 'MKCOL'
   readonly headers?: Readonly<Record<string, string>>
   /** Headers that are not sent after a redirect to another origin. */
   readonly secretHeaders?: Readonly<Record<string, string>>
-  /** `open` is called again for each redirect. */
-  readonly body?: { readonly sizeBytes: number; open(): Readable }
+  /** `open` is called again for each redirect. A secret body is not sent to another origin. */
+  readonly body?: { readonly sizeBytes: number; readonly isSecret?: true; open(): Readable }
+  /** Certificates in PEM format that are trusted in addition to the default ones. */
+  readonly certificates?: string | undefined
   readonly signal: AbortSignal
 }
 

@@ -1,7 +1,7 @@
 // Pins URLs and resolves image tags for users of the web console, whose browsers cannot.
 //
 // Invariants: every request passes the site's address guard [DATA-7], and none carries a credential
-// of the daemon. The caller learns only a file's size and version, never its content.
+// of the daemon. The caller learns only a file's size, version and type, never its content.
 
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
@@ -9,9 +9,12 @@ import { openRate } from '../net/rate.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 import { openHttpClient } from './client.ts'
+import { identifyRemoteImage } from './image-file.ts'
 import { DataError, type AddressPolicy, type HttpClient } from './interface.ts'
-import { pinSource, type Connection, type PinRequest } from './pin.ts'
-import { resolveImage, type ResolvedImage } from './registry.ts'
+import { pinSource, readSourceStart, type PinRequest } from './pin.ts'
+import { resolveImage, type DocumentCache, type ResolvedImage } from './registry.ts'
+import { openRetries } from './retries.ts'
+import { recordingOrigins, type Connection } from './small-response.ts'
 
 interface LookupError {
   readonly text: string
@@ -22,13 +25,17 @@ interface LookupError {
 type Lookup<Value> = Promise<Outcome<Value, LookupError>>
 
 export type SourceLookups = (user: string) => {
-  pin(
-    request: Omit<PinRequest, 'token'>,
-  ): Lookup<{ readonly source: Source; readonly origins: readonly string[] }>
+  pin(request: Omit<PinRequest, 'token'>): Lookup<{
+    readonly source: Source
+    readonly origins: readonly string[]
+    readonly warning?: string | undefined
+  }>
+  imageFile(request: Pick<PinRequest, 'url' | 'sha256'>): Lookup<ResolvedImage>
   image(reference: string): Lookup<ResolvedImage>
 }
 
 const timeoutMs = 15_000
+const retryPolicy = { delaysMs: [250], waitMsMax: 5_000 }
 /** The form repeats its lookups at every pause in typing. A failure is retried sooner. */
 const cacheMs = { found: 60_000, failed: 5_000 }
 const cacheSizeMax = 256
@@ -38,11 +45,19 @@ const usersMax = 10_000
 const runningMax = 128
 
 /** Each lookup has its own connections, which end with it. */
-export function sourceLookups(policy: () => AddressPolicy): SourceLookups {
+export function sourceLookups(
+  policy: () => AddressPolicy,
+  architectures?: () => Promise<readonly string[]>,
+): SourceLookups {
   const rate = openRate(perMinute, usersMax)
   const cache = new BoundedMap<string, { readonly result: Lookup<unknown>; untilMs: number }>(
     cacheSizeMax,
   )
+  const texts = new BoundedMap<string, string>(cacheSizeMax)
+  const documents: DocumentCache = {
+    read: async (url) => texts.get(url),
+    write: async (url, text) => texts.refresh(url, text),
+  }
   /** The user of each lookup in progress. */
   const running: string[] = []
 
@@ -74,33 +89,32 @@ export function sourceLookups(policy: () => AddressPolicy): SourceLookups {
   }
 
   return (user) => ({
-    pin: (request) =>
-      lookUp(user, request, async ({ client, signal }) => {
-        // A host must allow every origin that a request passes through.
-        const origins = new Set([new URL(request.url).origin])
-        const recording: HttpClient = {
-          ...client,
-          async request(one) {
-            const response = await client.request(one)
-            for (const origin of response.redirectOrigins ?? []) origins.add(origin)
-            return response
-          },
-        }
-        const source = await pinSource(
-          { client: recording, signal },
-          { ...request, skipsChecksum: true },
-        )
-        return { source, origins: [...origins] }
+    pin: (request) => lookUp(user, request, (connection) => pin(connection, request)),
+    imageFile: (request) =>
+      lookUp(user, ['image', request], async (connection) => {
+        const { source, origins } = await pin(connection, request)
+        const read = (length: number) => readSourceStart(connection, request, length)
+        return { ...(await identifyRemoteImage(request.url, source, read)), origins, notes: [] }
       }),
     // Without an environment, no login file is read.
     image: (reference) =>
       lookUp(user, reference, (connection) =>
-        resolveImage({ ...connection, env: {}, loginAdvice }, reference),
+        resolveImage({ ...connection, env: {}, loginAdvice, documents, architectures }, reference),
       ),
   })
 }
 
 const loginAdvice = "check the name; a private image must be submitted with 'gridnode submit'"
+
+async function pin(connection: Connection, request: PinRequest) {
+  const origins = new Set([new URL(request.url).origin])
+  let warning: string | undefined
+  const source = await pinSource(
+    { ...connection, client: recordingOrigins(connection.client, origins) },
+    { ...request, skipsChecksum: true, onWarning: (text) => (warning = text) },
+  )
+  return { source, origins: [...origins], warning }
+}
 
 async function attempt<Value>(
   client: HttpClient,
@@ -111,7 +125,7 @@ async function attempt<Value>(
     abort.abort(new DataError('unavailable', `no response within ${timeoutMs / 1000} s`)),
   )
   try {
-    return ok(await work({ client, signal: abort.signal }))
+    return ok(await work({ client, signal: abort.signal, retries: openRetries(retryPolicy) }))
   } catch (error) {
     if (!(error instanceof DataError)) throw error
     if (error.code !== 'forbidden_address') return refuse({ text: error.message })

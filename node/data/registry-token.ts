@@ -1,9 +1,10 @@
 // Obtains pull tokens from the token service of an OCI registry. The command line and the home use
 // it with a user's login, and hosts use it anonymously for public images [DATA-7] [DATA-9].
 
+import { Readable } from 'node:stream'
 import * as v from 'valibot'
 import { parseJson } from '../system/decoding.ts'
-import { DataError, type HttpClient } from './interface.ts'
+import { DataError, type HttpClient, type HttpRequest } from './interface.ts'
 import { readSmallBody, requestAbout, responseError } from './small-response.ts'
 
 export interface RegistryLogin {
@@ -25,6 +26,9 @@ interface PullToken {
   /** Half of the token's lifetime, which leaves time to pass it on and use it. */
   readonly validMs: number
 }
+
+/** As in Docker's credential helpers, this user name marks the password as an identity token. */
+export const identityTokenUser = '<token>'
 
 const manifestTypes = [
   'application/vnd.oci.image.manifest.v1+json',
@@ -75,19 +79,47 @@ export async function requestPullToken(
   },
 ): Promise<PullToken> {
   const { realm, service, repository, login, signal } = request
-  const url = new URL(realm)
-  if (service) url.searchParams.set('service', service)
-  url.searchParams.set('scope', `repository:${repository}:pull`)
-  const subject = `token service ${url.origin}`
-  const secretHeaders = login ? { authorization: basicAuthorization(login) } : {}
-  const response = await requestAbout(client, subject, { url: url.href, secretHeaders, signal })
+  const fields = { ...(service && { service }), scope: `repository:${repository}:pull` }
+  const subject = `token service ${new URL(realm).origin}`
+  const response = await requestAbout(client, subject, {
+    ...tokenRequest(realm, fields, login),
+    signal,
+  })
   if (response.status !== 200) {
     response.body.destroy()
-    throw responseError(subject, response.status)
+    throw responseError(subject, response)
   }
   const token = parseToken((await readSmallBody(response, 256 * 1024, subject)).toString())
   if (token) return token
   throw new DataError('unavailable', `${subject}: the response contains no token`)
+}
+
+/** An identity token is an OAuth 2 refresh token, which is sent in a form. */
+function tokenRequest(
+  realm: string,
+  fields: Readonly<Record<string, string>>,
+  login: RegistryLogin | undefined,
+): Omit<HttpRequest, 'signal'> {
+  if (login?.username !== identityTokenUser) {
+    const url = new URL(realm)
+    for (const [name, value] of Object.entries(fields)) url.searchParams.set(name, value)
+    return {
+      url: url.href,
+      secretHeaders: login ? { authorization: basicAuthorization(login) } : {},
+    }
+  }
+  const grant = {
+    grant_type: 'refresh_token',
+    refresh_token: login.password,
+    client_id: 'gridnode',
+  }
+  const form = Buffer.from(new URLSearchParams({ ...fields, ...grant }).toString())
+  return {
+    url: realm,
+    method: 'POST',
+    headers: { 'content-type': 'application/x-www-form-urlencoded' },
+    body: { sizeBytes: form.length, isSecret: true, open: () => Readable.from(form) },
+  }
 }
 
 export function basicAuthorization({ username, password }: RegistryLogin): string {

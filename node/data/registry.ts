@@ -1,74 +1,61 @@
-// Resolves a docker:// reference at submission: turns its tag into a digest, and lists the manifest,
-// config and layers of each Linux architecture as sources [IMAGE-1].
+// Resolves a docker:// or oras:// reference at submission: turns its tag into a digest, and lists
+// its blobs as sources [IMAGE-1].
 //
-// Invariant: the user's login is sent only after anonymous access has failed. So the blobs of a
-// public image name no secret, and all users share them in a host's cache [DATA-10].
+// Registries count each GET of a manifest as a pull. So a tag is resolved with HEAD, manifests are
+// cached by digest, and only the architectures that some site offers are fetched.
 
 import * as v from 'valibot'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import type { Image } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
-import { parseJson } from '../system/decoding.ts'
-import { DataError, type HttpClient, type HttpResponse } from './interface.ts'
-import { canonicalRegistry, dockerHubNames, findLogin, type FoundLogin } from './registry-login.ts'
+import type { NamedImage } from '../../protocol/scripts/data-names.ts'
+import { isRecord, parseJson } from '../system/decoding.ts'
+import { identifyRemoteImage } from './image-file.ts'
+import { DataError } from './interface.ts'
+import { canonicalRegistry, dockerHubNames } from './logins/registry-login.ts'
 import {
-  basicAuthorization,
-  manifestAccept,
-  parseChallenge,
-  requestPullToken,
-  revealsPassword,
-  type Challenge,
-} from './registry-token.ts'
-import { readSmallBody, requestAbout, responseError } from './small-response.ts'
-
-export { registryLoginVariables } from './registry-login.ts'
+  requestRegistry,
+  secretForHosts,
+  type ImageReference,
+  type Session,
+  type SessionAccess,
+} from './registry-session.ts'
+import { discard, readSmallBody, readStart, responseError } from './small-response.ts'
 
 type RegistryImage = Extract<Image, { kind: 'registry' }>
 type Platform = RegistryImage['platforms'][number]
 
-interface ImageReference {
-  readonly registry: string
-  readonly origin: string
-  readonly repository: string
-  /** A tag, or `sha256:HEX`. */
-  readonly version: string
-  /** The reference without its registry, for messages. */
-  readonly name: string
+type Blob = Platform['config']
+
+/** Stores manifests and configs by a URL that contains their digest. It may lose or corrupt them. */
+export interface DocumentCache {
+  read(url: string): Promise<string | undefined>
+  write(url: string, text: string): Promise<void>
 }
 
-interface RegistryAccess {
-  readonly client: HttpClient
-  readonly env: Readonly<Record<string, string | undefined>>
-  readonly signal: AbortSignal
-  /** Replaces the advice to log in, for a caller that cannot. */
-  readonly loginAdvice?: string
+interface RegistryAccess extends SessionAccess {
+  readonly documents?: DocumentCache
+  /** Returns the architectures of the sites. If the image has none of them, all are listed. */
+  readonly architectures?: (() => Promise<readonly string[]>) | undefined
 }
 
-export interface ResolvedImage {
-  readonly image: RegistryImage
-  readonly name: string
+export interface ResolvedImage extends NamedImage {
   /** The origins that a host connects to: the registry, its token service and its blob storage. */
   readonly origins: readonly string[]
   /** Present for a private image. */
   readonly secret?: Secret
-  /** The download size of the largest platform. */
-  readonly sizeBytes: number
   /** Messages for the user. */
   readonly notes: readonly string[]
 }
 
-interface Session extends RegistryAccess {
-  readonly reference: ImageReference
-  readonly origins: Set<string>
-  readonly authorization?: string
-  readonly secret?: Secret
-  readonly note?: string
-}
+type Resolving = Session & RegistryAccess
 
 const documentBytesMax = 4 * 1024 * 1024
-const secretName = 'registry'
-const shareVariable = 'GRIDNODE_SHARE_LOGIN'
+const cachedBytesMax = 128 * 1024
+const digestPattern = /^sha256:[0-9a-f]{64}$/
+/** Singularity before 3.7 misspelled the first part of the type. */
+const sifLayerType = /\/vnd\.sylabs\.sif\.layer\./
 /** Maps OCI architectures to the names that `uname -m` prints. */
 const machineNames = new Map([
   ['amd64', 'x86_64'],
@@ -84,7 +71,7 @@ const platformSchema = v.object({
 })
 const descriptorFields = {
   mediaType: v.pipe(v.string(), v.regex(/^[!-~]{1,128}$/)),
-  digest: v.pipe(v.string(), v.regex(/^sha256:[0-9a-f]{64}$/)),
+  digest: v.pipe(v.string(), v.regex(digestPattern)),
   size: v.pipe(v.number(), v.safeInteger(), v.minValue(0), v.maxValue(2 ** 44)),
 }
 const descriptorSchema = v.object(descriptorFields)
@@ -104,7 +91,9 @@ const documentSchema = v.union([indexSchema, manifestSchema])
 /** Applies Docker's defaults: Docker Hub, its namespace `library`, and the tag `latest`. */
 export function parseImageReference(url: string): ImageReference {
   const [, path = '', tag, digest] =
-    /^docker:\/\/([^@]{1,400}?)(?::(\w[\w.-]{0,127}))?(?:@(sha256:[0-9a-f]{64}))?$/.exec(url) ?? []
+    /^(?:docker|oras):\/\/([^@]{1,400}?)(?::(\w[\w.-]{0,127}))?(?:@(sha256:[0-9a-f]{64}))?$/.exec(
+      url,
+    ) ?? []
   const [first = '', ...others] = path.split('/')
   const hasRegistry = others.length > 0 && (/[.:]/.test(first) || first === 'localhost')
   const registry = canonicalRegistry(hasRegistry ? first.toLowerCase() : dockerHubNames[0])
@@ -122,7 +111,7 @@ export function parseImageReference(url: string): ImageReference {
     throw new DataError(
       'gone',
       `invalid image '${url.replace(/\/\/[^/]*:[^/]*@(?!sha256:)/, '//')}': expected ` +
-        'docker://[REGISTRY/]NAME[:TAG][@sha256:HEX], with NAME in lower case',
+        `${url.startsWith('oras:') ? 'oras' : 'docker'}://[REGISTRY/]NAME[:TAG][@sha256:HEX], with NAME in lower case`,
     )
   }
   const version = digest ?? tag ?? 'latest'
@@ -139,145 +128,89 @@ export function parseManifest(text: string): v.InferOutput<typeof documentSchema
 /** @throws DataError with a message for the user */
 export async function resolveImage(access: RegistryAccess, url: string): Promise<ResolvedImage> {
   const reference = parseImageReference(url)
-  const { name, version } = reference
-  const { session, response } = await openSession(access, reference)
-  const bytes = await readVerified(session, response, version)
-  const platforms = await platformsOf(session, bytes)
-  const [first] = platforms
+  const session: Resolving = {
+    ...access,
+    reference,
+    origins: new Set([reference.origin]),
+    notes: [],
+  }
+  const bytes = await documentAt(session, 'manifests', await versionOf(session))
+  const manifest = parseManifest(bytes.toString())
+  const layers = manifest && 'layers' in manifest ? manifest.layers : []
+  const sif = layers.find(({ mediaType }) => sifLayerType.test(mediaType))
+  const found = await (sif ? resolveSif(session, sif) : resolveLayers(session, bytes))
+  return { ...found, origins: [...session.origins], notes: session.notes }
+}
+
+type FoundImage = Omit<ResolvedImage, 'origins' | 'notes'>
+
+async function resolveSif(session: Resolving, layer: Descriptor): Promise<FoundImage> {
+  const blob = sourceOf(session, 'blobs', layer)
+  const read = (length: number) => readBlobStart(session, blob, length)
+  // The registry may require the login only for the blob.
+  await read(1)
+  const secret = await secretForHosts(session, blob.url)
+  const named = await identifyRemoteImage(session.reference.name, withSecret(blob, secret), read)
+  return { ...named, ...(secret && { secret }) }
+}
+
+async function resolveLayers(session: Resolving, bytes: Buffer): Promise<FoundImage> {
+  const { name } = session.reference
+  const found = await platformsOf(session, bytes)
+  const [first] = found
   if (!first) throw new DataError('bad_image', `${name} has no variant for Linux`)
   // Many registries redirect layers to a storage service, which the host must be allowed to reach.
-  const layer = first.layers.at(-1)
-  if (layer) {
-    const probe = await get(session, layer.url, { range: 'bytes=0-0' })
-    probe.body.destroy()
-    if (probe.status >= 300) throw responseError(`a layer of ${name}`, probe.status)
-  }
+  const probed = first.layers.at(-1) ?? first.config
+  await readBlobStart(session, probed, 1)
+  const secret = await secretForHosts(session, probed.url)
+  const platforms = found.map(({ arch, manifest, config, layers }) => ({
+    arch,
+    manifest: withSecret(manifest, secret),
+    config: withSecret(config, secret),
+    layers: layers.map((layer) => withSecret(layer, secret)),
+  }))
   const sizes = platforms.map(({ manifest, config, layers }) =>
     [manifest, config, ...layers].reduce((sum, blob) => sum + blob.size_bytes, 0),
   )
   return {
-    image: { kind: 'registry', digest: sha256Hex(bytes), platforms },
-    name,
-    origins: [...session.origins],
-    ...(session.secret && { secret: session.secret }),
-    sizeBytes: Math.max(...sizes),
-    notes: session.note ? [session.note] : [],
+    listed: { kind: 'registry', digest: sha256Hex(bytes), platforms },
+    image: { name, archs: platforms.map(({ arch }) => arch), sizeBytes: Math.max(...sizes) },
+    ...(secret && { secret }),
   }
 }
 
-/** Requests the reference's manifest without a token, with an anonymous one, then with a login. */
-async function openSession(
-  access: RegistryAccess,
-  reference: ImageReference,
-): Promise<{ session: Session; response: HttpResponse }> {
-  const { name, registry, repository, origin } = reference
-  const url = `${origin}/v2/${repository}/manifests/${reference.version}`
-  const plain: Session = { ...access, reference, origins: new Set([origin]) }
-  const attempt = async (
-    session: Session,
-  ): Promise<{ session: Session; response: HttpResponse }> => {
-    const response = await get(session, url)
-    if (response.status !== 200) response.body.destroy()
-    return { session, response }
-  }
-  const first = await attempt(plain)
-  if (first.response.status !== 401) return first
-  const challenge = parseChallenge(first.response.headers['www-authenticate'] ?? '')
-  if (!challenge) throw responseError(name, 401, 'the registry uses an unsupported authentication')
-  const token = challenge.kind === 'bearer' && (await tokenOf(plain, challenge))
-  const anonymous = token ? await attempt({ ...plain, authorization: `Bearer ${token}` }) : first
-  if (challenge.kind === 'bearer' && anonymous.response.status === 200) {
-    plain.origins.add(new URL(challenge.realm).origin)
-    return anonymous
-  }
-  // Some registries hide private repositories behind a 404.
-  const login =
-    [401, 403, 404].includes(anonymous.response.status) && findLogin(access.env, reference)
-  if (login) {
-    const last = await attempt(await logIn(plain, challenge, login))
-    if (![401, 403].includes(last.response.status)) return last
-    throw new DataError(
-      'denied',
-      `${name} does not exist, or ${registry} denies the login of ${login.username} ` +
-        `from ${login.foundIn}`,
-    )
-  }
-  if (![401, 403].includes(anonymous.response.status)) return anonymous
-  const advice =
-    access.loginAdvice ??
-    `check the name, run 'podman login ${registry}', ` +
-      'or set APPTAINER_DOCKER_USERNAME and APPTAINER_DOCKER_PASSWORD'
-  throw new DataError('denied', `${name} does not exist or needs a login; ${advice}`)
+/** Returns the digest, or the tag if the registry does not report it. */
+async function versionOf(session: Resolving): Promise<string> {
+  const { version } = session.reference
+  if (digestPattern.test(version)) return version
+  const request = { url: urlOf(session, 'manifests', version), method: 'HEAD' } as const
+  const { status, headers } = await requestRegistry(session, request, discard)
+  const digest = headers['docker-content-digest'] ?? ''
+  return status === 200 && digestPattern.test(digest) ? digest : version
 }
 
-/** Returns undefined if the token service denies the request. */
-async function tokenOf(
-  { client, signal, reference: { repository } }: Session,
-  challenge: Extract<Challenge, { kind: 'bearer' }>,
-  login?: FoundLogin,
-): Promise<string | undefined> {
-  try {
-    return (await requestPullToken(client, { ...challenge, repository, login, signal })).token
-  } catch (error) {
-    if (error instanceof DataError && error.code === 'denied') return undefined
-    throw error
-  }
-}
-
-async function logIn(session: Session, challenge: Challenge, login: FoundLogin): Promise<Session> {
-  const { name, registry, repository, origin } = session.reference
-  const { username, password, foundIn } = login
-  const fail = (problem: string): DataError => new DataError('denied', `${name}: ${problem}`)
-  if (!/^[ -~]{1,16384}$/.test(username + password)) {
-    throw fail(`the login in ${foundIn} is not printable ASCII`)
-  }
-  if (challenge.kind === 'bearer' && new URL(challenge.realm).protocol === 'http:') {
-    if (origin.startsWith('https:')) throw fail('the token service does not use HTTPS')
-  }
-  const token = challenge.kind === 'bearer' ? await tokenOf(session, challenge, login) : ''
-  if (token === undefined) {
-    throw fail(`${registry} rejects the login of ${username} from ${foundIn}`)
-  }
-  const isShared = token === '' || revealsPassword(token, login)
-  if (isShared && !session.env[shareVariable]?.split(',').includes(registry)) {
-    throw fail(
-      `${registry} issues no temporary pull tokens, so hosts would receive your password. Pull ` +
-        'the image yourself and pass the file to --image, or use a read-only login and set ' +
-        `${shareVariable}=${registry}`,
-    )
-  }
-  const common = { name: secretName, origin }
-  const secret: Secret = { kind: 'registry', ...common, repository, username, password }
-  const note = `the hosts of this job receive the password of ${username} for ${registry}`
-  if (challenge.kind === 'basic') {
-    return { ...session, authorization: basicAuthorization(login), secret, note }
-  }
-  const { realm, service } = challenge
-  const authorized = { ...session, authorization: `Bearer ${token}` }
-  return isShared
-    ? { ...authorized, secret: { kind: 'token', ...common, token }, note }
-    : { ...authorized, secret: { ...secret, realm, ...(service && { service }) } }
-}
-
-async function platformsOf(session: Session, bytes: Buffer): Promise<Platform[]> {
+async function platformsOf(session: Resolving, bytes: Buffer): Promise<Platform[]> {
   const document = parseManifest(bytes.toString())
   if (!document || !('manifests' in document)) {
     const platform = blobsOf(session, bytes)
-    const { url, sha256 } = platform.config
-    const config = await readVerified(session, await get(session, url), `sha256:${sha256}`)
+    const config = await documentAt(session, 'blobs', `sha256:${platform.config.sha256}`)
     const parsed = v.safeParse(platformSchema, parseJson(config.toString()))
     const arch = machineOf(parsed.success ? parsed.output : undefined)
     return arch ? [{ arch, ...platform }] : []
   }
   // Attestations have the platform unknown/unknown. Of several variants, the first one is used.
   const byArch = Map.groupBy(document.manifests, ({ platform }) => machineOf(platform))
-  const chosen = [...byArch].flatMap(([arch, [first]]) => (arch && first ? [{ arch, first }] : []))
-  return Promise.all(
-    chosen.slice(0, 16).map(async ({ arch, first }) => {
-      const response = await get(session, sourceOf(session, 'manifests', first).url)
-      return { arch, ...blobsOf(session, await readVerified(session, response, first.digest)) }
-    }),
-  )
+  const all = [...byArch].flatMap(([arch, [first]]) => (arch && first ? [{ arch, first }] : []))
+  const offered = (await session.architectures?.()) ?? []
+  const usable = all.filter(({ arch }) => offered.includes(arch))
+  const platforms: Platform[] = []
+  for (const { arch, first } of (usable.length > 0 ? usable : all).slice(0, 16)) {
+    platforms.push({
+      arch,
+      ...blobsOf(session, await documentAt(session, 'manifests', first.digest)),
+    })
+  }
+  return platforms
 }
 
 function machineOf(platform: v.InferOutput<typeof platformSchema> | undefined): string | undefined {
@@ -307,51 +240,75 @@ function blobsOf(session: Session, bytes: Buffer): Omit<Platform, 'arch'> {
   }
 }
 
+type Collection = 'manifests' | 'blobs'
+
+function urlOf({ reference }: Session, collection: Collection, version: string): string {
+  return `${reference.origin}/v2/${reference.repository}/${collection}/${version}`
+}
+
 function sourceOf(
-  { reference: { origin, repository }, secret }: Session,
-  collection: 'manifests' | 'blobs',
+  session: Session,
+  collection: Collection,
   { mediaType, digest, size }: Descriptor,
-): Platform['config'] {
+): Blob {
   return {
     media_type: mediaType,
-    url: `${origin}/v2/${repository}/${collection}/${digest}`,
+    url: urlOf(session, collection, digest),
     size_bytes: size,
     sha256: digest.slice('sha256:'.length) as Hash,
-    ...(secret && { secret: secret.name }),
   }
 }
 
-async function get(
-  { client, signal, authorization, origins, reference }: Session,
-  url: string,
-  headers: Readonly<Record<string, string>> = {},
-): Promise<HttpResponse> {
-  const response = await requestAbout(client, reference.registry, {
-    url,
-    headers: { accept: `${manifestAccept}, */*`, ...headers },
-    secretHeaders: authorization ? { authorization } : {},
-    signal,
-  })
-  for (const origin of response.redirectOrigins ?? []) origins.add(origin)
-  return response
+function withSecret(blob: Blob, secret: Secret | undefined): Blob {
+  return secret ? { ...blob, secret: secret.name } : blob
 }
 
-/** Reads a manifest or a config, and verifies it if `version` is a digest. */
-async function readVerified(
-  { reference: { name, registry } }: Session,
-  response: HttpResponse,
+function readBlobStart(session: Session, { url }: Blob, length: number): Promise<Buffer> {
+  const subject = `a layer of ${session.reference.name}`
+  return requestRegistry(
+    session,
+    { url, headers: { range: `bytes=0-${length - 1}` } },
+    (response) => {
+      if (response.status >= 300) throw responseError(subject, discard(response))
+      return readStart(response, length, subject)
+    },
+  )
+}
+
+/** Returns a manifest or a config. If `version` is a digest, it is verified and cached. */
+async function documentAt(
+  session: Resolving,
+  collection: Collection,
   version: string,
 ): Promise<Buffer> {
-  const { status } = response
-  if (status !== 200) {
-    response.body.destroy()
+  const { name, registry } = session.reference
+  const [url, isDigest] = [urlOf(session, collection, version), digestPattern.test(version)]
+  const cached = isDigest ? await session.documents?.read(url) : undefined
+  if (cached && version === `sha256:${sha256Hex(cached)}`) return Buffer.from(cached)
+  const bytes = await requestRegistry(session, { url }, (response) => {
+    if (response.status === 200) return readSmallBody(response, documentBytesMax, name)
     const advice = `${registry} has no such image; check the name and the tag`
-    throw responseError(name, status, status === 404 ? advice : undefined)
+    throw responseError(name, discard(response), response.status === 404 ? advice : undefined)
+  })
+  // The digest of such a manifest excludes its signatures, so this check comes first.
+  rejectSchema1(session.reference, parseJson(bytes.toString()))
+  if (!isDigest) return bytes
+  if (version !== `sha256:${sha256Hex(bytes)}`) {
+    throw new DataError(
+      'checksum',
+      `${name}: ${registry} sent content that does not match ${version}`,
+    )
   }
-  const bytes = await readSmallBody(response, documentBytesMax, name)
-  if (!version.startsWith('sha256:') || version === `sha256:${sha256Hex(bytes)}`) return bytes
+  if (bytes.length <= cachedBytesMax) await session.documents?.write(url, bytes.toString())
+  return bytes
+}
+
+function rejectSchema1({ name, registry }: ImageReference, manifest: unknown): void {
+  if (!isRecord(manifest) || manifest['schemaVersion'] !== 1 || !manifest['fsLayers']) return
   throw new DataError(
-    'checksum',
-    `${name}: ${registry} sent content that does not match ${version}`,
+    'bad_image',
+    `${name} has the obsolete format Docker schema 1; convert it with 'skopeo copy ` +
+      `docker://${registry}/${name} oci:image && apptainer build image.sif oci:image', ` +
+      'and use --image image.sif',
   )
 }

@@ -1,26 +1,21 @@
-// Accesses S3 through HTTP: reads the AWS_* settings, maps s3:// URLs to HTTP URLs, signs URLs, and
-// lists buckets [DATA-1] [DATA-9]. Every request is a presigned URL, so that the command line tests
-// the same kind of request that a host sends later.
+// Accesses S3 through HTTP: maps s3:// URLs to HTTP URLs, signs URLs, and lists buckets [DATA-1]
+// [DATA-9]. Every request is a presigned URL, so that the command line tests the same kind of
+// request that a host sends later.
 
 import aws4 from 'aws4'
-import type { Secret } from '../../protocol/rules/jobs/data/secrets.ts'
 import { encodePath } from '../../protocol/rules/jobs/data/tickets.ts'
 import { clock } from '../system/clock.ts'
-import { DataError, type HttpClient, type HttpResponse } from './interface.ts'
-import { readSmallBody, requestAbout, responseError } from './small-response.ts'
+import { DataError, type HttpResponse } from './interface.ts'
+import { regionPattern, type S3Key, type S3Secret, type S3Settings } from './logins/s3-settings.ts'
+import {
+  discard,
+  exchange,
+  readSmallBody,
+  responseError,
+  type Connection,
+} from './small-response.ts'
 
-type S3Secret = Extract<Secret, { kind: 's3' }>
-type S3Key = Pick<S3Secret, 'access_key_id' | 'secret_access_key' | 'session_token'>
-
-interface S3Settings {
-  readonly region: string
-  /** A URL without a trailing slash. Absent: Amazon S3. */
-  readonly endpoint?: string
-  /** Absent: requests are anonymous. */
-  readonly key?: S3Key
-}
-
-interface S3Location {
+export interface S3Location {
   readonly bucket: string
   readonly key: string
 }
@@ -33,47 +28,24 @@ export interface S3Object {
   readonly etag: string
 }
 
-interface S3Access {
-  readonly client: HttpClient
+export interface S3Access extends Connection {
   readonly settings: S3Settings
-  readonly signal: AbortSignal
 }
 
-const s3KeyVariables: readonly string[] = [
-  'AWS_ACCESS_KEY_ID',
-  'AWS_SECRET_ACCESS_KEY',
-  'AWS_SESSION_TOKEN',
-]
+/** The server has named the region of the bucket. */
+export class WrongRegion extends DataError {
+  readonly region: string
+
+  constructor(message: string, region: string) {
+    super('denied', message)
+    this.region = region
+  }
+}
+
 export const signedUrlSeconds = 15 * 60
 
-const regionPattern = /^[\w-]{1,64}$/
 const listingBytesMax = 16 * 1024 * 1024
 const pagesMax = 10_000
-
-/** @throws DataError if a variable is invalid, or only one half of the key is set */
-export function s3SettingsOf(env: Readonly<Record<string, string | undefined>>): S3Settings {
-  const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1'
-  if (!regionPattern.test(region)) throw new DataError('denied', `invalid AWS_REGION '${region}'`)
-  const endpoint = env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL']
-  if (endpoint && !(/^https?:\/\/[^/?#@\s]+[^?#\s]*$/.test(endpoint) && URL.canParse(endpoint))) {
-    throw new DataError('denied', 'invalid AWS_ENDPOINT_URL: expected https://HOST[:PORT]')
-  }
-  const invalid = s3KeyVariables.find((name) => !/^[ -~]{0,16384}$/.test(env[name] ?? ''))
-  if (invalid) throw new DataError('denied', `invalid ${invalid}: expected printable ASCII`)
-  const [id, secret, session] = s3KeyVariables.map((name) => env[name])
-  if (!id !== !secret) {
-    throw new DataError(
-      'denied',
-      'set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither for anonymous access',
-    )
-  }
-  const token = session ? { session_token: session } : {}
-  return {
-    region,
-    ...(endpoint && { endpoint: new URL(endpoint).href.replace(/\/+$/, '') }),
-    ...(id && secret && { key: { access_key_id: id, secret_access_key: secret, ...token } }),
-  }
-}
 
 /** The key is literal, as in the AWS command line: `%` and `+` have no special meaning. */
 export function parseS3Url(url: string): S3Location {
@@ -97,9 +69,10 @@ export function s3HttpUrl({ endpoint, region }: S3Settings, location: S3Location
     : `https://${host}/${encodePath(bucket)}/${path}`
 }
 
-export function isS3Url({ endpoint, region }: S3Settings, url: string): boolean {
-  if (endpoint) return url.startsWith(`${endpoint}/`)
-  return `.${new URL(url).host}`.endsWith(`.${amazonHost(region)}`)
+/** Returns the region of an HTTP URL, or undefined if the settings are for another server. */
+export function s3RegionOf({ endpoint, region }: S3Settings, url: string): string | undefined {
+  if (endpoint) return url.startsWith(`${endpoint}/`) ? region : undefined
+  return /(?:^|\.)s3\.([\w-]{1,64})\.amazonaws\.com(?:\.cn)?$/.exec(new URL(url).host)?.[1]
 }
 
 function amazonHost(region: string): string {
@@ -107,13 +80,25 @@ function amazonHost(region: string): string {
 }
 
 export function s3Secret(settings: S3Settings, url: string, name: string): S3Secret | undefined {
-  const { key, region } = settings
-  return key && { kind: 's3', name, origin: new URL(url).origin, ...key, region }
+  const { key, region, isRequesterPays } = settings
+  const payer = isRequesterPays ? { requester_pays: 1 } : {}
+  return key && { kind: 's3', name, origin: new URL(url).origin, ...key, region, ...payer }
+}
+
+/** Returns the URL of a GET request, which is signed if there is a key. */
+export function s3RequestUrl(
+  settings: S3Settings,
+  url: string,
+  query: Readonly<Record<string, string>> = {},
+): string {
+  const secret = s3Secret(settings, url, 's3')
+  if (secret) return presign(secret, { method: 'GET', url, query }, clock.now())
+  return [url, encodeQuery(query)].filter(Boolean).join('?')
 }
 
 /** Returns a URL that is valid for one method, object and query for `signedUrlSeconds`. */
 export function presign(
-  secret: S3Key & { readonly region: string },
+  secret: S3Key & Pick<S3Secret, 'region' | 'requester_pays'>,
   request: {
     readonly method: string
     readonly url: string
@@ -124,6 +109,7 @@ export function presign(
   const { origin, host, pathname } = new URL(request.url)
   const query = encodeQuery({
     ...request.query,
+    ...(secret.requester_pays && { 'x-amz-request-payer': 'requester' }),
     'X-Amz-Date': new Date(nowEpochMs).toISOString().replace(/[:-]|\.\d+/g, ''),
     'X-Amz-Expires': String(signedUrlSeconds),
   })
@@ -148,15 +134,16 @@ export function presign(
 /** [DATA-1] Pins an object by requesting its first byte. */
 export async function statS3(access: S3Access, location: S3Location): Promise<S3Object> {
   const url = s3HttpUrl(access.settings, location)
-  let response = await send(access, url, {}, { range: 'bytes=0-0' })
-  if (response.status === 416) {
-    // An empty object has no first byte.
-    response.body.destroy()
-    response = await send(access, url, {})
+  const get = (headers: Record<string, string>, statuses: readonly number[]) => {
+    const request = () => ({ url: s3RequestUrl(access.settings, url), headers })
+    return exchange(access, url, request, async (response) => {
+      if (statuses.includes(response.status)) return discard(response)
+      throw await errorOf(access, location, response)
+    })
   }
-  const { status, headers } = response
-  if (status !== 200 && status !== 206) throw await errorOf(access, location, response)
-  response.body.destroy()
+  const first = await get({ range: 'bytes=0-0' }, [200, 206, 416])
+  // An empty object has no first byte.
+  const { status, headers } = first.status === 416 ? await get({}, [200]) : first
   const size = status === 206 ? headers['content-range']?.split('/')[1] : headers['content-length']
   return objectOf(access.settings, location, { size, etag: headers['etag'] })
 }
@@ -166,9 +153,11 @@ export async function* listS3(access: S3Access, prefix: S3Location): AsyncIterab
   const { bucket } = prefix
   let next: string | undefined
   for (let page = 0; page < pagesMax; page++) {
-    const response = await requestPage(access, prefix, next ? { 'continuation-token': next } : {})
-    if (response.status !== 200) throw await errorOf(access, prefix, response)
-    const body = await readSmallBody(response, listingBytesMax, nameOf(prefix))
+    const query: Record<string, string> = next ? { 'continuation-token': next } : {}
+    const body = await requestPage(access, prefix, query, async (response) => {
+      if (response.status !== 200) throw await errorOf(access, prefix, response)
+      return await readSmallBody(response, listingBytesMax, nameOf(prefix))
+    })
     const listing = parseListing(body.toString())
     if (!listing || (next !== undefined && listing.next === next)) {
       throw new DataError('unavailable', `${nameOf(prefix)}: the server sent an invalid listing`)
@@ -186,12 +175,13 @@ export async function* listS3(access: S3Access, prefix: S3Location): AsyncIterab
 
 /** Detects a wrong key, region or bucket without writing to the bucket. */
 export async function checkS3Bucket(access: S3Access, location: S3Location): Promise<void> {
-  const response = await requestPage(access, location, { 'max-keys': '1' })
-  if (response.status === 200) return void response.body.destroy()
-  const code = await errorCodeOf(response)
-  // A key may have the permission to write without the permission to list.
-  if (code === 'AccessDenied' && access.settings.key) return
-  throw describeError(access.settings, location, response, code)
+  await requestPage(access, location, { 'max-keys': '1' }, async (response) => {
+    if (response.status === 200) return void discard(response)
+    const xml = await errorBodyOf(response)
+    // A key may have the permission to write without the permission to list.
+    if (elementOf(xml, 'Code') === 'AccessDenied' && access.settings.key) return
+    throw describeError(access.settings, location, response, xml)
+  })
 }
 
 interface Listing {
@@ -249,25 +239,15 @@ function objectOf(
   }
 }
 
-function requestPage(
+function requestPage<T>(
   access: S3Access,
   { bucket, key }: S3Location,
   query: Readonly<Record<string, string>>,
-): Promise<HttpResponse> {
+  read: (response: HttpResponse) => Promise<T>,
+): Promise<T> {
   const url = s3HttpUrl(access.settings, { bucket, key: '' })
-  return send(access, url, { 'list-type': '2', prefix: key, ...query })
-}
-
-function send(
-  { client, settings: { key, region }, signal }: S3Access,
-  url: string,
-  query: Readonly<Record<string, string>>,
-  headers: Readonly<Record<string, string>> = {},
-): Promise<HttpResponse> {
-  const target = key
-    ? presign({ ...key, region }, { method: 'GET', url, query }, clock.now())
-    : [url, encodeQuery(query)].filter(Boolean).join('?')
-  return requestAbout(client, new URL(url).origin, { url: target, headers, signal })
+  const all = { 'list-type': '2', prefix: key, ...query }
+  return exchange(access, url, () => ({ url: s3RequestUrl(access.settings, url, all) }), read)
 }
 
 function encodeQuery(query: Readonly<Record<string, string>>): string {
@@ -281,12 +261,12 @@ async function errorOf(
   location: S3Location,
   response: HttpResponse,
 ): Promise<DataError> {
-  return describeError(settings, location, response, await errorCodeOf(response))
+  return describeError(settings, location, response, await errorBodyOf(response))
 }
 
-async function errorCodeOf(response: HttpResponse): Promise<string> {
+async function errorBodyOf(response: HttpResponse): Promise<string> {
   const body = await readSmallBody(response, 64 * 1024, 'S3').catch(() => '')
-  return elementOf(body.toString(), 'Code') ?? ''
+  return body.toString()
 }
 
 const adviceByCode = new Map([
@@ -303,19 +283,30 @@ const adviceByCode = new Map([
 function describeError(
   settings: S3Settings,
   location: S3Location,
-  { status, headers }: HttpResponse,
-  code: string,
+  response: HttpResponse,
+  xml: string,
 ): DataError {
-  const region = headers['x-amz-bucket-region'] ?? ''
-  const isWrongRegion =
-    (status === 301 || status === 400) && regionPattern.test(region) && region !== settings.region
-  const denial = settings.key
-    ? 'check the AWS_* variables and the permissions of the key'
-    : 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'
-  const advice = isWrongRegion
-    ? `the bucket is in another region; set AWS_REGION=${region}`
-    : (adviceByCode.get(code) ?? (status === 401 || status === 403 ? denial : undefined))
-  return responseError(nameOf(location), status, advice)
+  const { status, headers } = response
+  const { key, keyProfile, isRequesterPays } = settings
+  const withAdvice = (advice?: string) => responseError(nameOf(location), response, advice)
+  const region = headers['x-amz-bucket-region'] ?? elementOf(xml, 'Region') ?? ''
+  if ([301, 400].includes(status) && regionPattern.test(region) && region !== settings.region) {
+    const { message } = withAdvice(`the bucket is in another region; set AWS_REGION=${region}`)
+    return new WrongRegion(message, region)
+  }
+  const payer = isRequesterPays ? '' : ', or add ,payer=requester if the bucket charges its users'
+  const denial = key
+    ? `check the permissions of AWS_ACCESS_KEY_ID${payer}`
+    : 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or select a profile with a key'
+  const advice =
+    adviceByCode.get(elementOf(xml, 'Code') ?? '') ??
+    ([401, 403].includes(status) ? denial : undefined)
+  if (!advice || !key || keyProfile === undefined) return withAdvice(advice)
+  // The settings of a profile are named like the variables, but in lower case.
+  const renamed = advice
+    .replaceAll('AWS_REGION', 'region')
+    .replace(/AWS_\w+/g, (name) => name.toLowerCase())
+  return withAdvice(`${renamed} (AWS profile ${keyProfile})`)
 }
 
 function nameOf({ bucket, key }: S3Location): string {

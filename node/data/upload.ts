@@ -13,11 +13,17 @@ import {
   type Ticket,
   type TicketSource,
 } from './interface.ts'
+import { openRetries, type Retries } from './retries.ts'
 import { elementOf } from './s3.ts'
 import { readSmallBody } from './small-response.ts'
-import { statusError } from './status.ts'
+import { ServerBusy, statusError, ticketError } from './status.ts'
 
 type UploadOperation = Omit<OutputWrite, 'task' | 'path'>
+
+export interface Operation {
+  readonly method: string
+  readonly query?: Readonly<Record<string, string>>
+}
 
 interface UploadLimits {
   /** Larger files go to S3 in parts. */
@@ -29,11 +35,17 @@ interface UploadLimits {
 
 export interface Upload {
   readonly client: HttpClient
+  /** The origin of the URLs in the tickets. */
+  readonly origin: string
   readonly sizeBytes: number
   read(range: { readonly offset: number; readonly sizeBytes: number }): AsyncIterable<Uint8Array>
   ticketFor(operation: UploadOperation): TicketSource
   readonly limits?: UploadLimits | undefined
   readonly signal: AbortSignal
+}
+
+interface Transfer extends Upload {
+  readonly retries: Retries
 }
 
 const defaultLimits: UploadLimits = {
@@ -42,15 +54,17 @@ const defaultLimits: UploadLimits = {
   retryMs: 1_000,
 }
 /** With the default delay, a request is retried for about two minutes. */
-const triesMax = 8
+const retriesMax = 7
 const partsMax = 10_000
 const concurrentParts = 4
 const abortTimeoutMs = 10_000
 const responseBytesMax = 256 * 1024
 
 /** @throws DataError, and the errors of `read` */
-export async function uploadFile(upload: Upload): Promise<void> {
-  const { sizeBytes, limits = defaultLimits } = upload
+export async function uploadFile(options: Upload): Promise<void> {
+  const { sizeBytes, limits = defaultLimits } = options
+  const delaysMs = Array.from({ length: retriesMax }, (_, index) => limits.retryMs * 2 ** index)
+  const upload = { ...options, retries: openRetries({ delaysMs }) }
   const put = { operation: 'put' } as const
   if (sizeBytes > limits.singleBytesMax) {
     const isSigned = await withRetries(upload, put, async (ticket) => isS3(ticket))
@@ -64,14 +78,30 @@ export async function uploadFile(upload: Upload): Promise<void> {
     } catch (error) {
       // Servers report a missing collection as 403, 404, 409 or 500, or close the connection.
       if (hasCollections || isS3(ticket) || !(error instanceof DataError)) throw error
+      if (error instanceof ServerBusy) throw error
+      const exists = await createCollection(upload, ticket)
       hasCollections = true
-      if (!(await createCollection(upload, ticket))) throw error
+      if (!exists) throw error
       return send(upload, ticket, request)
     }
   })
 }
 
-async function uploadInParts(upload: Upload, limits: UploadLimits): Promise<void> {
+/** Returns the S3 request for a step of an upload, or undefined if a field is missing. */
+export function operationOf({
+  operation,
+  upload_id: uploadId,
+  part,
+}: UploadOperation): Operation | undefined {
+  if (operation === 'put') return { method: 'PUT' }
+  if (operation === 'create_multipart') return { method: 'POST', query: { uploads: '' } }
+  if (uploadId === undefined) return undefined
+  if (operation === 'complete_multipart') return { method: 'POST', query: { uploadId } }
+  if (operation === 'abort_multipart') return { method: 'DELETE', query: { uploadId } }
+  return part ? { method: 'PUT', query: { partNumber: String(part), uploadId } } : undefined
+}
+
+async function uploadInParts(upload: Transfer, limits: UploadLimits): Promise<void> {
   const { sizeBytes } = upload
   const created = await withRetries(upload, { operation: 'create_multipart' }, (ticket) =>
     send(upload, ticket, { method: 'POST', body: textBody('') }),
@@ -131,6 +161,8 @@ async function createCollection(upload: Upload, ticket: Ticket): Promise<boolean
       signal: upload.signal,
     })
     response.body.destroy()
+    const error = statusError(response)
+    if (error instanceof ServerBusy) throw error
     return response.status
   }
   let status = await create()
@@ -139,28 +171,15 @@ async function createCollection(upload: Upload, ticket: Ticket): Promise<boolean
   return status === 201 || status === 405
 }
 
-/** A response 401 or 403, which an expired ticket also causes. */
-class Rejection extends DataError {}
-
-async function withRetries<T>(
-  { ticketFor, signal, limits = defaultLimits }: Upload,
+function withRetries<T>(
+  { origin, ticketFor, signal, retries }: Transfer,
   operation: UploadOperation,
   attempt: (ticket: Ticket) => Promise<T>,
 ): Promise<T> {
   const tickets = ticketFor(operation)
-  let [isRejected, isRenewed] = [false, false]
-  for (let tries = 1; ; tries++) {
-    try {
-      return await attempt(await tickets({ isRejected, signal }))
-    } catch (error) {
-      signal.throwIfAborted()
-      isRejected = error instanceof Rejection && !isRenewed
-      isRenewed = isRejected
-      const isTemporary = error instanceof DataError && error.code === 'unavailable'
-      if (tries >= triesMax || !(isRejected || isTemporary)) throw error
-      if (isTemporary) await clock.sleep(limits.retryMs * 2 ** (tries - 1), signal)
-    }
-  }
+  return retries.run({ origin, signal }, async (isRejected) =>
+    attempt(await tickets({ isRejected, signal })),
+  )
 }
 
 async function send(
@@ -175,8 +194,7 @@ async function send(
     return { etag: headers['etag'] ?? '', text }
   }
   response.body.destroy()
-  const error = statusError(status)
-  throw status === 401 || status === 403 ? new Rejection(error.code, error.message) : error
+  throw ticketError(response)
 }
 
 function isS3({ url }: Ticket): boolean {

@@ -92,7 +92,7 @@ export async function checkSecrets(
     if (secretForInherited(secrets, document, target.url)) continue
     return (
       `job ${job} uploaded its outputs to ${target.url}, and its credentials were deleted when ` +
-      'it finished; set the AWS_* variables for that server, or name the files with --in'
+      'it finished; set AWS_PROFILE or the AWS_* variables for that server, or name the files with --in'
     )
   }
   return undefined

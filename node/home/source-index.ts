@@ -6,7 +6,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import {
   dataListBytesMax,
   decodeDataList,
-  imageSources,
+  imageVariants,
   type DataList,
   type Source,
 } from '../../protocol/rules/jobs/data/data-list.ts'
@@ -64,9 +64,5 @@ async function loadIndex(
 }
 
 function sourcesOf({ entries, image }: DataList): (Source & { readonly task?: number })[] {
-  const platforms = image?.kind === 'registry' ? image.platforms : []
-  return [
-    ...entries.filter((entry) => entry.kind === 'source'),
-    ...platforms.flatMap(({ arch }) => imageSources(image, arch)),
-  ]
+  return [...entries.filter((entry) => entry.kind === 'source'), ...imageVariants(image).flat()]
 }

@@ -20,7 +20,6 @@ import {
   inheritedSecretName,
   isArrayJob,
   outputUrl,
-  type OutputWrite,
   type TicketGrant,
   type TicketItem,
   type TicketRequest,
@@ -32,6 +31,8 @@ import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { DataError, type HttpClient } from '../data/interface.ts'
 import { basicAuthorization, requestPullToken, revealsPassword } from '../data/registry-token.ts'
 import { presign, signedUrlSeconds } from '../data/s3.ts'
+import { ServerBusy } from '../data/status.ts'
+import { operationOf, type Operation } from '../data/upload.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
@@ -82,14 +83,11 @@ interface Scope {
   pull(secret: RegistrySecret): Promise<TicketGrant>
 }
 
-interface Operation {
-  readonly method: string
-  readonly query?: Readonly<Record<string, string>>
-}
-
 /** Leaves a third of a signed URL's lifetime for delays and clock differences. */
 const ticketValidMs = (signedUrlSeconds * 1000 * 2) / 3
 const tokenTimeoutMs = 20_000
+const failureCachedMs = 1_000
+const limitCachedMs = 10_000
 
 export function openTicketService(parts: TicketServiceParts): TicketService {
   const { site, tables, logger } = parts
@@ -138,6 +136,13 @@ export function openTicketService(parts: TicketServiceParts): TicketService {
       try {
         return encodeTicketResponse(await respond(from, request.value))
       } catch (error) {
+        // [DATA-15] A host repeats the request for ten minutes, and does not blame the source.
+        if (error instanceof ServerBusy) {
+          return encodeTicketResponse({
+            kind: 'retry',
+            detail: 'the token service limits requests',
+          })
+        }
         const { tranche } = request.value
         logger.warn('cannot issue tickets', { tranche, error: messageOf(error) })
         return encodeTicketResponse({
@@ -197,19 +202,6 @@ async function grantFor(scope: Scope, item: TicketItem): Promise<TicketGrant> {
   return await ticketFor(scope, named.get(target.secret), url, operation)
 }
 
-export function operationOf({
-  operation,
-  upload_id: uploadId,
-  part,
-}: OutputWrite): Operation | undefined {
-  if (operation === 'put') return { method: 'PUT' }
-  if (operation === 'create_multipart') return { method: 'POST', query: { uploads: '' } }
-  if (uploadId === undefined) return undefined
-  if (operation === 'complete_multipart') return { method: 'POST', query: { uploadId } }
-  if (operation === 'abort_multipart') return { method: 'DELETE', query: { uploadId } }
-  return part ? { method: 'PUT', query: { partNumber: String(part), uploadId } } : undefined
-}
-
 async function ticketFor(
   scope: Scope,
   secret: Secret | undefined,
@@ -251,10 +243,9 @@ function openPullTokens(parts: TicketServiceParts): {
   grant(job: JobId, secret: RegistrySecret): Promise<TicketGrant>
   release(job: JobId): void
 } {
-  const failureCachedMs = 1_000
   interface Cached {
     readonly name: string
-    readonly grant: Promise<TicketGrant>
+    readonly grant: Promise<TicketGrant | ServerBusy>
     expiresMs: number
   }
   const cache = new Map<JobId, Cached>()
@@ -267,19 +258,24 @@ function openPullTokens(parts: TicketServiceParts): {
         cache.set(job, cached)
       }
       const grant = await cached.grant
-      const validMs = grant.kind === 'ticket' ? grant.valid_ms : failureCachedMs
       const now = clock.monotonicMs()
-      cached.expiresMs = Math.min(cached.expiresMs, now + validMs)
+      cached.expiresMs = Math.min(cached.expiresMs, now + cachedMsOf(grant))
+      if (grant instanceof ServerBusy) throw grant
       if (grant.kind !== 'ticket') return grant
       return { ...grant, valid_ms: Math.max(0, Math.floor(cached.expiresMs - now)) }
     },
   }
 }
 
+function cachedMsOf(grant: TicketGrant | ServerBusy): number {
+  if (grant instanceof ServerBusy) return grant.retryAfterMs ?? limitCachedMs
+  return grant.kind === 'ticket' ? grant.valid_ms : failureCachedMs
+}
+
 async function pullGrant(
   { site, client }: TicketServiceParts,
   secret: RegistrySecret,
-): Promise<TicketGrant> {
+): Promise<TicketGrant | ServerBusy> {
   const { realm = '', service, repository } = secret
   const origin = URL.parse(realm)?.origin.slice(0, 256)
   try {
@@ -289,6 +285,7 @@ async function pullGrant(
     if (revealsPassword(token, secret)) return denied(`${origin} issues no temporary pull tokens`)
     return { kind: 'ticket', authorization: `Bearer ${token}`, valid_ms: validMs }
   } catch (error) {
+    if (error instanceof ServerBusy && (error.status === 429 || error.retryAfterMs)) return error
     const code = error instanceof DataError ? error.code : 'unavailable'
     if (code === 'forbidden_address') {
       return denied(
@@ -309,7 +306,7 @@ async function checkTokenService(
 ): Promise<string | undefined> {
   const secret = secrets.find((one) => one.kind === 'registry')
   const grant = secret?.realm === undefined ? undefined : await pullGrant(parts, secret)
-  return grant && grant.kind !== 'ticket' ? grant.detail : undefined
+  return !grant || grant instanceof ServerBusy || grant.kind === 'ticket' ? undefined : grant.detail
 }
 
 function denied(detail: string): TicketGrant {

@@ -21,6 +21,8 @@ export interface StagingProgress {
     totals: { readonly bytesDone: number; readonly bytesTotal: number },
   ): void
   setUnpacking(isUnpacking: boolean): void
+  /** Whether a download is waiting for the limit of a server. */
+  setThrottled(isThrottled: boolean): void
   /** Reports the final values. Must precede the event with the outcome of the staging. */
   close(): void
 }
@@ -28,12 +30,16 @@ export interface StagingProgress {
 export function openStagingProgress(loop: Pick<Loop, 'push'>, tranche: TrancheId): StagingProgress {
   const starts = new Map<string, { readonly ms: number; readonly bytes: number }>()
   const transfers: { home?: StagedTransfer; urls?: StagedTransfer } = {}
-  let [isUnpacking, isReported, isClosed] = [false, false, false]
+  let [isUnpacking, isThrottled, isReported, isClosed] = [false, false, false, false]
   let timer: Timer | undefined
   const report = (): void => {
     timer = undefined
     isReported = true
-    const staged: Staged = { ...transfers, ...(isUnpacking && { unpacking: 1 }) }
+    const staged: Staged = {
+      ...transfers,
+      ...(isUnpacking && { unpacking: 1 }),
+      ...(isThrottled && { throttled: 1 }),
+    }
     loop.push({ kind: 'trancheStagingProgressed', tranche, staged })
   }
   const schedule = (): void => {
@@ -55,10 +61,14 @@ export function openStagingProgress(loop: Pick<Loop, 'push'>, tranche: TrancheId
       if (value !== isUnpacking) schedule()
       isUnpacking = value
     },
+    setThrottled(value) {
+      if (value !== isThrottled) schedule()
+      isThrottled = value
+    },
     close() {
       if (isClosed) return
       timer?.stop()
-      ;[isClosed, isUnpacking] = [true, false]
+      ;[isClosed, isUnpacking, isThrottled] = [true, false, false]
       const isLarge = Object.values(transfers).some((one) => one.bytes_done >= largeBytesMin)
       if (isReported || isLarge) report()
     },

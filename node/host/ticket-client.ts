@@ -17,6 +17,7 @@ import {
 } from '../../protocol/rules/jobs/data/tickets.ts'
 import { DataError, type HttpClient, type TicketSource } from '../data/interface.ts'
 import { manifestAccept, parseChallenge, requestPullToken } from '../data/registry-token.ts'
+import { ServerBusy, statusError } from '../data/status.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 import { Failure, messageOf } from '../system/failure.ts'
@@ -233,6 +234,8 @@ async function requestAnonymously(
 ): Promise<{ headers: Record<string, string>; validMs: number }> {
   const { status, headers, body } = await client.request({ url, signal })
   body.destroy()
+  const error = statusError({ status, headers })
+  if (error instanceof ServerBusy) throw error
   const challenge = status === 401 ? parseChallenge(headers['www-authenticate'] ?? '') : undefined
   if (challenge?.kind !== 'bearer') return { headers: {}, validMs: waitMsMax }
   const { token, validMs } = await requestPullToken(client, { ...challenge, repository, signal })

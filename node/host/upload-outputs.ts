@@ -78,6 +78,7 @@ async function uploadOne(
   const url = outputUrl({ url: target.url, isArray: isArrayJob(document) }, task, path)
   await uploadFile({
     client: data.client,
+    origin: URL.parse(url)?.origin ?? '',
     sizeBytes,
     read: (range) => readRange(file, range),
     ticketFor: (operation) =>

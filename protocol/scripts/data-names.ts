@@ -64,17 +64,7 @@ export function datasetImage(text: string): Outcome<NamedImage, string> {
 }
 
 export function isRegistryImage(text: string): boolean {
-  return text.startsWith('docker://')
-}
-
-export function registryImage(found: {
-  readonly image: Image
-  readonly name: string
-  readonly sizeBytes: number
-}): NamedImage {
-  const { image: listed, name, sizeBytes } = found
-  const archs = listed.kind === 'registry' ? listed.platforms.map(({ arch }) => arch) : []
-  return { listed, image: { name, archs, sizeBytes } }
+  return /^(docker|oras):\/\//.test(text)
 }
 
 function datasetOf(text: string): Outcome<DatasetReference, string> {

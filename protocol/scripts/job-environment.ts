@@ -9,7 +9,7 @@ import {
 } from '../rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { looksSecret } from '../rules/jobs/secret-variables.ts'
-import { hasQuery } from './options/data-options.ts'
+import { hasQuery, urlsOf } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'
 
 interface EnvironmentRequest {
@@ -103,11 +103,8 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
 }
 
 /** [DATA-8] Detects variables with the token or query of one of the job's URLs, whatever their name. */
-function urlSecretCheck({
-  inputs = [],
-  outTo,
-}: JobOptions): (name: string, value: string) => boolean {
-  const urls = [outTo, ...inputs.map(({ source }) => source)].filter((url) => url !== undefined)
+function urlSecretCheck(options: JobOptions): (name: string, value: string) => boolean {
+  const urls = urlsOf(options)
   const tokens = new Set(urls.map(({ token }) => token))
   const queries = urls
     .filter(({ url }) => hasQuery(url))

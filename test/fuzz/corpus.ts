@@ -169,7 +169,7 @@ function rareMessages(sites: readonly Site[]): Message[] {
   const notes = entriesOf(one).slice(-8)
   const [tranche = 'ab'.repeat(8)] = [...view(one).entries('homeTranches')].map(([id]) => id)
   const transfer = { bytes_done: 2 ** 25, bytes_total: 2 ** 26, ms: 900 }
-  const staged = { home: transfer, urls: transfer, unpacking: 1 }
+  const staged = { home: transfer, urls: transfer, unpacking: 1, throttled: 1 }
   return [
     {
       kind: 'reports',

@@ -1,7 +1,7 @@
 // Fuzzes the parsers that `submit` uses for remote data: options, patterns and image files.
 
 import { matchOfKey, splitPattern } from '../../cli/submit/data/each.ts'
-import { identifyImage } from '../../cli/submit/data/image-file.ts'
+import { identifyImage } from '../../node/data/image-file.ts'
 import * as options from '../../protocol/scripts/options/data-options.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
@@ -25,12 +25,17 @@ export const dataOptionTargets: readonly Target[] = [
       `https://data.example/a,b=c,name=x/y,sha256=${'9f'.repeat(32)},bytes=0-9,token=T`,
       'http://data.example:8080/part-{task}?sig=a==',
       's3://lab/run7/',
+      's3://lab/*/a.sif,profile=lab,payer=requester',
       'data:genomes/hg38//./x',
       'user@registry.example#bio/bwa:0.7',
       'run7/**/a?*.fq/,readonly',
     ],
     check(input) {
-      for (const read of [options.readSource(input), options.readOutTo(input)]) {
+      for (const read of [
+        options.readSource(input),
+        options.readOutTo(input),
+        options.readS3Pattern(input),
+      ]) {
         if (!read.ok) continue
         const { url, bytes, token } = read.value
         requireThat(input.startsWith(url), 'options are split off the end')

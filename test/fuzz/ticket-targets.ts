@@ -1,9 +1,12 @@
-// Fuzzes the parsers of ticket messages, and of responses from S3 servers and registries.
+// Fuzzes the parsers of ticket messages, of login files, and of responses from S3 servers and registries.
 
 import { DataError } from '../../node/data/interface.ts'
+import { parseAwsFile } from '../../node/data/logins/aws-files.ts'
+import { parseLoginFile } from '../../node/data/logins/registry-login.ts'
 import { parseChallenge, parseToken } from '../../node/data/registry-token.ts'
 import { parseImageReference, parseManifest } from '../../node/data/registry.ts'
 import { parseListing } from '../../node/data/s3.ts'
+import { retryAfterMsOf } from '../../node/data/status.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import {
   decodeTicketRequest,
@@ -17,6 +20,8 @@ import type { Target } from './target.ts'
 
 const digest = `sha256:${'a'.repeat(64)}`
 const descriptor = { mediaType: 'application/vnd.oci.image.layer.v1.tar', digest, size: 1 }
+
+const isDataError = (error: unknown): boolean => error instanceof DataError
 
 function target(name: string, seeds: readonly string[], check: Target['check']): Target {
   return { name, cost: 1, seeds: () => seeds, check }
@@ -54,13 +59,21 @@ export function ticketTargets(): Target[] {
       const parsed = decodeTicketResponse(input)
       if (parsed.ok) same(encodeTicketResponse(parsed.value), input)
     }),
+    target('aws-file', ['# a\n[profile "a b"]\nregion: r\ns3 =\n  endpoint_url = u\n'], (input) => {
+      onlyThrows(() => parseAwsFile(input, 'config'), isDataError)
+    }),
+    target('registry-logins', ['{"auths":{"a":{"auth":"YTpi"}},"credsStore":"pass"}'], (input) => {
+      const file = onlyThrows(() => parseLoginFile(input, 'config.json'), isDataError)
+      requireThat(!file?.credsStore.includes('/'), 'a helper is not a path')
+    }),
+    target('retry-after', ['120', 'Sun, 06 Nov 1994 08:49:37 GMT'], (input) => {
+      const waitMs = retryAfterMsOf({ 'retry-after': input }) ?? 0
+      requireThat(Number.isSafeInteger(waitMs) && waitMs >= 0, 'a wait is a natural number')
+    }),
     target('s3-listing', [listing], (input) => void parseListing(input)),
     target('image-manifest', manifests, (input) => void parseManifest(input)),
     target('image-reference', [`docker://i.example:5000/a/b-c:1@${digest}`], (input) => {
-      const reference = onlyThrows(
-        () => parseImageReference(input),
-        (error) => error instanceof DataError,
-      )
+      const reference = onlyThrows(() => parseImageReference(input), isDataError)
       const url = reference && `${reference.origin}/v2/${reference.repository}`
       requireThat(
         url === undefined || new URL(url).href === url,

@@ -6,7 +6,7 @@ import type { OptionLayers } from '../../../protocol/scripts/option-layers.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
@@ -64,13 +64,25 @@ export async function resolveInputs(
   }
   await requireDataSupport(context)
   const { resolveData } = await import('./resolve-data.ts')
-  const data = await resolveData(terminal, { ...request, inputs })
+  const architectures = () => offeredArchitectures(context)
+  const data = await resolveData(terminal, { architectures, ...request, inputs })
   for (const text of data.notes) await terminal.err.write(`${printable(text)}\n`)
   const array = data.list.each && { tasks: [[0, data.list.each.length - 1] as const], atOnce: 0 }
   return {
     options: { ...options, ...(array && { array }) },
     local: [...local, ...data.local],
     data,
+  }
+}
+
+/** Returns none if the daemon does not respond, which `explain` and a dry run do not need. */
+async function offeredArchitectures({ client }: Context): Promise<string[]> {
+  try {
+    const offers = await client().call('GET /v1/offers', { query: {} })
+    return offers.map(({ attributes }) => String(attributes['arch']))
+  } catch (error) {
+    if (error instanceof CommandFailure) return []
+    throw error
   }
 }
 

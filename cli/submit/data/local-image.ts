@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { clearInterval, setInterval } from 'node:timers'
 import { promisify } from 'node:util'
+import { identifyImage, type ImageFile } from '../../../node/data/image-file.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { statusOf } from '../local-paths.ts'
-import { identifyImage, type ImageFile } from './image-file.ts'
 
 export interface LocalImage extends ImageFile {
   /** The path from which the file can be read until `close` is called. */

@@ -1,10 +1,14 @@
 // Adds the user's S3 key to a job that inherits files from a bucket [PLACE-4]. The home deletes the
 // parent's key when that job finishes, which may happen before this job is submitted [DATA-8].
 
+import { existsSync } from 'node:fs'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
-import { usageFailure } from '../../base/failure.ts'
+import { messageOf } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+
+const keyVariables = ['AWS_ACCESS_KEY_ID', 'AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE']
 
 export async function withParentSecrets(
   context: Context,
@@ -12,7 +16,8 @@ export async function withParentSecrets(
   own: readonly Secret[],
 ): Promise<readonly Secret[]> {
   const { env } = context.terminal
-  const job = env['AWS_ACCESS_KEY_ID'] ? readJob(note) : undefined
+  const mayHaveKey = keyVariables.some((name) => env[name]) || existsSync(`${env['HOME']}/.aws`)
+  const job = mayHaveKey ? readJob(note) : undefined
   if (!job?.ok || job.value.document.inherits !== 1) return own
   const secrets = [...own]
   for (const { kind, job: parent } of job.value.document.after ?? []) {
@@ -21,24 +26,30 @@ export async function withParentSecrets(
     const detail = context.client().call('GET /v1/jobs/:id', { id: parent })
     const url = (await detail.catch(() => undefined))?.uploads?.url
     if (url === undefined) continue
-    const secret = await secretFor(env, url, `parent-${parent}`)
-    const isKnown = secrets.some((one) => one.kind === 's3' && one.origin === secret?.origin)
-    if (secret && !isKnown) secrets.push(secret)
+    const origin = URL.parse(url)?.origin
+    if (secrets.some((one) => one.kind === 's3' && one.origin === origin)) continue
+    try {
+      const secret = await secretFor(env, url, `parent-${parent}`)
+      if (secret) secrets.push(secret)
+    } catch (error) {
+      // The home rejects the job if it no longer has the parent's key.
+      await context.terminal.err.write(`warning: ${printable(messageOf(error))}\n`)
+      break
+    }
   }
   return secrets
 }
 
-/** Returns undefined unless the URL is on the server that the AWS_* variables describe. */
+/** Returns undefined unless the URL is on the server of the AWS_* variables or the current profile. */
 async function secretFor(
   env: Context['terminal']['env'],
   url: string,
   name: string,
 ): Promise<Secret | undefined> {
-  const { isS3Url, s3Secret, s3SettingsOf } = await import('../../../node/data/s3.ts')
-  try {
-    const settings = s3SettingsOf(env)
-    return isS3Url(settings, url) ? s3Secret(settings, url, name) : undefined
-  } catch (error) {
-    throw usageFailure((error as Error).message)
-  }
+  const { s3RegionOf, s3Secret } = await import('../../../node/data/s3.ts')
+  const { s3SettingsOf, withProgramKey } = await import('../../../node/data/logins/s3-settings.ts')
+  const settings = s3SettingsOf(env)
+  const region = s3RegionOf(settings, url)
+  if (region === undefined) return undefined
+  return s3Secret(await withProgramKey({ ...settings, region }, env), url, name)
 }

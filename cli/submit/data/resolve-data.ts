@@ -4,47 +4,47 @@
 import { setMaxListeners } from 'node:events'
 import { isAbsolute, normalize, resolve } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
-import { DataError, type HttpClient } from '../../../node/data/interface.ts'
-import { resolveImage } from '../../../node/data/registry.ts'
+import { DataError } from '../../../node/data/interface.ts'
+import { resolveImage, type DocumentCache } from '../../../node/data/registry.ts'
+import { openRetries, type Retries } from '../../../node/data/retries.ts'
+import { recordingOrigins } from '../../../node/data/small-response.ts'
 import { inParallel } from '../../../node/system/parallel.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import { plural } from '../../../protocol/base/units.ts'
+import { formatDuration, plural } from '../../../protocol/base/units.ts'
 import type { DataEntry, Image } from '../../../protocol/rules/jobs/data/data-list.ts'
 import {
   datasetEntry,
   datasetImage,
   isRegistryImage,
   placedName,
-  registryImage,
 } from '../../../protocol/scripts/data-names.ts'
 import {
   datasetPrefix,
   hasQuery,
+  imageUrlOf,
   isS3Url,
+  readS3Pattern,
   splitReadOnly,
   taskPlaceholder,
+  urlsOf,
   withoutQuery,
   type UrlOption,
 } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
-import { bar, liveLine } from '../../base/progress.ts'
+import { bar, liveLine, type LiveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { openUser, type User } from '../../base/user-key.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import { orUsageFailure } from '../job-request.ts'
 import { statusOf } from '../local-paths.ts'
+import { readCacheFile, writeCacheFile } from '../share/file-hashes.ts'
 import type { ResolvedData } from './data-summary.ts'
 import { localMatches, splitPattern } from './each.ts'
 import { openLocalImage } from './local-image.ts'
-import {
-  checkEntries,
-  resolveOutTo,
-  resolveS3Pattern,
-  resolveUrl,
-  type PlacedSource,
-  type Resolver,
-} from './remote-inputs.ts'
+import { resolveImageUrl, resolveOutTo, resolveUrl } from './remote-inputs.ts'
+import { checkEntries, type PlacedSource, type Resolver } from './resolver.ts'
+import { resolveS3Pattern } from './s3-inputs.ts'
 
 export interface DataRequest {
   readonly options: JobOptions
@@ -54,6 +54,8 @@ export interface DataRequest {
   readonly script: string
   /** Returns the directory to which the paths of an option are relative. */
   directoryOf(option: 'inputs' | 'each' | 'image'): string
+  /** Returns the architectures that sites offer. */
+  readonly architectures?: () => Promise<readonly string[]>
 }
 
 interface Resolving extends Resolver {
@@ -65,9 +67,9 @@ interface Resolving extends Resolver {
 }
 
 const concurrentPins = 16
-const attemptsMax = 3
-const retryDelayMs = 250
-const retryWithinMs = 10_000
+const urlWarningsShown = 3
+/** Shorter waits are reported only once for each server. */
+const longWaitMs = 10_000
 
 /** @throws CommandFailure with the code `bad_source`, `bad_image`, `no_input` or `usage` */
 export async function resolveData(terminal: Terminal, request: DataRequest): Promise<ResolvedData> {
@@ -76,16 +78,20 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   const [origins, abort] = [new Set<string>(), new AbortController()]
   setMaxListeners(4 * concurrentPins, abort.signal)
   const client = openHttpClient({ environment: terminal.env })
+  const line = liveLine(terminal)
   let user: User | undefined
   const state: Resolving = {
     client: recordingOrigins(client, origins),
     signal: abort.signal,
     env: terminal.env,
-    line: liveLine(terminal),
+    line,
+    retries: submissionRetries(terminal, line),
     user: () => (user ??= openUser(terminal)),
     secrets: new Map(),
     origins,
     notes: new Set(queryWarnings(request)),
+    urlWarnings: new Set(),
+    s3Logins: new Map(),
     terminal,
     request,
     entries: [],
@@ -113,7 +119,7 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
       outTo,
       origins: [...origins],
       secrets: [...state.secrets.values()],
-      notes: [...state.notes],
+      notes: [...state.notes, ...firstWarnings(state.urlWarnings)],
     }
   } catch (error) {
     if (!(error instanceof DataError)) throw error
@@ -139,29 +145,38 @@ function checkOptions({ each, array, outTo, outputs, image, chunks = [] }: JobOp
   }
 }
 
-/** The host must allow every origin that a request passes through [DATA-7]. */
-function recordingOrigins(client: HttpClient, origins: Set<string>): HttpClient {
-  return {
-    async request(request) {
-      const response = await client.request(request)
-      for (const origin of response.redirectOrigins ?? []) origins.add(origin)
-      return response
+function submissionRetries(terminal: Terminal, line: LiveLine): Retries {
+  const reported = new Set<string>()
+  return openRetries({
+    delaysMs: [250, 500, 1_500],
+    attemptMsMax: 10_000,
+    sleep: (milliseconds, signal) => terminal.sleep(milliseconds, signal),
+    onWait(origin, waitMs) {
+      if (waitMs < longWaitMs && reported.has(origin)) return
+      reported.add(origin)
+      line.print(
+        `note: ${origin} limits requests; waiting ${formatDuration(Math.ceil(waitMs / 1000))}`,
+      )
     },
-    close: () => client.close(),
-  }
+  })
+}
+
+function firstWarnings(warnings: ReadonlySet<string>): string[] {
+  const texts = [...warnings].toSorted().slice(0, urlWarningsShown)
+  const more = warnings.size - texts.length
+  if (more > 0) texts.push(`the same applies to ${plural(more, 'more URL')}`)
+  return texts.map((text) => `warning: ${text}`)
 }
 
 function queryWarnings({ options, script }: DataRequest): string[] {
-  return [options.outTo, ...(options.inputs ?? []).map(({ source }) => source)].flatMap(
-    (option) => {
-      if (!option || !hasQuery(option.url)) return []
-      if (!script.includes(option.url.slice(option.url.indexOf('?')))) return []
-      return (
-        `warning: the query of ${withoutQuery(option.url)} is part of the script, which the sites ` +
-        'store and tasks can read; if it is a secret, specify the URL on the command line'
-      )
-    },
-  )
+  return urlsOf(options).flatMap((option) => {
+    if (!hasQuery(option.url)) return []
+    if (!script.includes(option.url.slice(option.url.indexOf('?')))) return []
+    return (
+      `warning: the query of ${withoutQuery(option.url)} is part of the script, which the sites ` +
+      'store and tasks can read; if it is a secret, specify the URL on the command line'
+    )
+  })
 }
 
 /** Returns the value of GRIDNODE_INPUT for each task. */
@@ -169,7 +184,7 @@ async function addEach(state: Resolving, option: string): Promise<string[]> {
   const { text, isReadOnly } = splitReadOnly(option)
   let paths: string[]
   if (isS3Url(text)) {
-    const matches = await resolveS3Pattern(state, text)
+    const matches = await resolveS3Pattern(state, orUsageFailure(readS3Pattern(text)))
     matches.forEach(({ sources }, task) => addSources(state, sources, task))
     paths = matches.map(({ path }) => path)
   } else {
@@ -264,7 +279,7 @@ async function pinAll(
       state.line.show(
         `checking sources  ${bar(done, inputs.length, 26)}  ${done} of ${inputs.length}`,
       )
-      pinned[at] = await resolveWithRetries(state, source!).catch((error: unknown) => {
+      pinned[at] = await resolveUrl(state, source!).catch((error: unknown) => {
         if (task !== undefined && error instanceof DataError && error.code === 'gone')
           return undefined
         // Slow requests must not delay the error; resolveData aborts them.
@@ -275,22 +290,6 @@ async function pinAll(
     }).then(resolve, reject)
   })
   return pinned
-}
-
-/** Retries quick, temporary failures, so that one of many requests does not fail the submission. */
-async function resolveWithRetries(state: Resolving, source: UrlOption): Promise<PlacedSource[]> {
-  const { terminal, signal } = state
-  const deadlineEpochMs = terminal.nowEpochMs() + retryWithinMs
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await resolveUrl(state, source)
-    } catch (error) {
-      const isTemporary = error instanceof DataError && error.code === 'unavailable'
-      if (!isTemporary || attempt === attemptsMax || terminal.nowEpochMs() > deadlineEpochMs)
-        throw error
-      await terminal.sleep(retryDelayMs * attempt, signal)
-    }
-  }
 }
 
 function requireNone(missing: readonly Expanded[]): void {
@@ -331,12 +330,16 @@ async function imageOf(
 ): Promise<Pick<ResolvedData, 'image' | 'localImage'> & { readonly listed?: Image }> {
   if (isRegistryImage(text)) {
     state.line.show(`resolving ${text}`, true)
-    const { origins, secret, notes, ...found } = await resolveImage(state, text)
+    const { architectures } = state.request
+    const access = { ...state, architectures, documents: documentCache(state.terminal) }
+    const { origins, secret, notes, ...found } = await resolveImage(access, text)
     for (const origin of origins) state.origins.add(origin)
     for (const note of notes) state.notes.add(`note: ${note}`)
     if (secret) state.secrets.set('registry', secret)
-    return registryImage(found)
+    return found
   }
+  const url = imageUrlOf(text)
+  if (url) return resolveImageUrl(state, url)
   const path = resolve(state.request.directoryOf('image'), text)
   if (text.startsWith(datasetPrefix) && !statusOf(path)) {
     return orUsageFailure(datasetImage(text), '--image: ')
@@ -347,5 +350,15 @@ async function imageOf(
     listed: { kind: 'file', format, offset },
     image: { name: text, archs, sizeBytes },
     localImage,
+  }
+}
+
+function documentCache(terminal: Terminal): DocumentCache {
+  return {
+    async read(url) {
+      const text = (await readCacheFile<{ readonly text?: unknown }>(terminal, url))?.text
+      return typeof text === 'string' ? text : undefined
+    },
+    write: (url, text) => writeCacheFile(terminal, url, { text }),
   }
 }

@@ -9,7 +9,7 @@ import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import {
   dataListPath,
   decodeDataList,
-  imageSources,
+  imageVariants,
   isDataPath,
   localImagePath,
   type DataEntry,
@@ -25,7 +25,6 @@ import {
   datasetEntry,
   datasetImage,
   isRegistryImage,
-  registryImage,
   secretNote,
   sourceName,
   splitUrl,
@@ -33,6 +32,7 @@ import {
 } from '../../../protocol/scripts/data-names.ts'
 import {
   datasetPrefix,
+  imageUrlOf,
   isS3Url,
   splitReadOnly,
   taskPlaceholder,
@@ -115,7 +115,7 @@ export async function resolveDraftData(
   const { list: imageList, image: shownImage } = image.value ?? earlier ?? {}
   const keepsOrigins =
     others.some(({ kind }) => kind === 'source') ||
-    (!image.value && imageList?.image?.kind === 'registry')
+    (!image.value && imageVariants(imageList?.image).length > 0)
   const origins = [
     ...all,
     ...(image.value ? [image.value] : []),
@@ -166,8 +166,8 @@ async function inputOf(lookups: Lookups, { path, name, source }: InputOption): R
   const pinned = await lookups.pin({ ...source, url, requestUrl: url + search })
   if (!pinned.ok) return bad(pinned.refusal.text)
   const entry = { kind: 'source', path: placed.value, ...pinned.value.source } as const
-  const { origins } = pinned.value
-  if (search === '') return ok({ entry, origins })
+  const { origins, warning } = pinned.value
+  if (search === '') return ok({ entry, origins, ...(warning && { note: warning }) })
   // [DATA-8] A query may grant access, so it is not part of the list.
   const variant = sha256Hex(variantSalt, url + search).slice(0, 32)
   const secret = {
@@ -176,7 +176,7 @@ async function inputOf(lookups: Lookups, { path, name, source }: InputOption): R
     origin,
     query: search.slice(1),
   } as const
-  const note = secretNote('the query of a URL', origin)
+  const note = [warning, secretNote('the query of a URL', origin)].filter(Boolean).join('; ')
   const listed = entry.sha256 ? url : withVariant(url, variant)
   return ok({ entry: { ...entry, url: listed, secret: secret.name }, origins, secret, note })
 }
@@ -211,10 +211,20 @@ function pinAgain(
 }
 
 async function imageOf(lookups: Lookups, text: string): Resolved<ListedData> {
-  if (isRegistryImage(text)) {
-    const found = await lookups.image(text)
-    if (!found.ok) return refuse({ option: 'image', text: found.refusal.text })
-    return ok(imageData(registryImage(found.value), found.value.origins))
+  const dataOf = (found: Awaited<ReturnType<Lookups['image']>>) =>
+    found.ok
+      ? ok(imageData(found.value, found.value.origins))
+      : refuse({ option: 'image' as const, text: found.refusal.text })
+  if (isRegistryImage(text)) return dataOf(await lookups.image(text))
+  const file = imageUrlOf(text)
+  if (file) {
+    const split = splitUrl(file.url)
+    if (!split.ok) return refuse({ option: 'image', text: split.refusal })
+    const { url, search } = split.value
+    if (isS3Url(file.url) || file.token !== undefined || search !== '') {
+      return needsCommand('image', 'an image in S3, or with a token or query,', 'your credentials')
+    }
+    return dataOf(await lookups.imageFile({ ...file, url }))
   }
   if (!text.startsWith(datasetPrefix))
     return needsCommand('image', `the image ${text}`, 'your files')
@@ -243,7 +253,7 @@ export async function storedData(
   const decoded = await joinChunks(chunks, file.chunks, tree).then(decodeDataList, () => undefined)
   if (!decoded?.ok) return refuse('gone')
   const list = decoded.value
-  const platforms = (data.image?.archs ?? []).map((arch) => imageSources(list.image, arch))
+  const platforms = imageVariants(list.image)
   // The secrets of a job are deleted when it finishes [DATA-8].
   if ([...list.entries, ...platforms.flat()].some((one) => 'secret' in one))
     return refuse('needs_command')

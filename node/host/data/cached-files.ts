@@ -8,6 +8,7 @@ import type { Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { download } from '../../data/download.ts'
 import { DataError, type CacheRequest, type TicketSource } from '../../data/interface.ts'
+import { openRetries } from '../../data/retries.ts'
 import { assembleFile } from '../../staging/assemble-file.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Staging } from './staging.ts'
@@ -55,6 +56,13 @@ export function openCachedFiles(staging: Staging): CachedFiles {
     return pending
   }
   const { client, counters } = data
+  let waits = 0
+  const retries = openRetries({
+    onWait(_, waitMs) {
+      waits += waitMs > 0 ? 1 : -1
+      transfers.setThrottled(waits > 0)
+    },
+  })
   return {
     source: (source, ticket) =>
       pendingOf('urls', {
@@ -67,7 +75,7 @@ export function openCachedFiles(staging: Staging): CachedFiles {
         // A secret that the server rejects says nothing about another secret.
         fillKey: source.secret ? `${source.url} ${document.nonce} ${source.secret}` : source.url,
         fill: (path, stop, onBytes) =>
-          download({ client, counters, source, path, ticket, signal: stop, onBytes }),
+          download({ client, counters, retries, source, path, ticket, signal: stop, onBytes }),
       }),
     local(file) {
       const { executable, sizeBytes, chunks } = file

@@ -54,6 +54,10 @@ async function inputOf(
 ): Promise<ImageRequest['input']> {
   const { site, files, data, tranche } = staging
   const asFailedSource = (error: unknown): never => failSource(staging, error)
+  const remote: CachedFiles['source'] = (source, ticket) => {
+    const file = files.source(source, ticket)
+    return { ...file, fetch: () => file.fetch().catch(asFailedSource) }
+  }
   if (image.kind === 'dataset') {
     const access = { datasets: data.config().datasets, site, home: tranche.home }
     const { path } = await resolveDataset(access, image).catch(asFailedSource)
@@ -65,13 +69,16 @@ async function inputOf(
     const [file] = imageFiles(staging, [files.local(found)])
     return { kind: 'file', file: file!, offset: image.offset }
   }
+  if (image.kind === 'url') {
+    const { tickets } = data
+    const ticket = tickets[image.file.media_type ? 'forBlob' : 'forSource'](tranche, image.file)
+    const [file] = imageFiles(staging, [remote(image.file, ticket)])
+    return { kind: 'file', file: file!, offset: image.offset }
+  }
   const platform = image.platforms.find(({ arch }) => arch === data.architecture())
   if (!platform) throw invalidList(`the image has no variant for ${data.architecture()}`)
   const blobs = [platform.config, ...platform.layers]
-  const pending = blobs.map((blob) => {
-    const file = files.source(blob, data.tickets.forBlob(tranche, blob))
-    return { ...file, fetch: () => file.fetch().catch(asFailedSource) }
-  })
+  const pending = blobs.map((blob) => remote(blob, data.tickets.forBlob(tranche, blob)))
   const [config, ...layers] = imageFiles(staging, pending).map((file, at) => ({
     ...file,
     sha256: blobs[at]!.sha256,

@@ -33,7 +33,9 @@ export async function stageRoots(
   const { roots } = document
   if (!roots) return {}
   const covering = rootPaths(roots).find((path) => isInside(data.jobsDirectory, path))
-  if (covering !== undefined) throw refused(`${quoted(covering)} contains this site's job files`)
+  // In an image, a root covers nothing of the host.
+  if (covering !== undefined && !staging.document.data?.image)
+    throw refused(`${quoted(covering)} contains this site's job files`)
   if (roots.in_place.length > 0 && tranche.home !== site) throw refused('in_place at another site')
   const archives = new Map(submitted.files.map((file) => [file.path, file]))
   const layers: TaskMount[] = []

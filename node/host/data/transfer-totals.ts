@@ -16,6 +16,7 @@ export interface TransferTotals {
   /** Receives the progress of the fetches into the chunk store, which run one at a time. */
   readonly onTreeProgress: (progress: TransferProgress) => void
   setUnpacking(isUnpacking: boolean): void
+  setThrottled(isThrottled: boolean): void
 }
 
 export function openTransferTotals(progress: StagingProgress): TransferTotals {
@@ -47,5 +48,6 @@ export function openTransferTotals(progress: StagingProgress): TransferTotals {
       tree.transfer.onBytes(bytesDone)
     },
     setUnpacking: (isUnpacking) => progress.setUnpacking(isUnpacking),
+    setThrottled: (isThrottled) => progress.setThrottled(isThrottled),
   }
 }

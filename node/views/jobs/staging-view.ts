@@ -27,6 +27,7 @@ export function transfersOf(tables: Tables, job: JobId): TransferRow[] {
         bytesDone,
         bytesTotal,
         ...(isUnpacking && { unpacking: true }),
+        ...(staged.throttled && from === 'urls' && { throttled: true }),
       })
       rows.set(key, { site: tranche.host, from, ...sum })
     }
@@ -39,5 +40,6 @@ function added(one: StagingRow, other: StagingRow): StagingRow {
     bytesDone: one.bytesDone + other.bytesDone,
     bytesTotal: one.bytesTotal + other.bytesTotal,
     ...((one.unpacking ?? other.unpacking) && { unpacking: true }),
+    ...((one.throttled ?? other.throttled) && { throttled: true }),
   }
 }

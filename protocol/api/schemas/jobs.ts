@@ -59,6 +59,7 @@ const summaryFields = {
         bytesDone: integer(),
         bytesTotal: integer(),
         unpacking: flag('A host is unpacking an image or a layer.'),
+        throttled: flag("A host is waiting for a server's rate limit."),
       },
       'Progress of the hosts that are fetching inputs, summed over the hosts.',
     ),
@@ -183,6 +184,7 @@ const transferRow = named(
     bytesDone: integer(),
     bytesTotal: integer(),
     unpacking: flag('The site is unpacking an image or a layer.'),
+    throttled: flag("The site is waiting for a server's rate limit."),
   }),
 )
 

@@ -23,6 +23,8 @@ export const offeredDataShape = openRecord({
   gpu_images: optional(integer({ min: 0, max: 1 })),
   /** [IMAGE-6] 1 if the nodes pull images themselves, so that only public ones can be used. */
   pulls_images: optional(integer({ min: 0, max: 1 })),
+  /** [IMAGE-7] 1 if the site can fetch an image file from a URL. */
+  url_images: optional(integer({ min: 0, max: 1 })),
 })
 type OfferedData = Shaped<typeof offeredDataShape>
 
@@ -67,6 +69,7 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
     cache_bytes: capacity.cacheBytesMax,
     ...(capacity.images === 'gpu' && { gpu_images: 1 }),
     ...(capacity.pullsImages && { pulls_images: 1 }),
+    ...(capacity.images !== 'none' && !capacity.pullsImages && { url_images: 1 }),
   }
 }
 

@@ -15,6 +15,10 @@ export interface UrlOption {
   readonly bytes?: { readonly first: number; readonly last: number }
   /** The name of the environment variable that contains a bearer token. */
   readonly token?: string
+  /** For S3: the profile in `~/.aws` that provides the endpoint, region and key. */
+  readonly profile?: string
+  /** For S3: accepts the charges of a Requester Pays bucket. */
+  readonly payer?: 'requester'
 }
 
 export interface DatasetReference {
@@ -48,7 +52,7 @@ export function withoutQuery(url: string): string {
   return hasQuery(url) ? `${url.slice(0, url.indexOf('?'))}?...` : url
 }
 
-/** Parses `URL[,name=PATH][,sha256=HEX][,bytes=A-B][,token=VARIABLE]`. */
+/** Parses `URL[,name=PATH][,sha256=HEX][,bytes=A-B][,token=VARIABLE]`, and the keys for S3. */
 export function readSource(text: string): Outcome<UrlOption, string> {
   const read = readUrl(text)
   if (!read.ok) return read
@@ -85,9 +89,10 @@ export function readOutTo(text: string): Outcome<UrlOption, string> {
  */
 function readUrl(text: string): Outcome<UrlOption, string> {
   const values = new Map<UrlKey, string>()
+  const keys = isS3Url(text) ? [...urlKeys, ...s3Keys] : urlKeys
   let url = text
   for (;;) {
-    const at = Math.max(...urlKeys.map((key) => url.lastIndexOf(`,${key}=`)))
+    const at = Math.max(...keys.map((key) => url.lastIndexOf(`,${key}=`)))
     if (at < 0) break
     const equals = url.indexOf('=', at)
     const [key, value] = [url.slice(at + 1, equals) as UrlKey, url.slice(equals + 1)]
@@ -110,11 +115,16 @@ function readUrl(text: string): Outcome<UrlOption, string> {
     return refuse('the name of an environment variable after token=')
   }
   if (token !== undefined && isS3Url(url)) {
-    return refuse('no token for S3, which uses AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
+    return refuse('no token for S3, which uses the AWS_* variables or ,profile=NAME')
   }
   if (token !== undefined && hasQuery(url)) return refuse('a token or a query, but not both')
+  const [profile, payer] = s3Keys.map((key) => values.get(key))
+  if (profile !== undefined && !/^[^,\p{Cc}]{1,256}$/u.test(profile)) return refuse('profile=NAME')
+  if (payer !== undefined && payer !== 'requester') return refuse('payer=requester')
   return ok({
     url,
+    ...(profile !== undefined && { profile }),
+    ...(payer !== undefined && { payer }),
     ...(name !== undefined && { name }),
     ...(sha256 !== undefined && { sha256: sha256.toLowerCase() as Hash }),
     ...(bytes !== undefined && { bytes: { first: Number(first), last: Number(last) } }),
@@ -123,6 +133,7 @@ function readUrl(text: string): Outcome<UrlOption, string> {
 }
 
 const urlKeys: readonly UrlKey[] = ['name', 'sha256', 'bytes', 'token']
+const s3Keys: readonly UrlKey[] = ['profile', 'payer']
 
 function urlError(url: string): string | undefined {
   const [, scheme, authority = ''] = /^(https?|s3):\/\/([^/?#]+)/.exec(url) ?? []
@@ -147,14 +158,52 @@ export function readDataset(text: string): Outcome<DatasetReference, string> {
 
 /** Validates the value of `--image`, except for the syntax of a registry reference. */
 export function readImage(text: string): Outcome<string, string> {
-  const isValid = text !== '' && (!isUrl(text) || /^docker:\/\/./.test(text))
+  if (/^(https?|s3):\/\//.test(text)) {
+    const read = readUrl(text)
+    if (!read.ok) return read
+    const { url, name, bytes } = read.value
+    const isFile = name === undefined && !bytes && !url.includes(taskPlaceholder)
+    return isFile
+      ? ok(text)
+      : refuse(`the URL of one image, without name, bytes or ${taskPlaceholder}`)
+  }
+  const isValid = text !== '' && (!isUrl(text) || /^(docker|oras):\/\/./.test(text))
   return isValid
     ? ok(text)
-    : refuse('docker://REFERENCE, a .sif or .sqsh file, a directory or data:NAME/PATH')
+    : refuse(
+        'docker://REFERENCE, oras://REFERENCE, a .sif or .sqsh file or its URL, a directory or data:NAME/PATH',
+      )
+}
+
+/** Returns the URL in a value of `--image` that names a file on a server. */
+export function imageUrlOf(image: string | undefined): UrlOption | undefined {
+  const read = readUrl(image ?? '')
+  return read.ok ? read.value : undefined
+}
+
+/** Returns the URLs of a job that may have a token or a query. */
+export function urlsOf(options: {
+  readonly inputs?: readonly { readonly source?: UrlOption }[]
+  readonly outTo?: UrlOption
+  readonly image?: string
+}): UrlOption[] {
+  const { inputs = [], outTo, image } = options
+  return [...inputs.map(({ source }) => source), outTo, imageUrlOf(image)].filter(
+    (url) => url !== undefined,
+  )
+}
+
+/** Parses `s3://BUCKET/PATTERN[,profile=NAME][,payer=requester]`. */
+export function readS3Pattern(text: string): Outcome<UrlOption, string> {
+  const read = readUrl(text)
+  if (!read.ok || urlKeys.every((key) => read.value[key] === undefined)) return read
+  return refuse('only ,profile=NAME and ,payer=requester after a pattern')
 }
 
 /** Validates the value of `--each`. */
 export function readEach(text: string): Outcome<string, string> {
+  const pattern = isS3Url(text) ? readS3Pattern(splitReadOnly(text).text) : undefined
+  if (pattern?.ok === false) return pattern
   const isValid = text !== '' && (!isUrl(text) || /^s3:\/\/[^/*?]+\/./.test(text))
   return isValid ? ok(text) : refuse("a pattern such as 'run7/*.fq' or 's3://BUCKET/run7/*.fq'")
 }

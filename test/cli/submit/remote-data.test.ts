@@ -4,6 +4,8 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { resolveDraftData } from '../../../node/api/submit/draft-data.ts'
+import { sourceLookups } from '../../../node/data/lookups.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { localImagePath, type DataEntry } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { assert, suite } from '../../harness.ts'
@@ -70,12 +72,18 @@ remote('[DATA-1] pins the content of an input URL by its ETag, date or checksum'
   assert.equal([document.data?.common_bytes, document.data?.source_bytes], [51, 51])
   assert.match(out, /^1 task; 51 B of inputs\njob \w+ submitted: .*\n$/)
 
+  const unreported = { generated: 'abc', 'stream/z': '0123456789', 'stream/z,bytes=0-1': '01' }
+  for (const [url, text] of Object.entries(unreported)) {
+    const [source] = sourcesOf((await at.submit(`--in=${web.origin}/${url}`)).list.entries)
+    assert.equal([source?.size_bytes, source?.sha256], [text.length, hashOf(text)])
+  }
+
   const errors = {
     missing: '/missing: 404 Not Found. Nothing was submitted.',
     'ref.fa=x': '404 Not Found (the options of a URL are ,name=',
     busy: '/busy: 503 Service Unavailable.',
-    generated: '/generated does not report its version; add ,sha256=HEX',
-    'stream/z': 'does not report its size',
+    [`stream/z,sha256=${hashOf('x')}`]: 'has the SHA-256',
+    'stream/z,bytes=0-10': 'has 10 bytes, so bytes=0-10 exceeds it',
     [`ref.fa,sha256=${hashOf('x')}`]: `has the SHA-256 ${hashOf('0123456789')}, not ${hashOf('x')}`,
     'ref.fa,bytes=5-10': 'has 10 bytes, so bytes=5-10 exceeds it',
     'ref.fa,bytes=50-60': 'has 10 bytes, so bytes=50-60 exceeds it',
@@ -210,6 +218,28 @@ remote(
       'nothing matches s3://lab/run7/*.bam',
     )
     assert.match(await at.error('--in=s3://lab/none/'), 'contains no objects')
+    assert.equal((await at.submit('--each=s3://lab/run*/?.fq')).list.each, [
+      'run7/B.fq',
+      'run7/b.fq',
+      'run7/d.fq',
+      'run70/c.fq',
+    ])
+    assert.equal((await at.submit('--in=s3://lab/run70')).list.entries[0]?.path, 'run70/c.fq')
+
+    const secure = await startFileServer(ctx, { tls: true })
+    writeFiles(secure.root, { 'archive/ref.fa': 'ACGT' })
+    const endpoint = `endpoint_url = ${secure.origin}\n`
+    writeFiles(at.env.HOME, {
+      '.aws/config': `[profile plain]\n${endpoint}[profile own]\n${endpoint}ca_bundle = ${secure.certificate}`,
+    })
+    const input = '--in=s3://archive/ref.fa,profile='
+    const both = await at.submit(`${input}own`, '--out=x', '--out-to=s3://lab/out/')
+    assert.equal(both.document.data?.origins, [s3.origin, secure.origin])
+    assert.equal(
+      both.secrets.map(({ origin }) => origin),
+      [s3.origin],
+    )
+    assert.match(await at.error(`${input}plain`), 'cannot verify the TLS certificate')
     const wrong = await dataBench(ctx, { ...s3.env, AWS_SECRET_ACCESS_KEY: 'wrong' })
     assert.match(
       await wrong.error('--in=s3://lab/run7/b.fq'),
@@ -271,6 +301,21 @@ remote(
     assert.equal(document.data?.image, { name: 'x.sif', archs: ['aarch64'], unpullable: 'file' })
     assert.ok(list.image?.kind === 'file' && list.image.format === 'sif')
     assert.ok(readFileSync(sif).subarray(list.image.offset).equals(bytes))
+
+    const web = await startFileServer(ctx, { directives: ['max_ranges 0;'] })
+    writeFiles(web.root, { 'x.sif': readFileSync(sif), 'x.def': 'Bootstrap: docker' })
+    const served = await at.submit(`--image=${web.origin}/x.sif?sig=hidden`)
+    assert.equal(served.document.data?.image, {
+      name: `${web.origin}/x.sif`,
+      archs: ['aarch64'],
+      unpullable: 'url',
+    })
+    assert.ok(!(served.job + served.out + JSON.stringify(served.list)).includes('hidden'))
+    assert.match(await at.error(`--image=${web.origin}/x.def`), 'is neither a SIF nor a SquashFS')
+    const lookups = sourceLookups(() => ({ from: [web.origin], never: [] }))('ada')
+    const draft = await resolveDraftData(lookups, { image: `${web.origin}/x.sif` }, undefined)
+    assert.equal(draft.ok && draft.value?.image?.archs, ['aarch64'])
+
     writeFileSync(sif, readFileSync(sif).subarray(0, 100_000))
     assert.match(await at.error('--image=x.sif'), 'is truncated')
   },

@@ -54,6 +54,21 @@ async function fetchedBytes(): Promise<number> {
   return (await host.client.get<DaemonInfo>('/v1/info')).counters['data_bytes_fetched'] ?? 0
 }
 
+t('[DATA-15] a host waits for a rate limit, and status shows the wait', async (ctx) => {
+  const content = contentOf('limited', 2 * mebibyte)
+  let isLimited = true
+  handle = (request, response) =>
+    isLimited && !request.headers.range
+      ? response.writeHead(429, { 'retry-after': '2' }).end()
+      : response.end(startRange(request, response, content))
+  const [job, as] = [await submit(ctx, content), { user: 'ann', folder: ctx.tmp() }]
+  await eventually(async () =>
+    /rate\s+limit/.test((await gridnodeAs(home, ['status', job], as)).out),
+  )
+  isLimited = false
+  assert.equal((await ended(home, job)).state, 'done')
+})
+
 /** Sends half of each of the first four ranges, and then calls `interrupt` with the connection. */
 function serveHalves(content: Buffer, interrupt: (socket: { end(): void }) => void): () => number {
   let [sent, halves] = [0, 0]

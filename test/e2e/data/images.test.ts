@@ -2,7 +2,7 @@
 // a batch script and the web console [IMAGE-1] [IMAGE-2] [IMAGE-3] [IMAGE-5].
 // full suite only
 
-import { writeFileSync } from 'node:fs'
+import { copyFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { assert, eventually, suite } from '../../harness.ts'
 import { drop, openChromium } from '../../node/console/rig/browser.ts'
@@ -78,17 +78,31 @@ t(
   },
 )
 
-t('a job can use a directory, a SIF file or a data set as its image', async (ctx) => {
-  const root = busyboxRoot(ctx, { version: 'local\n' })
-  const [definition, sif] = [`${root}.def`, `${root}.sif`]
-  writeFileSync(definition, `Bootstrap: localimage\nFrom: ${root}\n%environment\nexport OWN=sif\n`)
-  runProgram(ctx, 'apptainer', ['-s', 'build', '--disable-cache', sif, definition])
-  const jobs = []
-  for (const image of [root, sif, 'data:images/root']) {
-    jobs.push(await submit(`${printVersion}echo "$OWN"\n`, ['--image', image]))
-  }
-  assert.equal(await Promise.all(jobs.map(outputOf)), ['local\n\n', 'local\nsif\n', 'data set\n\n'])
-})
+t(
+  '[IMAGE-7] a job can use a directory, a local or remote SIF file, or a data set as its image',
+  async (ctx) => {
+    const root = busyboxRoot(ctx, { version: 'local\n' })
+    const [definition, sif] = [`${root}.def`, `${root}.sif`]
+    writeFileSync(
+      definition,
+      `Bootstrap: localimage\nFrom: ${root}\n%environment\nexport OWN=sif\n`,
+    )
+    runProgram(ctx, 'apptainer', ['-s', 'build', '--disable-cache', sif, definition])
+    copyFileSync(sif, join(server.root, 'tool.sif'))
+    const pushed = `oras://${registry.host}/lab/sif:1`
+    runProgram(ctx, 'apptainer', ['-s', 'push', '--no-https', sif, pushed])
+    const sifs = [sif, `${server.origin}/tool.sif?version=1`, pushed]
+    const jobs = []
+    for (const image of [root, ...sifs, 'data:images/root']) {
+      jobs.push(await submit(`${printVersion}echo "$OWN"\n`, ['--image', image]))
+    }
+    assert.equal(await Promise.all(jobs.map(outputOf)), [
+      'local\n\n',
+      ...sifs.map(() => 'local\nsif\n'),
+      'data set\n\n',
+    ])
+  },
+)
 
 t('a batch script has its Slurm variables and srun in an image with only BusyBox', async (ctx) => {
   const root = busyboxRoot(ctx, { version: 'step\n' })

@@ -14,9 +14,9 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
-import { presign, s3Secret, s3SettingsOf } from '../../../node/data/s3.ts'
-import { uploadFile } from '../../../node/data/upload.ts'
-import { operationOf } from '../../../node/home/ticket-service.ts'
+import { s3SettingsOf } from '../../../node/data/logins/s3-settings.ts'
+import { presign, s3Secret } from '../../../node/data/s3.ts'
+import { operationOf, uploadFile } from '../../../node/data/upload.ts'
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import { encodePath } from '../../../protocol/rules/jobs/data/tickets.ts'
 import { assert, eventually, suite } from '../../harness.ts'
@@ -96,6 +96,7 @@ async function outputOf(job: string, task = 0): Promise<string> {
 function leaks(sites: readonly Site[] = federation.sites): string[] {
   const secrets = [
     s3.env['AWS_SECRET_ACCESS_KEY']!,
+    tokens.identityToken,
     'X-Amz-Signature',
     bearer,
     signature,
@@ -213,6 +214,27 @@ t('public and private images come from a registry with a token service', async (
   await assertLeaks([])
 })
 
+t('a job uses an identity token for its image and an AWS profile for its input', async (ctx) => {
+  const [DOCKER_CONFIG, AWS_CONFIG_FILE] = [ctx.tmp(), join(ctx.tmp(), 'config')]
+  const auths = { [registry.host]: { identitytoken: tokens.identityToken } }
+  writeFileSync(join(DOCKER_CONFIG, 'config.json'), JSON.stringify({ auths }))
+  const keys = Object.entries(s3.env).map((pair) => pair.join(' = '))
+  writeFileSync(
+    AWS_CONFIG_FILE,
+    ['[profile lab]', `endpoint_url = ${s3.origin}`, ...keys].join('\n'),
+  )
+  await s3.request('PUT', 'lab/samples/s1/reads.fq', 'ACGT')
+  const options = [
+    '--sites=b.example',
+    `--image=${registry.push(busyboxRoot(ctx), 'private/identity:1')}`,
+    '--each=s3://lab/samples/*/reads.fq,profile=lab,payer=requester',
+  ]
+  const env = { DOCKER_CONFIG, AWS_CONFIG_FILE, AWS_SECRET_ACCESS_KEY: 'wrong' }
+  const job = await submit('echo $GRIDNODE_INPUT; cat $GRIDNODE_INPUT', options, env)
+  assert.equal(await outputOf(job), 's1/reads.fq\nACGT')
+  await assertLeaks([])
+})
+
 /** Returns the size of all chunks that have passed through the home. */
 function spoolBytes(): number {
   return readdirSync(join(home.directory, 'chunks'), { recursive: true, withFileTypes: true })
@@ -307,13 +329,14 @@ t(
     const upload = (readableBytes: number): Promise<void> =>
       uploadFile({
         client,
+        origin: s3.origin,
         sizeBytes: content.length,
         async *read({ offset, sizeBytes }) {
           if (offset >= readableBytes) throw new Error('unreadable')
           yield content.subarray(offset, offset + sizeBytes)
         },
         ticketFor: (operation) => async () => {
-          const request = { ...operationOf({ task: 0, path: 'parts', ...operation })!, url }
+          const request = { ...operationOf(operation)!, url }
           return { url: presign(secret, request, Date.now()), headers: {} }
         },
         limits: { singleBytesMax: partBytes, partBytesMin: partBytes, retryMs: 10 },

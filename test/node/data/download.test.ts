@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { download, sourceErrorText, type DownloadOptions } from '../../../node/data/download.ts'
 import type { DataError } from '../../../node/data/interface.ts'
+import { openRetries } from '../../../node/data/retries.ts'
 import { sha256, sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -29,7 +30,14 @@ async function serve(ctx: Context, content: Buffer, handle?: Handler) {
   const path = join(ctx.tmp(), 'content')
   const fetch = async (pins: Partial<Source> = {}, more: Partial<DownloadOptions> = {}) => {
     const source = { url: `${server.origin}/f`, size_bytes: content.length, etag: '"1"', ...pins }
-    await download({ client, source, path, signal: ctx.signal, retryDelaysMs: [1, 1], ...more })
+    await download({
+      client,
+      source,
+      path,
+      signal: ctx.signal,
+      retries: openRetries({ delaysMs: [1, 1] }),
+      ...more,
+    })
     return readFileSync(path)
   }
   const ranges = () => server.requests.map(({ headers }) => headers.range)
@@ -47,6 +55,24 @@ t('a large file arrives over four concurrent connections', async (ctx) => {
   const result = await fetch({ sha256: sha256Hex(large) }, { onBytes: (bytes) => (done = bytes) })
   assert.ok(result.equals(large))
   assert.equal([done, readdirSync(dirname(path))], [large.length, ['content']])
+})
+
+t('[DATA-15] refused connections leave their ranges to the one that works', async (ctx) => {
+  for (const status of [503, 403, 'reset'] as const) {
+    let finishFirst = (): void => {}
+    const { fetch, requests } = await serve(ctx, large, (request, response, index) => {
+      if (index === 0) {
+        const part = startRange(request, response, large)
+        response.flushHeaders()
+        finishFirst = () => response.end(part)
+      } else if (index > 3) response.end(startRange(request, response, large))
+      else if (status === 'reset') request.socket.destroy()
+      else response.writeHead(status, { connection: 'close' }).end()
+      if (index === 3) finishFirst()
+    })
+    assert.ok((await fetch({}, { retries: openRetries({ delaysMs: [] }) })).equals(large))
+    assert.equal(requests.length, 7)
+  }
 })
 
 t("an interrupted transfer resumes, and at most 110% of the file's size is sent", async (ctx) => {
@@ -71,7 +97,8 @@ t(
       else response.write(part.subarray(0, mebibyte), () => request.socket.end())
     })
     const pins = { sha256: sha256Hex(medium) }
-    const interrupt = () => assert.rejects(fetch(pins, { retryDelaysMs: [] }), /interrupted/)
+    const interrupt = () =>
+      assert.rejects(fetch(pins, { retries: openRetries({ delaysMs: [] }) }), /interrupted/)
     await interrupt()
     await fetch(pins)
     assert.match(ranges()[1] ?? '', /^bytes=[1-9]/)
@@ -123,7 +150,7 @@ t(
     const error = await assert.rejects(fetch({ etag: '"0"' }), /has changed/)
     assert.equal(
       sourceErrorText(error as DataError, { path: 'ref.fa', site: 'b.example' }),
-      'ref.fa has changed since the job was submitted; submit it again',
+      'ref.fa has changed since the job was submitted; submit it again, with ,sha256=HEX if the URL is served by several mirrors',
     )
     await assert.rejects(fetch({ size_bytes: 999 }), /has changed/)
     await assert.rejects(fetch({ size_bytes: 0 }), /has changed/)

@@ -5,9 +5,14 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { openHttpClient } from '../../../node/data/client.ts'
 import type { HttpClient } from '../../../node/data/interface.ts'
-import { findLogin } from '../../../node/data/registry-login.ts'
+import { findLogin } from '../../../node/data/logins/registry-login.ts'
 import { parseChallenge, revealsPassword } from '../../../node/data/registry-token.ts'
-import { parseImageReference, resolveImage } from '../../../node/data/registry.ts'
+import {
+  parseImageReference,
+  resolveImage,
+  type ResolvedImage,
+} from '../../../node/data/registry.ts'
+import { openRetries } from '../../../node/data/retries.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 import { startRegistry, type Registry } from '../../real/data/registry.ts'
@@ -33,8 +38,15 @@ t.before(async (ctx) => {
   registry.push(root, 'lab/tool:1')
 })
 
-const resolve = (name: string, env = {}) =>
-  resolveImage({ client, env, signal }, `docker://${registry.host}/${name}`)
+function withLayers({ listed, ...rest }: ResolvedImage) {
+  assert.ok(listed.kind === 'registry')
+  return { ...rest, image: listed }
+}
+
+const resolve = (name: string, env = {}, more = {}) =>
+  resolveImage({ client, env, signal, ...more }, `docker://${registry.host}/${name}`).then(
+    withLayers,
+  )
 const failure = (promise: Promise<unknown>): Promise<string> =>
   promise.then(
     () => 'no error',
@@ -73,6 +85,56 @@ t(
     assert.equal([origins, notes], [[registry.origin], []])
     assert.equal(secret?.kind === 'registry' && secret.realm, `${tokens.origin}/token`)
     assert.equal(image.platforms[0]!.layers[0]!.secret, secret?.name)
+  },
+)
+
+/** Responds 429 to the requests for a manifest that `isLimited` selects. */
+function limiting(isLimited: (method: string, user: string | undefined) => boolean): HttpClient {
+  return {
+    close() {},
+    async request(request) {
+      const { url, method = 'GET', secretHeaders = {} } = request
+      const issued = tokens.issued.find(({ token }) =>
+        secretHeaders['authorization']?.endsWith(token),
+      )
+      if (!url.includes('/manifests/') || !isLimited(method, issued?.user))
+        return client.request(request)
+      return { status: 429, headers: { 'retry-after': '60' }, body: Readable.from([]) }
+    },
+  }
+}
+
+t('a cached manifest is not pulled again unless it is corrupt, and grants no access', async () => {
+  const texts = new Map<string, string>()
+  const documents = { read: texts.get.bind(texts), write: texts.set.bind(texts) }
+  const { image } = await resolve('lab/tool:1', loginEnv, { documents })
+  const withoutPulls = { documents, client: limiting((method) => method === 'GET') }
+  for (const name of ['lab/tool:1', `lab/tool@sha256:${image.digest}`]) {
+    assert.equal((await resolve(name, loginEnv, withoutPulls)).image, image)
+    assert.match(await failure(resolve(name, {}, withoutPulls)), 'needs a login')
+  }
+  for (const url of texts.keys()) texts.set(url, '{}')
+  assert.equal((await resolve('lab/tool:1', loginEnv, { documents })).image, image)
+})
+
+t(
+  '[DATA-15] a pull limit leads to a login or a wait, and a public image stays public',
+  async () => {
+    let waits = 0
+    const limited = {
+      client: limiting((_, user) => !user && waits === 0),
+      retries: openRetries({ sleep: async () => void waits++ }),
+    }
+    for (const name of ['public/tool:1', 'lab/tool:1']) {
+      assert.equal(
+        [await resolve(name, loginEnv, limited), waits],
+        [await resolve(name, loginEnv), 0],
+      )
+    }
+    const wrong = { ...loginEnv, APPTAINER_DOCKER_PASSWORD: 'wrong' }
+    const { secret, notes } = await resolve('public/tool:1', wrong, limited)
+    assert.equal([secret, waits], [undefined, 1])
+    assert.match(notes.join(), 'rejects the login of ada')
   },
 )
 
@@ -127,8 +189,11 @@ t('a multi-platform image yields one verified manifest for each Linux architectu
       redirectOrigins: url.includes('/blobs/') ? ['https://blobs.example'] : [],
     }),
   })
-  const from = (content: string) =>
-    resolveImage({ client: serving(content), env: {}, signal }, 'docker://i.example/a:1')
+  const from = (content: string, offered: string[] = []) =>
+    resolveImage(
+      { client: serving(content), env: {}, signal, architectures: async () => offered },
+      'docker://i.example/a:1',
+    ).then(withLayers)
   const { image, origins } = await from(manifest)
   assert.equal(
     image.platforms.map(({ arch }) => arch),
@@ -136,9 +201,14 @@ t('a multi-platform image yields one verified manifest for each Linux architectu
   )
   assert.equal(origins, ['https://i.example', 'https://blobs.example'])
   assert.match(await failure(from(`${manifest} `)), /does not match sha256:/)
+  const archsFor = async (...offered: string[]) =>
+    (await from(manifest, offered)).image.platforms.map(({ arch }) => arch)
+  assert.equal(await archsFor('aarch64', 's390x'), ['aarch64'])
+  assert.equal(await archsFor('s390x'), ['x86_64', 'aarch64'])
+  assert.match(await failure(from('{"schemaVersion":1,"fsLayers":[]}')), 'Docker schema 1; convert')
 })
 
-t('the most specific registry login in the first matching auth file is used', (ctx) => {
+t('the most specific registry login in the first matching auth file is used', async (ctx) => {
   const HOME = ctx.tmp()
   const write = (directory: string, name: string, users: Record<string, string>): void => {
     const auths = Object.entries(users).map(([key, user]) => [key, { auth: btoa(`${user}:p:w`) }])
@@ -149,10 +219,14 @@ t('the most specific registry login in the first matching auth file is used', (c
   write('.config/containers', 'auth.json', { 'i.example': 'all', 'i.example/lab': 'lab' })
   const found = (name: string) => findLogin({ HOME }, parseImageReference(`docker://${name}`))
   assert.equal(
-    ['a', 'i.example/lab/a', 'i.example/lab2/a', 'i.example.org/a'].map((n) => found(n)?.username),
+    await Promise.all(
+      ['a', 'i.example/lab/a', 'i.example/lab2/a', 'i.example.org/a'].map(
+        async (n) => (await found(n))?.username,
+      ),
+    ),
     ['hub', 'lab', 'all', undefined],
   )
-  assert.equal(found('a')?.password, 'p:w')
+  assert.equal((await found('a'))?.password, 'p:w')
 })
 
 t('a Bearer challenge is accepted only if its realm is an HTTP or HTTPS URL', () => {

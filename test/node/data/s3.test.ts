@@ -2,14 +2,8 @@
 
 import { Readable } from 'node:stream'
 import type { HttpClient } from '../../../node/data/interface.ts'
-import {
-  listS3,
-  parseS3Url,
-  presign,
-  s3HttpUrl,
-  s3SettingsOf,
-  statS3,
-} from '../../../node/data/s3.ts'
+import { s3SettingsOf } from '../../../node/data/logins/s3-settings.ts'
+import { listS3, parseS3Url, presign, s3HttpUrl, statS3 } from '../../../node/data/s3.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('S3 client')

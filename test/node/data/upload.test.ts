@@ -24,6 +24,7 @@ function upload(ctx: Context, url: string, text: string, more: Partial<Upload> =
   const content = Buffer.from(text)
   return uploadFile({
     client,
+    origin: new URL(url).origin,
     sizeBytes: content.length,
     async *read({ offset, sizeBytes }) {
       yield content.subarray(offset, offset + sizeBytes)
@@ -66,6 +67,14 @@ t(
     assert.equal(await upload(ctx, `${origin}/closed/file`, 'x'), '405 Method Not Allowed')
   },
 )
+
+t('[DATA-15] an upload reports a limit that lasts too long', async (ctx) => {
+  const { origin, requests } = await startScriptedServer(ctx, (_, response) =>
+    response.writeHead(429, { 'retry-after': '7200' }).end(),
+  )
+  assert.match(await upload(ctx, `${origin}/a/file`, 'x'), /^429 .* try again in 2h$/)
+  assert.equal(requests.length, 1)
+})
 
 t('temporary errors are retried a limited number of times', async (ctx) => {
   const { origin, requests } = await startScriptedServer(ctx, (request, response, index) => {

@@ -5,6 +5,7 @@ import { rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
+import { dataMismatch } from '../../../protocol/rules/jobs/data/data-needs.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { DataCapacity, DataRules } from '../../../protocol/rules/market/site-data.ts'
@@ -165,13 +166,20 @@ t(
   },
 )
 
+t('[IMAGE-7] an image at a URL requires a site that announces support for it', () => {
+  const needs = { origins: [], datasets: [], archs: [], cache_bytes: 0, unpullable: 'url' } as const
+  const released = { from: [], datasets: [], cache_bytes: 1 }
+  assert.match(dataMismatch(needs, released) ?? '', 'needs an upgrade')
+  assert.equal(dataMismatch(needs, { ...released, url_images: 1 }), undefined)
+})
+
 t('[IMAGE-6] a site whose nodes pull images is asked to bid only if the image is public', () => {
   const [world, home, host] = dataFederation(2)
   observe(world, host, { pullsImages: true })
   pass(world, 2_000)
   shareOffers(world)
   const image = { name: 'tiny', archs: ['x86_64'] }
-  for (const unpullable of ['private', 'file', 'dataset'] as const) {
+  for (const unpullable of ['private', 'file', 'dataset', 'url'] as const) {
     const job = dataJob({ image: { ...image, unpullable } })
     submitJob(world, home, job)
     assert.match(

@@ -4,9 +4,10 @@
 import { createPrivateKey, sign, X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { runProgram, type Scope } from './service.ts'
 
 export interface TokenService {
@@ -14,9 +15,12 @@ export interface TokenService {
   /** The registry's section `auth.token`. */
   readonly config: Readonly<Record<string, string>>
   readonly issued: readonly { readonly user: string; readonly token: string }[]
+  /** The OAuth 2 refresh token of the user. */
+  readonly identityToken: string
   pushToken(repository: string): string
 }
 
+const identityToken = 'identity+token/6e0d'
 const encode = (value: object): string => Buffer.from(JSON.stringify(value)).toString('base64url')
 
 export async function startTokenService(
@@ -44,17 +48,23 @@ export async function startTokenService(
   }
   const issued: { user: string; token: string }[] = []
   const expected = `Basic ${btoa(`${login.username}:${login.password}`)}`
-  const server = createServer(({ url = '', headers: { authorization } }, response) => {
-    if (authorization && authorization !== expected) return void response.writeHead(401).end()
-    const [, name = '', wanted = ''] = new URL(url, 'http://x').searchParams
-      .get('scope')!
-      .split(':')
-    const user = authorization ? login.username : ''
+  const respond = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const { authorization } = request.headers
+    const isForm = request.method === 'POST'
+    const fields = new URLSearchParams(isForm ? await text(request) : request.url!.split('?')[1])
+    const isValid = isForm
+      ? fields.get('grant_type') === 'refresh_token' &&
+        fields.get('refresh_token') === identityToken
+      : !authorization || authorization === expected
+    if (!isValid) return void response.writeHead(401).end()
+    const [, name = '', wanted = ''] = fields.get('scope')!.split(':')
+    const user = authorization || isForm ? login.username : ''
     const actions = user ? wanted.split(',') : name.startsWith('public/') ? ['pull'] : []
     const token = tokenFor(user, name, actions)
     issued.push({ user, token })
-    response.end(JSON.stringify({ token, expires_in: 3_600 }))
-  })
+    response.end(JSON.stringify({ [isForm ? 'access_token' : 'token']: token, expires_in: 3_600 }))
+  }
+  const server = createServer((request, response) => void respond(request, response))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   scope.after(() => server.close().closeAllConnections())
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
@@ -67,6 +77,7 @@ export async function startTokenService(
       rootcertbundle: certificate,
     },
     issued,
+    identityToken,
     pushToken: (repository) => tokenFor('admin', repository, ['pull', 'push']),
   }
 }

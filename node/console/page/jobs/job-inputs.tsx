@@ -71,9 +71,10 @@ const transferColumns: readonly Column<TransferRow>[] = [
   {
     title: 'Progress',
     wide: true,
-    cell: ({ site, bytesDone, bytesTotal, unpacking }) => (
+    cell: ({ site, bytesDone, bytesTotal, unpacking, throttled }) => (
       <Progress label={`Transfer to ${site}`} value={bytesDone} max={bytesTotal}>
         {formatBytes(bytesDone)} of {formatBytes(bytesTotal)}
+        {throttled && ", waiting for a server's rate limit"}
         {unpacking && ', unpacking software'}
       </Progress>
     ),

@@ -88,6 +88,12 @@ export const imageShape = union('kind', {
   }),
   /** The file `localImagePath` of the input tree. Its SquashFS file system starts at `offset`. */
   file: record({ format: oneOf('sif', 'squashfs'), offset: count }),
+  /** [IMAGE-7] Such a file on a server. It has a `media_type` if it is a blob of a registry. */
+  url: record({
+    format: oneOf('sif', 'squashfs'),
+    offset: count,
+    file: record({ media_type: optional(text({ bytesMax: 128 })), ...sourceFields }),
+  }),
   /** An unpacked image in a data set of the host. */
   dataset: record({ name: datasetName, subpath: path }),
 })
@@ -128,28 +134,38 @@ function dataListError(dataList: DataList): string | undefined {
   const paths = [...entries.map((entry) => entry.path), ...each, ...subpaths, ...readOnly]
   const invalid = paths.find((one) => pathErrorOf(one) !== undefined || isDataPath(one))
   if (invalid !== undefined) return `invalid path ${JSON.stringify(invalid.slice(0, 200))}`
-  const unpinned = entries.find(
-    (entry) => entry.kind === 'source' && !(entry.sha256 ?? entry.etag ?? entry.last_modified),
-  )
+  const unpinned = entries.find((entry) => entry.kind === 'source' && !isPinned(entry))
   if (unpinned) return `the source of ${JSON.stringify(unpinned.path.slice(0, 200))} has no pin`
-  const platforms = image?.kind === 'registry' ? image.platforms : []
-  const blobs = platforms.flatMap(({ manifest, config, layers }) => [manifest, config, ...layers])
+  if (image?.kind === 'url') return isPinned(image.file) ? undefined : 'the image has no pin'
+  const blobs = imageVariants(image).flat()
   return blobs.every(({ sha256 }) => sha256) ? undefined : 'a blob of the image has no digest'
+}
+
+function isPinned({ sha256, etag, last_modified: modified }: Source): boolean {
+  return (sha256 ?? etag ?? modified) !== undefined
 }
 
 export function isDataPath(treePath: string): boolean {
   return treePath === dataDirectory || treePath.startsWith(`${dataDirectory}/`)
 }
 
-/** Returns the sources of an image for one architecture: manifest, config, then the layers. */
+/** Returns the sources of an image for each of its architectures. */
+export function imageVariants(image: Image | undefined): readonly (readonly Source[])[] {
+  if (image?.kind === 'url') return [[image.file]]
+  const platforms = image?.kind === 'registry' ? image.platforms : []
+  return platforms.map(({ manifest, config, layers }) => [manifest, config, ...layers])
+}
+
+/** Returns the sources of an image for one architecture: its file, or manifest, config and layers. */
 export function imageSources(image: Image | undefined, arch: string): readonly Source[] {
+  if (image?.kind === 'url') return [image.file]
   const platform = image?.kind === 'registry' && image.platforms.find((one) => one.arch === arch)
   return platform ? [platform.manifest, platform.config, ...platform.layers] : []
 }
 
 /** [IMAGE-6] Returns undefined for a public image of a registry. */
-export function unpullableKindOf(image: Image): 'private' | 'file' | 'dataset' | undefined {
+export function unpullableKindOf(image: Image): 'private' | 'file' | 'dataset' | 'url' | undefined {
   if (image.kind !== 'registry') return image.kind
-  const blobs = image.platforms.flatMap(({ arch }) => imageSources(image, arch))
+  const blobs = imageVariants(image).flat()
   return blobs.some(({ secret }) => secret !== undefined) ? 'private' : undefined
 }

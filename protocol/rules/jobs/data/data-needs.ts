@@ -32,6 +32,7 @@ export interface SiteData {
   readonly cache_bytes: number
   readonly gpu_images?: number
   readonly pulls_images?: number
+  readonly url_images?: number
   /** The attribute `arch`, if the site publishes it. */
   readonly arch?: string | number | undefined
   /** Data sets that exist but exclude the job's home. Only the host knows them. */
@@ -75,6 +76,7 @@ export function providedCount(needs: DataNeeds, site: SiteData): number {
 const unpullableTexts = {
   private: 'an image that requires a login',
   file: 'an image file',
+  url: 'an image file',
   dataset: 'an image in a data set',
 } as const
 
@@ -86,6 +88,9 @@ export function unpullableText(kind: keyof typeof unpullableTexts): string {
 /** Returns why the site cannot provide the data, or undefined if it can. */
 export function dataMismatch(needs: DataNeeds, site: SiteData): string | undefined {
   if (needs.unpullable && site.pulls_images === 1) return unpullableText(needs.unpullable)
+  if (needs.unpullable === 'url' && site.url_images !== 1) {
+    return 'the site needs an upgrade to fetch image files; it accepts a downloaded file'
+  }
   const origin = needs.origins.find((one) => !allowsOrigin(site.from, one))
   if (origin !== undefined) return `the site does not allow connections to ${origin}`
   for (const name of needs.datasets) {

@@ -22,7 +22,7 @@ const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 export const originName = text({ bytesMax: 256, pattern: /^https?:\/\/[^/?#@\s]+$/ })
 
 /** [IMAGE-6] The kinds of image that a node cannot pull without the daemon. */
-export const unpullableKind = oneOf('private', 'file', 'dataset')
+export const unpullableKind = oneOf('private', 'file', 'dataset', 'url')
 
 export const jobDataShape = record({
   /** The SHA-256 of the data list, which is in the input tree. */
@@ -31,7 +31,7 @@ export const jobDataShape = record({
   common_bytes: count,
   /** The largest total of the inputs, local or remote, that belong to a single task. */
   task_bytes_max: count,
-  /** The total size of all sources, including the largest image of a registry. */
+  /** The total size of all sources, including the largest remote image. */
   source_bytes: count,
   /** The origins of all sources and of `out_to`. */
   origins: list(originName, { max: originsMax }),

@@ -10,6 +10,7 @@ import {
   dataListBytesMax,
   decodeDataList,
   encodeDataList,
+  imageVariants,
   isDataPath,
   unpullableKindOf,
   type DataEntry,
@@ -69,7 +70,7 @@ export function summarizeList(
   const add = (task: number | undefined, sizeBytes: number): void =>
     void bytes.set(task, (bytes.get(task) ?? 0) + sizeBytes)
   for (const file of tree.files) add(ownerOf(file.path), file.sizeBytes)
-  let sourceBytes = list.image?.kind === 'registry' ? image!.sizeBytes : 0
+  let sourceBytes = imageVariants(list.image).length > 0 ? image!.sizeBytes : 0
   const datasets = new Set(list.image?.kind === 'dataset' ? [list.image.name] : [])
   for (const entry of list.entries) {
     if (entry.kind === 'dataset') datasets.add(entry.name)

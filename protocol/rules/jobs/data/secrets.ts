@@ -1,7 +1,7 @@
 // Defines the secrets that a user passes to the home beside a job [DATA-8]. They are never signed,
 // stored in a table, logged or sent to a host: the home derives tickets from them.
 
-import { list, optional, record, text, union, type Shaped } from '../../../base/shape.ts'
+import { integer, list, optional, record, text, union, type Shaped } from '../../../base/shape.ts'
 import { secretName } from './data-list.ts'
 import { originName } from './job-data.ts'
 
@@ -25,11 +25,14 @@ export const secretShape = union('kind', {
     secret_access_key: value,
     session_token: optional(value),
     region: text({ bytesMax: 64 }),
+    /** Present if the owner of the key accepts the charges of a Requester Pays bucket. */
+    requester_pays: optional(integer({ min: 1, max: 1 })),
   }),
   /** The login for a repository of a private registry. Public images need no secret. */
   registry: record({
     ...common,
     repository: text({ bytesMax: 256 }),
+    /** `<token>` if the password is an identity token. */
     username: value,
     password: value,
     /** The URL of the token service. Absent: the user has agreed that hosts receive the login. */

@@ -142,6 +142,7 @@ function sourceName(source: Source, owner: string): string {
 
 /** A site always fetches the same architecture, so the layers of one represent those of all. */
 function layersOf(dataList: DataList | undefined): readonly Source[] {
+  if (dataList?.image?.kind === 'url') return [dataList.image.file]
   if (dataList?.image?.kind !== 'registry') return []
   const { platforms } = dataList.image
   return (platforms.find(({ arch }) => arch === 'x86_64') ?? platforms[0])?.layers ?? []

@@ -15,6 +15,8 @@ export const stagedShape = openRecord({
   urls: optional(transferShape),
   /** Present while the host unpacks the job's image. */
   unpacking: optional(integer({ min: 1, max: 1 })),
+  /** [DATA-15] Present while a download waits for the limit of a server. */
+  throttled: optional(integer({ min: 1, max: 1 })),
 })
 export type Staged = Shaped<typeof stagedShape>
 

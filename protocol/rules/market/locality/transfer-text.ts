@@ -20,14 +20,17 @@ export function stagingText({
   bytesDone,
   bytesTotal,
   unpacking,
+  throttled,
 }: {
   readonly bytesDone: number
   readonly bytesTotal: number
   readonly unpacking?: true
+  readonly throttled?: true
 }): string {
   const [done, total] = [formatBytes(bytesDone), formatBytes(bytesTotal)]
   const [number, unit] = done.split(' ')
   const fetching = `fetching ${total.endsWith(` ${unit}`) ? number : done} of ${total}`
   const parts = bytesDone < bytesTotal ? [fetching] : []
+  if (throttled) parts.push("waiting for a server's rate limit")
   return [...parts, ...(unpacking ? ['unpacking software'] : [])].join(', ')
 }

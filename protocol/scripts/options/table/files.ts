@@ -110,8 +110,15 @@ function inputText({ path, name, source }: InputOption): string {
   return name === undefined ? path : `${path}=${name}`
 }
 
-function urlText({ url, name, sha256, bytes, token }: UrlOption): string {
-  const options = { name, sha256, bytes: bytes && `${bytes.first}-${bytes.last}`, token }
+function urlText({ url, name, sha256, bytes, token, profile, payer }: UrlOption): string {
+  const options = {
+    name,
+    sha256,
+    bytes: bytes && `${bytes.first}-${bytes.last}`,
+    token,
+    profile,
+    payer,
+  }
   const set = Object.entries(options).filter(([, value]) => value !== undefined)
   return [withoutQuery(url), ...set.map((pair) => pair.join('='))].join(',')
 }

@@ -3,7 +3,7 @@
 import { ok, type Outcome } from '../../../base/outcome.ts'
 import { formatRanges, rangesSize } from '../../../base/ranges.ts'
 import { divUp, formatDuration, parseBytes, plural } from '../../../base/units.ts'
-import { readEach, readImage } from '../data-options.ts'
+import { isUrl, readEach, readImage, withoutQuery } from '../data-options.ts'
 import { readLicenses } from '../dependency-syntax.ts'
 import {
   badValue,
@@ -69,7 +69,7 @@ export const resourceOptions = {
   }),
   image: option('image', {
     read: (text) => dataOption(text, readImage, (image) => ({ image })),
-    format: String,
+    format: (image) => (isUrl(image) ? withoutQuery(image) : image),
     api: { instead: needsClient },
     stored: null,
     alter: null,

@@ -1,6 +1,6 @@
 // A node must pull the same manifest that the daemon has fetched under its address guard.
 
-import { dockerHubNames } from '../../../../node/data/registry-login.ts'
+import { dockerHubNames } from '../../../../node/data/logins/registry-login.ts'
 import { referenceOf } from '../../../../node/host/data/pulled-image.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { assert, suite } from '../../../harness.ts'

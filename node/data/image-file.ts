@@ -1,7 +1,10 @@
-// Identifies a local image by its content: a SquashFS file system, or a SIF file whose descriptor
+// Identifies an image file by its content: a SquashFS file system, or a SIF file whose descriptor
 // table gives the offset and architecture of one [IMAGE-2].
 
-import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import type { Image } from '../../protocol/rules/jobs/data/data-list.ts'
+import type { NamedImage } from '../../protocol/scripts/data-names.ts'
+import { DataError } from './interface.ts'
 
 export interface ImageFile {
   readonly format: 'sif' | 'squashfs'
@@ -17,6 +20,8 @@ type ReadAt = (offset: number, length: number) => Buffer
 const header = { bytes: 128, magic: 32, descriptorCount: 88, descriptorOffset: 96 }
 const descriptor = { bytes: 585, isUsed: 4, offset: 17, size: 25, extra: 201 }
 const descriptorsMax = 4_096
+/** The file system of a SIF file usually starts within the first length. */
+const startLengths = [128 * 1024, 16 * 1024 * 1024]
 const partitionType = 0x4004
 const primarySystemPartition = 2
 const squashFileSystem = 1
@@ -68,6 +73,34 @@ export function identifyImage(read: ReadAt, sizeBytes: number): Outcome<ImageFil
       ? 'is truncated'
       : 'has no root file system (an OCI-SIF is not supported; use --image docker://REFERENCE)',
   )
+}
+
+/**
+ * [IMAGE-7] Identifies an image file on a server by its start, which needs no support for ranges.
+ *
+ * @throws DataError `bad_image`, and the errors of `readStart`
+ */
+export async function identifyRemoteImage(
+  name: string,
+  file: Extract<Image, { kind: 'url' }>['file'],
+  readStart: (length: number) => Promise<Buffer>,
+): Promise<NamedImage> {
+  const sizeBytes = file.size_bytes
+  if (sizeBytes === 0) throw new DataError('bad_image', `image ${name} is empty`)
+  for (const length of startLengths) {
+    const start = await readStart(Math.min(length, sizeBytes))
+    let end = 0
+    const found = identifyImage((at, count) => start.subarray(at, (end = at + count)), sizeBytes)
+    if (found.ok) {
+      const { format, offset, archs } = found.value
+      return { listed: { kind: 'url', format, offset, file }, image: { name, archs, sizeBytes } }
+    }
+    if (Math.min(end, sizeBytes) <= length) {
+      throw new DataError('bad_image', `image ${name} ${found.refusal}`)
+    }
+  }
+  const advice = 'download it, and pass the file to --image'
+  throw new DataError('bad_image', `image ${name} has no file system near its start; ${advice}`)
 }
 
 function isSquashFs(start: Buffer): boolean {

@@ -1,0 +1,74 @@
+// Tests `submit` against servers with rate limits, generated responses and several S3 regions.
+
+import { assert, suite } from '../../harness.ts'
+import { startRange, startScriptedServer } from '../../node/data/scripted-server.ts'
+import { dataBench, writeFiles } from './data-bench.ts'
+
+const t = suite('submit with restrictive servers')
+const content = Buffer.from('content')
+const keyLines = 'aws_access_key_id = id\naws_secret_access_key = hidden\n'
+
+t('[DATA-15] waits for a rate limit, and pins each of 300 queries once', async (ctx) => {
+  const { origin, requests } = await startScriptedServer(ctx, (request, response, index) =>
+    index >= 133 && index < 173
+      ? response.writeHead(429, { 'retry-after': '60' }).end()
+      : response.end(startRange(request, response, content)),
+  )
+  const at = await dataBench(ctx)
+  const { err, secrets } = await at.submit('--array=1-300', `--in=${origin}/get?part={task}`)
+  assert.match(err, `note: ${origin} limits requests; waiting 1m`)
+  assert.equal([secrets.length, requests.length], [300, 340])
+})
+
+t('reports a sign-in page, and content that changes with every request', async (ctx) => {
+  const { origin } = await startScriptedServer(ctx, (request, response, index) => {
+    if (request.url === '/now') return response.end(String(index))
+    if (request.url?.endsWith('.fa')) return response.writeHead(302, { location: '/login' }).end()
+    response.setHeader('content-type', 'text/html; charset=utf-8')
+    return response.end(request.url === '/login' ? startRange(request, response, content) : 'page')
+  })
+  const at = await dataBench(ctx)
+  const { err } = await at.submit('--array=1-5', `--in=${origin}/{task}.fa`)
+  assert.match(err, `warning: ${origin}/1.fa redirects to a web page (text/html)`)
+  assert.match(err, 'the same applies to 2 more URLs')
+  assert.match(await at.error(`--in=${origin}/generated`), '/generated is a web page')
+  assert.equal((await at.submit(`--in=${origin}/generated,name=page.html`)).err, '')
+  assert.match(await at.error(`--in=${origin}/now`), 'changes with every request')
+})
+
+t('each bucket has its own region, payer and key, and a listing is retried', async (ctx) => {
+  const { origin } = await startScriptedServer(ctx, (request, response, index) => {
+    const { pathname, searchParams: query } = new URL(request.url!, 'http://s3.example')
+    const [bucket, credential] = [pathname.split('/')[1], query.get('X-Amz-Credential')]
+    if (index === 0) return response.writeHead(503).end()
+    if (bucket === 'far' && !credential?.includes('/eu-north-1/')) {
+      return response.writeHead(301, { 'x-amz-bucket-region': 'eu-north-1' }).end()
+    }
+    const isUnpaid = bucket === 'paid' && query.get('x-amz-request-payer') !== 'requester'
+    if (isUnpaid || (bucket === 'public' && credential)) return response.writeHead(403).end()
+    if (!query.has('list-type')) return response.end(startRange(request, response, content))
+    const object = '<Contents><Key>a</Key><Size>1</Size><ETag>e</ETag></Contents>'
+    return response.end(`<ListBucketResult>${object}</ListBucketResult>`)
+  })
+  const at = await dataBench(ctx)
+  const endpoint = `endpoint_url = ${origin}\n`
+  writeFiles(at.env.HOME, {
+    '.aws/config': `[default]\n${endpoint}${keyLines}[profile locked]\n${endpoint}credential_process = false`,
+  })
+  const { list, secrets, err } = await at.submit(
+    '--each=s3://far/*',
+    '--in=s3://paid/b,payer=requester',
+    '--in=s3://public/c',
+    '--in=s3://public/d,profile=locked',
+  )
+  const used = list.entries.map((entry) => {
+    const secret = secrets.find(({ name }) => 'secret' in entry && name === entry.secret)
+    return secret?.kind === 's3' && [secret.region, secret.requester_pays]
+  })
+  assert.equal(used, [['eu-north-1', undefined], ['us-east-1', 1], false, false])
+  assert.match(err, 'note: s3://public is read anonymously')
+  assert.match(await at.error('--in=s3://paid/b'), /add ,payer=requester .*AWS profile default/)
+  for (const option of ['--in=s3://paid/b', '--out-to=s3://public/']) {
+    assert.match(await at.error('--out=x', `${option},profile=locked`), 'the program false failed')
+  }
+})
