@@ -1,13 +1,15 @@
-// Runs a job's life cycle between a home and a host with N and with 10 N other jobs, and compares
-// the records in memory and the records read. A new scan of finished or open jobs fails here.
+// Runs a job's life cycle and every kind of event at a home and a host with N and with 10 N other
+// jobs, and compares the records in memory and the records read. A new scan of jobs fails here.
 // takes 10 s
 
 import { microcredits } from '../../protocol/base/units.ts'
+import { step } from '../../protocol/machine/step.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../harness.ts'
 import * as pair from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { grown, readsOf } from './count-reads.ts'
+import { sampleEvents } from './sample-events.ts'
 
 const t = suite('scalability of event handling')
 const few = 30
@@ -49,6 +51,41 @@ function scene() {
     // This rig sends no receipts.
     for (const site of [home, host]) site.tables.delete('receiptsWanted')
   }
+  /** Tries every event at both sites in each stage of a job, and discards its writes. */
+  const measureEvents = async (reads: Map<string, number>): Promise<void> => {
+    const signed = jobWith({ sites: [host.name], nonce: nonce() })
+    pair.dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job: signed })
+    const [call] = home.out.flatMap(({ message }) =>
+      message.kind === 'announce' ? message.note : [],
+    )
+    pair.carry(world)
+    const tranche = pair.hostTranches(host).find(({ open }) => open > 0)!
+    const subject = { at: world.nowMs, job: signed.id, tranche, call: call! }
+    const samples = [host, home].map((peer) => sampleEvents({ ...subject, peer }))
+    const apply =
+      (site: 0 | 1, ...names: string[]) =>
+      () => {
+        for (const name of names)
+          pair.dispatch(world, site ? host : home, samples[site]!.get(name)!)
+        pair.carry(world)
+      }
+    const stages = {
+      staging: apply(0, 'keyProven', 'tokenAdded'),
+      staged: apply(1, 'trancheStaged'),
+      running: apply(1, 'trancheSubmitted', 'tasksObserved'),
+      collected: () => pair.runOpen(world, host),
+    }
+    for (const [stage, enter] of Object.entries(stages)) {
+      enter()
+      for (const [at, { self, tables }] of [home, host].entries()) {
+        for (const [name, event] of samples[at]!) {
+          const count = await readsOf([tables], () => step(self, tables, event))
+          reads.set(`${name} at ${self.site}, ${stage}`, count)
+        }
+      }
+    }
+    finish()
+  }
   /** Returns the records that each phase reads, after a first run has built the indexes. */
   const measure = async (): Promise<Map<string, number>> => {
     let [job, second] = ['', '']
@@ -73,6 +110,7 @@ function scene() {
         reads.set(name, await readsOf([home.tables, host.tables], work))
       }
     }
+    for (const _ of ['build', 'measure']) await measureEvents(reads)
     return reads
   }
   return { world, home, host, submit, finish, measure }
@@ -110,7 +148,7 @@ t(
   },
 )
 
-t('records read per event do not grow with the number of unrelated unfinished jobs', async () => {
+t('only startup, a reload and erasing a user read unrelated unfinished jobs', async () => {
   const { submit, measure } = scene()
   const reads: Map<string, number>[] = []
   for (const jobs of [4 * few, 4 * added]) {
@@ -120,5 +158,6 @@ t('records read per event do not grow with the number of unrelated unfinished jo
     }
     reads.push(await measure())
   }
-  assert.equal(grown(reads, 4 * added), [])
+  const scanning = grown(reads, 4 * added).map((line) => line.split(' at ')[0])
+  assert.equal([...new Set(scanning)], ['started', 'configured', 'userErased'])
 })

@@ -1,5 +1,5 @@
 // Lists the functions of the state machine that scan a table with a record for each open job. This
-// covers the events that events.test.ts does not run. No step can scan archived records.
+// covers the branches that events.test.ts does not reach. No step can scan archived records.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
