@@ -46,8 +46,25 @@ interface PageQuery extends JobListQuery {
 export async function jobsPageWithOlder(tables: Tables, query: PageQuery): Promise<JobsPage> {
   const { kind, skip, limit, until = Infinity } = query
   const selection = { ...selectionOf(tables, query), kind }
-  const older = await olderJobs(tables, selection, { wanted: skip + limit + 1, until })
+  const { next } = selectPage(tables, query, [])
+  const older = await olderJobs(tables, selection, { wanted: skip + limit + 1, until, next })
   return jobsPage(tables, query, older)
+}
+
+/** `next` is the job that follows the page. */
+function selectPage(tables: Tables, query: PageQuery, archived: readonly Job[]) {
+  const { skip, limit, until = Infinity, kind, sort } = query
+  const all = listsOf(tables).of(selectionOf(tables, query))
+  const resident = kind === undefined ? Object.values(all) : [all[kind]]
+  const lists = [...resident, archived.toSorted(orderOf(sort))]
+  const found: Job[] = []
+  let left = skip
+  for (const job of inOrder(lists, sort)) {
+    if (job.submittedEpochMs > until || left-- > 0) continue
+    if (found.length === limit) return { all, lists, found, next: job }
+    found.push(job)
+  }
+  return { all, lists, found, next: undefined }
 }
 
 /**
@@ -55,23 +72,13 @@ export async function jobsPageWithOlder(tables: Tables, query: PageQuery): Promi
  * requested kind.
  */
 export function jobsPage(tables: Tables, query: PageQuery, older = noOlderJobs): JobsPage {
-  const { skip, limit, until = Infinity, kind, sort, shown } = query
-  const all = listsOf(tables).of(selectionOf(tables, query))
-  const resident = kind === undefined ? Object.values(all) : [all[kind]]
-  const lists = [...resident, older.jobs.toSorted(orderOf(sort))]
-  const found: Job[] = []
-  let [left, more] = [skip, false]
-  for (const job of inOrder(lists, sort)) {
-    if (job.submittedEpochMs > until || left-- > 0) continue
-    more = found.length === limit
-    if (more) break
-    found.push(job)
-  }
+  const { until = Infinity, sort, shown } = query
+  const { all, lists, found, next } = selectPage(tables, query, older.jobs)
   const jobs = shown?.flatMap((id) => get(tables, 'jobs', id) ?? []) ?? found
   const { open, failed, done, cancelled } = all
   return {
     rows: jobs.map((job) => jobSummary(tables, job)),
-    more,
+    more: next !== undefined,
     newer: lists.reduce((sum, list) => sum + newerThan(until, list, sort), 0),
     ...(String(jobs.map(({ id }) => id)) !== String(found.map(({ id }) => id)) && { isOld: true }),
     counts: {

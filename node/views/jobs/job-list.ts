@@ -61,7 +61,7 @@ export async function listJobs(tables: Tables, query: JobsQuery & Page): Promise
 export async function firstJobs(tables: Tables, query: JobsQuery & Page): Promise<Job[]> {
   const ids: string[] = []
   let left = query.skip ?? 0
-  for await (const id of matchingJobs(tables, query)) {
+  for await (const id of matchingJobs(tables, query, left + query.limit)) {
     if (left-- <= 0 && ids.push(id) >= query.limit) break
   }
   // A job may have changed or been purged while the later ones were read.
@@ -69,7 +69,11 @@ export async function firstJobs(tables: Tables, query: JobsQuery & Page): Promis
 }
 
 /** Yields the ids of the matching jobs, newest first and by id within the same time. */
-export async function* matchingJobs(tables: Tables, query: JobsQuery): AsyncIterable<string> {
+export async function* matchingJobs(
+  tables: Tables,
+  query: JobsQuery,
+  expected = firstPageSize,
+): AsyncIterable<string> {
   const overview = overviewFor(tables)
   const keys = signersOf(tables, query)
   const users = new Set(
@@ -89,19 +93,26 @@ export async function* matchingJobs(tables: Tables, query: JobsQuery): AsyncIter
   const isFinished = query.is && ['done', 'failed', 'cancelled', 'expired'].includes(query.is)
   const state = query.is === undefined ? query.state : isFinished ? 'ended' : 'open'
   let after = query.before
-  for (let size = firstPageSize; ; size = Math.min(pageSizeMax, size * 4)) {
+  for (
+    let size = Math.min(pageSizeMax, Math.max(1, expected));
+    ;
+    size = Math.min(pageSizeMax, size * 4)
+  ) {
     // Both are read before anything else runs, so no job can move between them.
     const resident = overview.order.page({ user, state }, after, size)
+    // Archived jobs that follow a full page are not needed yet. Usually that is all of them.
+    const [oldest, pageEnd] = [oldestPosition(tables, query.since), resident[size - 1]]
+    const end = pageEnd && positionOf(pageEnd) < oldest ? positionOf(pageEnd) : oldest
     const range = {
       after: `${scope}/${after ? positionOf(after) : ''}`,
-      before: `${scope}/${oldestPosition(tables, query.since)}`,
+      before: `${scope}/${end}`,
     }
     const stored =
       state === 'open' ? undefined : await archivedRange(tables, 'jobIndex', range, size)
     const rows = (stored?.records ?? []).map(([, row]) => row as IndexRow)
     // Beyond the end of a full page, that source may have jobs that have not been read.
-    const ends = [resident.length === size && resident.at(-1), stored?.isFull && rows.at(-1)]
-    const [last] = ends.flatMap((end) => end || []).sort(newestFirst)
+    const ends = [pageEnd, stored?.isFull && rows.at(-1)]
+    const [last] = ends.flatMap((one) => one || []).sort(newestFirst)
     for (const one of [...resident, ...rows].sort(newestFirst)) {
       if (last && newestFirst(one, last) > 0) break
       const isMatch =

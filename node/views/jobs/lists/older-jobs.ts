@@ -5,6 +5,7 @@
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import {
   indexScopes,
+  positionOf,
   type FinishedKind,
   type IndexRow,
 } from '../../../../protocol/machine/model/archive-records.ts'
@@ -33,11 +34,18 @@ const searchedMax = 2_000
 const passedMax = 20_000
 const pageSizeMax = 1_024
 
-/** `wanted` is the number of jobs of this kind that suffices if the list is newest first. */
+interface Extent {
+  /** The number of jobs of the selected kind that suffices if the list is newest first. */
+  readonly wanted: number
+  readonly until: number
+  /** The job that follows the page if the resident jobs alone fill it. */
+  readonly next: Job | undefined
+}
+
 export async function olderJobs(
   tables: Tables,
   selection: JobSelection & { readonly kind: JobKind | undefined },
-  { wanted: shown, until }: { readonly wanted: number; readonly until: number },
+  { wanted: shown, until, next }: Extent,
 ): Promise<OlderJobs> {
   const { key, like, filter, sort, kind } = selection
   const keys = key === undefined ? undefined : keysSpokenFor(tables, key)
@@ -52,6 +60,7 @@ export async function olderJobs(
   const available = kind === undefined ? all : kind === 'open' ? 0 : totals[kind]
   const isOneUser = owners.every(({ user }) => user === owners[0]!.user)
   const scope = owners[0] && isOneUser ? indexScopes.user(owners[0].user) : indexScopes.all
+  const before = `${scope}/${next && !isBounded ? positionOf({ ...next, id: '~' }) : '~'}`
 
   const [ids, found] = [[] as string[], { done: 0, failed: 0, cancelled: 0 }]
   let wanted = shown
@@ -60,7 +69,7 @@ export async function olderJobs(
   let [after, read, searched, hasMore] = [`${scope}/`, 0, 0, isSearch ? all > 0 : available > 0]
   while (hasMore && read < rowsMax && !isEnough()) {
     const size = Math.min(pageSizeMax, rowsMax - read, Math.max(wanted, 4 * read))
-    const page = await archivedRange(tables, 'jobIndex', { after, before: `${scope}/~` }, size)
+    const page = await archivedRange(tables, 'jobIndex', { after, before }, size)
     for (const [position, record] of page.records) {
       const row = record as IndexRow
       after = position
