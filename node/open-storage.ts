@@ -51,6 +51,9 @@ export function openStorage(
     // Reports a port conflict before the database is loaded, which can take long.
     await requireFreePorts(config.network.listen)
     const database = opened.add(await site.openStore({ signal }), (db) => db.close())
+    void database.scanError.then(({ message }) =>
+      logger.error('cannot read some stored jobs or files', { error: message }),
+    )
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))

@@ -42,6 +42,7 @@ export function confirmedStore(
     },
     loadAll: () => onceConfirmed(store.loadAll()),
     copyTo: (directory) => onceConfirmed(store.copyTo(directory)),
+    scanError: store.scanError,
     confirmed: () => confirmed,
     async close() {
       await confirmed.catch(() => undefined)

@@ -13,7 +13,7 @@ type ReadKeys = (after: string, limit: number) => Promise<readonly string[]>
 interface KeyFilter {
   /** Returns false only if the key is certainly absent. */
   mayHave(key: string): boolean
-  /** Reports that a read found nothing. Resolves when the scan pauses or ends. */
+  /** Reports that a read found nothing. Settles when the scan pauses, ends or fails. */
   missed(): Promise<void>
   /** Must be called before a commit is written, and after the previous one is. */
   beforeCommit(put: readonly string[], deleted: number): void
@@ -55,9 +55,7 @@ export function keyFilter(readKeys: ReadKeys, capacityMin = 2 ** 20): KeyFilter 
       if (current.cursor === undefined) return Promise.resolve()
       pagesDue++
       // After an error the filter stays incomplete, so reads go to the database and report it.
-      scanning ??= scan(current)
-        .catch(() => undefined)
-        .finally(() => ([scanning, pagesDue] = [undefined, 0]))
+      scanning ??= scan(current).finally(() => ([scanning, pagesDue] = [undefined, 0]))
       return scanning
     },
     beforeCommit(put, deleted) {

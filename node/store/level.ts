@@ -47,6 +47,8 @@ export interface Store {
   copyTo(directory: string): Promise<Copied>
   /** Only with failover: resolves once all commits that have been requested are confirmed. */
   readonly confirmed?: () => Promise<void>
+  /** Resolves if a background read fails, for example at a damaged block. */
+  readonly scanError: Promise<StoreError>
   close(): Promise<void>
 }
 
@@ -141,7 +143,10 @@ function storeOn(
   { found, commits }: { found: Survey & { layout: number }; commits: CommitCount },
 ): Store {
   const { checks } = found
-  const reads = pointReads(database)
+  const scanError = Promise.withResolvers<StoreError>()
+  const reads = pointReads(database, (error) =>
+    scanError.resolve(storeError(error, `scanning the database ${directory}`)),
+  )
   let { layout, oldestMark } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
@@ -177,6 +182,7 @@ function storeOn(
     commits.set(sequence)
   }
   return {
+    scanError: scanError.promise,
     async loadAll() {
       const tables: Tables = new Map()
       await readHot(database, (table, key, value) => {

@@ -32,7 +32,13 @@ function isFiltered(key: string): boolean {
   return filteredRanges.some(({ first }) => key.startsWith(first))
 }
 
-export function pointReads(database: Database): PointReads {
+/** `onScanError` receives the first error of the background scan that fills the filter. */
+export function pointReads(database: Database, onScanError?: (error: unknown) => void): PointReads {
+  let hasFailed = false
+  const scanFailed = (error: unknown): void => {
+    if (!hasFailed && database.status === 'open') onScanError?.(error)
+    hasFailed = true
+  }
   const filter = keyFilter(async (after, limit) => {
     for (const { first, end } of filteredRanges) {
       if (after >= end) continue
@@ -48,7 +54,7 @@ export function pointReads(database: Database): PointReads {
     database.status === 'open' && isFiltered(key) && !filter.mayHave(key)
   const opened = (key: string, value: string | undefined): unknown => {
     if (value !== undefined) return openRecord(key, value)
-    if (isFiltered(key)) void filter.missed()
+    if (isFiltered(key)) filter.missed().catch(scanFailed)
     return undefined
   }
   return {

@@ -75,7 +75,7 @@ t(
       if (isBroken) throw new Error('I/O error')
       return []
     })
-    await filter.missed()
+    await assert.rejects(filter.missed(), /I\/O error/)
     assert.ok(filter.mayHave('a'))
     isBroken = false
     await filter.missed()
@@ -143,23 +143,28 @@ t('the filter does not report the keys of a damaged block as absent', async (ctx
   const damaged = failing((key) => database.getSync(key))
   assert.ok(damaged.length > 0)
   let scanning = 0
-  const reads = pointReads({
-    status: 'open',
-    get: (key) => database.get(key),
-    getSync: (key) => database.getSync(key),
-    keys: (range) => ({
-      all: () => (
-        scanning++,
-        database
-          .keys(range)
-          .all()
-          .finally(() => scanning--)
-      ),
-    }),
-  })
+  const reported: unknown[] = []
+  const reads = pointReads(
+    {
+      status: 'open',
+      get: (key) => database.get(key),
+      getSync: (key) => database.getSync(key),
+      keys: (range) => ({
+        all: () => (
+          scanning++,
+          database
+            .keys(range)
+            .all()
+            .finally(() => scanning--)
+        ),
+      }),
+    },
+    (error) => reported.push((error as { code?: string }).code),
+  )
   for (let miss = 0; miss < 10; miss++) {
     reads.getSync(storedKey(namespaceOf('archive'), 'zzz'))
     await eventually(() => scanning === 0)
   }
   assert.equal(failing(reads.getSync), damaged)
+  assert.equal(reported, ['LEVEL_CORRUPTION'])
 })

@@ -47,6 +47,7 @@ export function openDatabase(
   }
   const ids = (): Promise<Lines> => perform(() => lines.map((line) => line.split(' ')[1]!))
   const store: Store = {
+    scanError: new Promise(() => undefined),
     async commit([write]) {
       const number = lines.length + 1
       await perform(() => {
