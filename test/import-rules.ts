@@ -71,6 +71,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'cli/base/remote/ssh.ts',
       'cli/base/bridge.ts',
       'cli/base/open-browser.ts',
+      'cli/jobs/reverse/reverse-forward.ts',
       'test/',
     ],
   ],
