@@ -34,7 +34,7 @@ const concurrentFiles = 8
 /** Selects the current files of the share's parts. Returns undefined if they no longer fit. */
 export function selectAgain(share: Share, terminal: Terminal): Selection | undefined {
   const selector = {
-    rules: openPathRules(share.top ?? share.root, terminal),
+    rules: openPathRules(share.top ?? share.root, terminal, share.declared),
     covered: new Set([...(share.covered ?? []), ...share.excluded]),
     bytesMax: share.bytesMax,
     selection: emptySelection(),
