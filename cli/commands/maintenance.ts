@@ -3,7 +3,7 @@
 import { resolve } from 'node:path'
 import type { BackupResponse } from '../../protocol/api/site.ts'
 import { plural } from '../../protocol/base/units.ts'
-import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
+import { readTime } from '../../protocol/scripts/options/begin-time.ts'
 import { rejectWords } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { hasCode, usageFailure } from '../base/failure.ts'
@@ -126,7 +126,7 @@ async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
 }
 
 function endOf(text: string, nowEpochMs: number): number {
-  const read = readSlurmBegin(text)
+  const read = readTime(text)
   if (!read.ok) throw usageFailure(`--until: ${read.refusal.detail}`)
   return futureTime('until', read.value.begin ?? { kind: 'in', seconds: 0 }, nowEpochMs)
 }

@@ -39,7 +39,7 @@ const helpForRentals: Readonly<Record<string, string>> = {
   memory: 'memory per machine (default: 1GiB)',
   walltime: 'length of the rental: 90s, 2h (default: 1h)',
   gpus: 'GPUs per machine',
-  begin: 'earliest start: now+2hours, 16:00, 2030-01-20T12:00 (default: now)',
+  begin: "earliest start: now+2hours, 'fri 16:00', 2030-01-20T12:00+01:00 (default: now)",
   'start-by': 'latest start; it may equal --begin',
   'start-within': 'latest start, counted from --begin (default: 7d)',
   notify:

@@ -4,6 +4,7 @@ import type { Secret } from '../rules/jobs/data/secrets.ts'
 import type { Dialect } from '../rules/jobs/job.ts'
 import type { Obstacle } from '../rules/jobs/wait-reason.ts'
 import type { ExplainRow } from '../scripts/explain-rows.ts'
+import type { BeginOption } from '../scripts/options/job-options.ts'
 import type { PromptLine } from '../scripts/options/prompts.ts'
 
 /** Canonical JSON (protocol/base/encoding.ts). */
@@ -26,6 +27,8 @@ export interface DraftError {
 export type LocalTime =
   | { readonly inSeconds: number }
   | { readonly at: readonly [number, number, number, number, number, number] }
+  /** A time that names its own zone. */
+  | { readonly zoned: BeginOption }
 
 export interface DraftResponse {
   /** The settings that could be parsed. */

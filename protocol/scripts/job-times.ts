@@ -1,10 +1,10 @@
-// Converts a job's begin time, latest start and deadline to timestamps. The caller provides the
+// Converts typed times, such as a job's begin time and deadline, to timestamps. The caller provides the
 // submitter's clock and time zone.
 
 import { isoTime, monthStart } from '../base/months.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
-import { nextTime, type LocalTime } from './options/begin-time.ts'
+import { nextTime, readTime, type LocalTime } from './options/begin-time.ts'
 import type { BeginOption, JobOptions } from './options/job-options.ts'
 
 export interface TimeZone {
@@ -50,8 +50,40 @@ export function futureEpochMs(
 /** A time with a UTC offset of its own does not depend on the submitter's time zone. */
 export function epochMsOf(time: BeginOption, clock: SubmitterClock): number {
   if (time.kind === 'in') return clock.nowEpochMs + time.seconds * 1_000
-  const zone = time.utcOffsetMinutes === undefined ? clock.zone : fixedZone(time.utcOffsetMinutes)
-  return zone.epochMsOf(nextTime(time, zone.localTimeOf(clock.nowEpochMs)))
+  const zone = zoneOf(time, clock)
+  const next = nextTime(time, zone.localTimeOf(clock.nowEpochMs))
+  return zone.epochMsOf(next) + (time.millisecond ?? 0)
+}
+
+/**
+ * Parses a time in a query of past events, or returns undefined. It may also be `now-2hours` or
+ * `yesterday`. An omitted year or date is the current one, and a weekday is the most recent one.
+ */
+export function parsePastTime(text: string, clock: SubmitterClock): number | undefined {
+  const typed = text
+    .trim()
+    .toLowerCase()
+    .replace(/^today$/, 'midnight')
+  const mirrored = typed.replace(/^now ?-/, 'now+').replace('yesterday', 'tomorrow')
+  const direction = mirrored === typed ? 1 : -1
+  const read = readTime(mirrored)
+  if (!read.ok) return undefined
+  const time = read.value.begin!
+  if (time.kind === 'in') return clock.nowEpochMs + direction * time.seconds * 1_000
+  const zone = zoneOf(time, clock)
+  const now = zone.localTimeOf(clock.nowEpochMs)
+  const day =
+    time.weekday === undefined
+      ? now.day + (time.tomorrow ? direction : 0)
+      : nextTime(time, now).day - 7
+  return zone.epochMsOf({ ...now, day, ...time }) + (time.millisecond ?? 0)
+}
+
+function zoneOf(
+  { utcOffsetMinutes }: BeginOption & { readonly kind: 'at' },
+  clock: SubmitterClock,
+): TimeZone {
+  return utcOffsetMinutes === undefined ? clock.zone : fixedZone(utcOffsetMinutes)
 }
 
 export function fixedZone(utcOffsetMinutes: number): TimeZone {

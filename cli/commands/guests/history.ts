@@ -2,9 +2,11 @@
 // jobs that `gridnode guests` lists.
 
 import type { StrayJobRow } from '../../../protocol/api/guests.ts'
+import { parsePastTime } from '../../../protocol/scripts/job-times.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
 import { instant, printable, table } from '../../base/output.ts'
+import { localClock } from '../../submit/start-conditions.ts'
 
 export async function showHistory(context: Context): Promise<number> {
   const { args } = context
@@ -13,7 +15,10 @@ export async function showHistory(context: Context): Promise<number> {
     throw usageFailure('expected: gridnode guests who ACCOUNT|ID|USER@SITE [--at TIME]')
   }
   const at = args.value('at')
-  const query = { who, ...(at !== undefined && { at: epochMsOf(at) }) }
+  const query = {
+    who,
+    ...(at !== undefined && { at: epochMsOf(at, context.terminal.nowEpochMs()) }),
+  }
   const { history } = await context.client().call('GET /v1/view/guests', { query })
   if (!history) throw usageFailure('the daemon is too old to record who ran jobs; restart it')
   const { assignments, jobs, total } = history
@@ -83,11 +88,9 @@ function userText({ user, home }: Pick<StrayJobRow, 'user' | 'home'>): string {
 }
 
 /** A time in whole seconds means the end of that second, so that a printed time finds its record. */
-function epochMsOf(text: string): number {
-  const [, day, time, fraction, zone = ''] =
-    /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d(?::\d\d(\.\d+)?)?) ?(Z|[+-]\d\d:\d\d)?$/.exec(text) ?? []
-  const epochMs = Date.parse(`${day}T${time}${zone}`)
-  if (epochMs > 0) return fraction === undefined ? epochMs + 999 : epochMs
+function epochMsOf(text: string, nowEpochMs: number): number {
+  const epochMs = parsePastTime(text, localClock(nowEpochMs)) ?? 0
+  if (epochMs > 0) return /:\d\d\.\d/.test(text) ? epochMs : epochMs + 999
   throw usageFailure(
     `--at: expected a time such as '2026-03-14 09:30' or 2026-03-14T08:30:00Z, got '${text}'`,
   )

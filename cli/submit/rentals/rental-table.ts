@@ -1,5 +1,6 @@
 // Formats the result of a search for a rental: the table of plans, or why there is none.
 
+import { localZoneText } from '../../../node/system/local-zone.ts'
 import type { QuotedSite, RentalPlan, RentalQuoteResponse } from '../../../protocol/api/quotes.ts'
 import { formatDuration, plural } from '../../../protocol/base/units.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
@@ -25,6 +26,7 @@ export function tableText({ terminal }: Context, { document, quote }: Search, si
   const now = terminal.nowEpochMs()
   const { machines, plans, lastStartEpochMs, resumeEpochMs } = quote
   const size = `${sizeText(document)}, for ${formatDuration(document.walltime_seconds)}`
+  const zone = localZoneText(plans[0]?.startEpochMs ?? now)
   const rows = table(
     [
       { title: '#', align: 'right' },
@@ -36,8 +38,8 @@ export function tableText({ terminal }: Context, { document, quote }: Search, si
     plans.map((plan) => [
       String(plan.number),
       plan.sites.map(({ site, machines: count }) => `${site} ${count}`).join(' + '),
-      exactClockText(plan.startEpochMs, now),
-      exactClockText(plan.endEpochMs, now),
+      clockIn(zone, plan.startEpochMs, now),
+      clockIn(zone, plan.endEpochMs, now),
       inCents(plan.atMost),
     ]),
     { width: sink.columns(), style: styleFor(sink.colors), indent: 2 },
@@ -52,15 +54,22 @@ export function tableText({ terminal }: Context, { document, quote }: Search, si
         'use a later --begin\n',
   ]
   const title = machines === 1 ? `1 machine with ${size}` : `${machines} machines, each ${size}`
-  return `${title}\n${rows}${notes.join('')}`
+  return `${title}; times in ${zone}\n${rows}${notes.join('')}`
 }
 
-/** Formats the sites and times of a plan, such as `b.example, fri 20:00 to sat 04:00`. */
+/** Names the time's own zone if it differs, after a change to or from daylight saving time. */
+function clockIn(zone: string, epochMs: number, nowEpochMs: number): string {
+  const own = localZoneText(epochMs)
+  return exactClockText(epochMs, nowEpochMs) + (own === zone ? '' : ` ${own}`)
+}
+
+/** Formats the sites and times of a plan, such as `b.example, fri 20:00 to sat 04:00 UTC`. */
 export function planText(plan: RentalPlan, nowEpochMs: number): string {
+  const zone = localZoneText(plan.endEpochMs)
   const [from, until] = [plan.startEpochMs, plan.endEpochMs].map((time) =>
-    exactClockText(time, nowEpochMs),
+    clockIn(zone, time, nowEpochMs),
   )
-  return `${plan.sites.map(({ site }) => site).join(' + ')}, ${from} to ${until}`
+  return `${plan.sites.map(({ site }) => site).join(' + ')}, ${from} to ${until} ${zone}`
 }
 
 /** Creates the error for a search without plans, with each site's reason and a suggested fix. */

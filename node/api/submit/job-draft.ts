@@ -329,6 +329,7 @@ function isDataInput(input: InputOption): boolean {
 
 function timeOf(time: BeginOption, now: LocalTime): ParsedLocalTime {
   if (time.kind === 'in') return { inSeconds: time.seconds }
+  if (time.utcOffsetMinutes !== undefined) return { zoned: time }
   const { year, month, day, hour, minute, second } = nextTime(time, now)
   return { at: [year, month, day, hour, minute, second] }
 }

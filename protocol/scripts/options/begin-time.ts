@@ -1,8 +1,9 @@
-// Parses a job's begin time in each scheduler's format: either relative to submission, or a partial
-// local time. `nextTime` completes a partial time from the submitter's clock.
+// Parses the times that users type, in gridnode's formats and in those of each scheduler: either a
+// delay, or a partial time. `nextTime` completes a partial time from the submitter's clock.
 
+import { monthStart } from '../../base/months.ts'
 import { ok } from '../../base/outcome.ts'
-import { formatDuration } from '../../base/units.ts'
+import { formatDuration, parseDurationSeconds } from '../../base/units.ts'
 import { badValue, secondsMax, type BeginOption, type Read } from './job-options.ts'
 
 export interface LocalTime {
@@ -23,23 +24,48 @@ const unitSeconds: readonly (readonly [name: string, seconds: number])[] = [
   ['weeks', 604_800],
 ]
 
+const weekdays = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
+const dayMs = 86_400_000
+const textLengthMax = 100
+const timeForm = "a time such as now+1hour, 16:00, 'fri 18:00' or 2030-01-20T12:34+01:00"
+const zonedPattern =
+  /^(.*:\d\d(?:\.\d+)?|.*\d[ap]m) ?(?:z|utc|gmt|(?:utc|gmt)?([+-])(\d\d?)(?::?([0-5]\d))?)$/
+
 /**
- * Parses Slurm's forms: now+1hour, 16:00, noon, tomorrow, 2030-01-20T12:34:00, 01/20/30-12:34,
- * 0120.
+ * Parses the value of any option that takes a time: RFC 3339, the forms that gridnode prints
+ * (`fri 18:00`, `2030-01-20 12:34 UTC+01:00`), and those of Slurm (`now+1hour`, `noon`, `tomorrow`,
+ * `01/20/30-12:34`, `0120`).
  */
-export function readSlurmBegin(text: string): Read {
-  const form = 'a time such as now+1hour, 16:00, tomorrow or 2030-01-20T12:34:00'
-  const normalized = text.trim().toLowerCase()
-  const relative = /^now(?:\s*\+\s*([0-9]{1,9})\s*([a-z]*))?$/.exec(normalized)
+export function readTime(text: string): Read {
+  if (text.length > textLengthMax) return badValue(timeForm, text)
+  const spaced = text.trim().toLowerCase().replaceAll(/\s+/g, ' ')
+  const normalized = spaced.replace(/ ([ap]m)\b/, '$1')
+  // This comes first, because `16:00-0120` is a time and a date in Slurm.
+  const local = readLocalTime(normalized, text)
+  const [, rest, sign, hours = '0', minutes = '0'] = zonedPattern.exec(normalized) ?? []
+  if (local.ok || rest === undefined || Number(hours) > 23) return local
+  const read = readLocalTime(rest, text)
+  if (!read.ok || read.value.begin?.kind !== 'at') return local
+  const offset = Number(hours) * 60 + Number(minutes)
+  return ok({ begin: { ...read.value.begin, utcOffsetMinutes: sign === '-' ? -offset : offset } })
+}
+
+function delaySeconds(text: string): number | undefined {
+  const [, count, unit = ''] = /^([0-9]{1,9}) ?([a-z]*)$/.exec(text) ?? []
+  const factor = unitSeconds.find(([name]) => name.startsWith(unit))?.[1]
+  return count && factor ? Number(count) * factor : parseDurationSeconds(text)
+}
+
+function readLocalTime(normalized: string, text: string): Read {
+  const form = timeForm
+  const relative = /^now(?: ?\+ ?(.+))?$/.exec(normalized)
   if (relative) {
-    const unit = relative[2] ?? ''
-    const factor = unit === '' ? 1 : unitSeconds.find(([name]) => name.startsWith(unit))?.[1]
-    const seconds = Number(relative[1] ?? '0') * (factor ?? secondsMax + 1)
+    const seconds = delaySeconds(relative[1] ?? '0') ?? Infinity
     return seconds > secondsMax ? badValue(form, text) : ok({ begin: { kind: 'in', seconds } })
   }
-  const iso = /^([0-9]{4})-([0-9]{2})-([0-9]{2})(?:t(.+))?$/.exec(normalized)
+  const iso = /^([0-9]{4})-([0-9]{1,2})-([0-9]{1,2})(?:[t ](.+))?$/.exec(normalized)
   if (iso) return dated(text, form, { date: [iso[1], iso[2], iso[3]], clock: iso[4] })
-  const parts = normalized.split(/[\s-]+/)
+  const parts = normalized.split(/[ ,-]+/)
   const clock = parts.find((part) => clockOf(part) !== undefined)
   const day = parts.find((part) => part !== clock)
   if (parts.length > 2 || (parts.length === 2 && (!clock || !day))) return badValue(form, text)
@@ -48,6 +74,8 @@ export function readSlurmBegin(text: string): Read {
   if (day === 'tomorrow') {
     return ok({ begin: { kind: 'at', tomorrow: true, ...clockOf(clock ?? 'midnight')! } })
   }
+  const weekday = weekdays.findIndex((name) => day && day.length >= 3 && name.startsWith(day))
+  if (weekday >= 0) return ok({ begin: { kind: 'at', weekday, ...clockOf(clock ?? 'midnight')! } })
   if (day === 'today' && clock === undefined) return ok({ begin: { kind: 'in', seconds: 0 } })
   if ((day === undefined || day === 'today') && clock !== undefined) {
     return ok({ begin: { kind: 'at', ...clockOf(clock)! } })
@@ -71,7 +99,7 @@ function dated(text: string, form: string, { date, clock }: Dated): Read {
   return time ? checked({ year, month, day }, time, text, form) : badValue(form, text)
 }
 
-type Clock = Pick<LocalTime, 'hour' | 'minute' | 'second'>
+type Clock = Pick<LocalTime, 'hour' | 'minute' | 'second'> & { readonly millisecond?: number }
 
 const namedClocks: ReadonlyMap<string, number> = new Map([
   ['midnight', 0],
@@ -84,12 +112,18 @@ const namedClocks: ReadonlyMap<string, number> = new Map([
 function clockOf(text: string): Clock | undefined {
   const named = namedClocks.get(text)
   if (named !== undefined) return { hour: named, minute: 0, second: 0 }
-  const match = /^([0-9]{1,2}):([0-9]{2})(?::([0-9]{2}))?(am|pm)?$/.exec(text)
-  if (!match) return undefined
-  const [half, shown] = [match[4], Number(match[1])]
+  const match = /^(\d\d?)(?::(\d\d)(?::(\d\d)(?:\.(\d{1,9}))?)?)?(am|pm)?$/.exec(text)
+  const [, hours, minutes, seconds = '0', fraction, half] = match ?? []
+  if (minutes === undefined && half === undefined) return undefined
+  const shown = Number(hours)
   if (half !== undefined && (shown < 1 || shown > 12)) return undefined
   const hour = half === undefined ? shown : (shown % 12) + (half === 'pm' ? 12 : 0)
-  const clock = { hour, minute: Number(match[2]), second: Number(match[3] ?? '0') }
+  const clock = {
+    hour,
+    minute: Number(minutes ?? '0'),
+    second: Number(seconds),
+    ...(fraction && { millisecond: Number(fraction.padEnd(3, '0').slice(0, 3)) }),
+  }
   return clock.hour < 24 && clock.minute < 60 && clock.second < 60 ? clock : undefined
 }
 
@@ -142,7 +176,7 @@ function checked(date: PartialDate, clock: Clock, text: string, form: string): R
     month >= 1 &&
     month <= 12 &&
     day >= 1 &&
-    day <= 31 &&
+    monthStart(`${year}-${month}`) + day * dayMs <= monthStart(`${year}-${month + 1}`) &&
     hour < 24 &&
     minute < 60 &&
     second < 60
@@ -158,6 +192,10 @@ export function nextTime(begin: BeginOption & { readonly kind: 'at' }, now: Loca
   const clock = { hour, minute, second }
   const later = secondsOfDay(clock) > secondsOfDay(now)
   if (begin.tomorrow) return { year: now.year, month: now.month, day: now.day + 1, ...clock }
+  if (begin.weekday !== undefined) {
+    const days = (begin.weekday - weekdayOf(now) + 7) % 7 || (later ? 0 : 7)
+    return { year: now.year, month: now.month, day: now.day + days, ...clock }
+  }
   if (begin.year !== undefined) {
     const { year, month = now.month, day = now.day } = begin
     return { year, month, day, ...clock }
@@ -176,14 +214,29 @@ export function nextTime(begin: BeginOption & { readonly kind: 'at' }, now: Loca
   return { year: now.year, month: now.month, day: later ? now.day : now.day + 1, ...clock }
 }
 
+/** The first day of 1970 was a Thursday. */
+function weekdayOf({ year, month, day }: LocalTime): number {
+  return (Math.floor(monthStart(`${year}-${month}`) / dayMs) + day + 3) % 7
+}
+
+const two = (value: number): string => String(value).padStart(2, '0')
+
+/** Formats a time zone as `UTC` or `UTC+01:00`. */
+export function zoneText(utcOffsetMinutes: number): string {
+  const minutes = Math.abs(utcOffsetMinutes)
+  if (minutes === 0) return 'UTC'
+  return `UTC${utcOffsetMinutes < 0 ? '-' : '+'}${two(Math.floor(minutes / 60))}:${two(minutes % 60)}`
+}
+
 function secondsOfDay({ hour, minute, second }: Clock): number {
   return hour * 3_600 + minute * 60 + second
 }
 
 export function beginText(begin: BeginOption): string {
   if (begin.kind === 'in') return `${formatDuration(begin.seconds)} after submission`
-  const two = (value: number): string => String(value).padStart(2, '0')
-  const clock = `${two(begin.hour)}:${two(begin.minute)}:${two(begin.second)}`
+  const zone = begin.utcOffsetMinutes === undefined ? '' : ` ${zoneText(begin.utcOffsetMinutes)}`
+  const clock = `${two(begin.hour)}:${two(begin.minute)}:${two(begin.second)}${zone}`
+  if (begin.weekday !== undefined) return `the next ${weekdays[begin.weekday]}, at ${clock}`
   if (begin.tomorrow) return `the day after submission, at ${clock}`
   if (begin.day === undefined) return `the next ${clock}`
   const month = begin.month === undefined ? 'day' : two(begin.month)

@@ -139,6 +139,8 @@ export type BeginOption =
       readonly kind: 'at'
       /** Selects the day after submission. */
       readonly tomorrow?: true
+      /** 0 is Sunday. */
+      readonly weekday?: number
       readonly year?: number
       /** 1-12. */
       readonly month?: number
@@ -146,6 +148,7 @@ export type BeginOption =
       readonly hour: number
       readonly minute: number
       readonly second: number
+      readonly millisecond?: number
       /** Defaults to the submitter's time zone. */
       readonly utcOffsetMinutes?: number
     }

@@ -4,7 +4,7 @@
 
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { limitNames, propagateVariable } from '../../rules/jobs/process-settings.ts'
-import { readAs, readSlurmBegin } from '../options/begin-time.ts'
+import { readAs, readTime } from '../options/begin-time.ts'
 import { readPyxisImage } from '../options/data-options.ts'
 import { readLicenses, readSlurmDependency } from '../options/dependency-syntax.ts'
 import {
@@ -238,14 +238,14 @@ const readers: Readonly<Record<string, (text: string) => Read>> = {
   // As in Slurm, Physics and physics are the same account.
   account: (text) => readProject(text.toLowerCase()),
   array: readArray,
-  begin: readSlurmBegin,
+  begin: readTime,
   chdir: (text) => readPath('workDirectory', text),
   container: (bundle) => {
     const read = readPath('image', bundle)
     return read.ok ? ok({ image: `${bundle}/rootfs` }) : read
   },
   'container-image': (text) => dataOption(text, readPyxisImage, (image) => ({ image })),
-  deadline: (text) => readAs('deadline', readSlurmBegin(text)),
+  deadline: (text) => readAs('deadline', readTime(text)),
   dependency: readSlurmDependency,
   error: (text) => readPath('stderrPath', noneIsNull(text)),
   export: readExport,

@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { localZoneText } from '../../../node/system/local-zone.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { QuotedSite, RentalQuoteResponse } from '../../../protocol/api/quotes.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -24,6 +25,7 @@ const t = suite('gridnode rent')
 
 // A Wednesday and the following Friday, in the local time zone.
 const nowEpochMs = new Date(2030, 0, 16, 12).getTime()
+const zone = localZoneText(nowEpochMs)
 const friday = (hour: number, minute = 0): number => new Date(2030, 0, 18, hour, minute).getTime()
 const site = 'a.example' as SiteName
 
@@ -53,7 +55,7 @@ const table: RentalQuoteResponse = {
     },
   ],
 }
-const tableText = `4 machines, each 4 cores, for 8h
+const tableText = `4 machines, each 4 cores, for 8h; times in ${zone}
   #  WHERE                      FROM       UNTIL      AT MOST
   1  b.example 2 + c.example 2  fri 18:00  sat 02:00   320.00
   2  b.example 4                fri 20:00  sat 04:00   128.00
@@ -118,7 +120,10 @@ t(
     assert.equal(err, `${tableText}Which? [1] expected 1 to 2; press Ctrl-C to abort\nWhich? [1] `)
     assert.equal(
       [code, out],
-      [0, `rental ${id} is confirmed: b.example, fri 20:00 to sat 04:00; 128.00 cr are held\n`],
+      [
+        0,
+        `rental ${id} is confirmed: b.example, fri 20:00 to sat 04:00 ${zone}; 128.00 cr are held\n`,
+      ],
     )
     const { begin_ms, start_by_ms, take } = searches[0]!
     assert.equal([begin_ms, start_by_ms, take], [friday(18), friday(28), undefined])

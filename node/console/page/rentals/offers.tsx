@@ -4,6 +4,7 @@
 import { useState } from 'preact/hooks'
 import type { QuotedSite, RentalPlan } from '../../../../protocol/api/quotes.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
+import { localZoneText } from '../../../system/local-zone.ts'
 import { Money, Table, type Column } from '../shared/components.tsx'
 import { Button, Dialog } from '../shared/controls.tsx'
 import { age, capitalized, clockText, plural, sentence } from '../shared/format.ts'
@@ -55,7 +56,7 @@ export function OfferList({ offers }: { offers: Offers }): Rendered {
       ))}
       <Card
         title="Offers"
-        subtitle={`${plural(machines, 'machine')}. Prices are the maximum in credits (cr). Nothing is reserved until you book.`}
+        subtitle={`${plural(machines, 'machine')}. Times are local (now ${localZoneText(Date.now())}). Prices are the maximum in credits (cr). Nothing is reserved until you book.`}
       >
         {plans.length > 0 ? (
           <Timeline label="Offers" periods={periods} />

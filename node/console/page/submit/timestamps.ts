@@ -32,6 +32,7 @@ export function withTimestamps(
 
 function optionOf(time: LocalTime): BeginOption {
   if ('inSeconds' in time) return { kind: 'in', seconds: time.inSeconds }
+  if ('zoned' in time) return time.zoned
   const [year, month, day, hour, minute, second] = time.at
   return { kind: 'at', year, month, day, hour, minute, second }
 }

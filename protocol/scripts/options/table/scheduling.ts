@@ -3,7 +3,7 @@
 import { ok } from '../../../base/outcome.ts'
 import { formatDuration } from '../../../base/units.ts'
 import { everyNoticeKind, mailAddresses } from '../../../rules/jobs/constraints.ts'
-import { beginText, readAs, readSlurmBegin } from '../begin-time.ts'
+import { beginText, readAs, readTime } from '../begin-time.ts'
 import { readSlurmDependency } from '../dependency-syntax.ts'
 import {
   badValue,
@@ -28,14 +28,14 @@ export const schedulingOptions = {
     alter: { change: null, none: { after: [], after_any: 0 } },
   }),
   begin: option('begin', {
-    read: readSlurmBegin,
+    read: readTime,
     format: beginText,
     api: 'one',
     stored: { field: 'begin_ms', omitted: 'begin time' },
     alter: { change: null },
   }),
   deadline: option('deadline', {
-    read: (text) => readAs('deadline', readSlurmBegin(text)),
+    read: (text) => readAs('deadline', readTime(text)),
     format: beginText,
     row: 'done by',
     api: 'one',
@@ -43,7 +43,7 @@ export const schedulingOptions = {
     alter: { change: null, none: { deadline_ms: 0 } },
   }),
   'start-by': option('startBy', {
-    read: (text) => readAs('startBy', readSlurmBegin(text)),
+    read: (text) => readAs('startBy', readTime(text)),
     format: beginText,
     row: 'start by',
     api: 'one',
