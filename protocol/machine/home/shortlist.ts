@@ -42,7 +42,7 @@ import { isFrozen } from '../ledger/evidence.ts'
 import { requestModules } from '../links/module-lists.ts'
 import { mayBeReachable } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
-import { whyUnreachable } from '../links/routes.ts'
+import { whyNotLinked } from '../links/routes.ts'
 import type { Auction, AuctionEntry, Unnamed } from '../model/home-records.ts'
 import type { Calls } from '../model/quote-records.ts'
 import { mismatchAt } from '../model/site-platforms.ts'
@@ -365,7 +365,7 @@ export function candidateOf(turn: Turn, document: JobDocument, cached: StoredOff
     offer,
     own,
     up: mayBeReachable(turn, offer.site),
-    whyDown: whyUnreachable(turn, offer.site),
+    whyDown: whyNotLinked(turn, offer.site),
     apart:
       whyNoWorkWith(turn, offer.site) ??
       (isGranted ? whyAllocationSuspended(turn, grantFor(turn, document)) : undefined),

@@ -58,6 +58,12 @@ function storeRoutes({ view }: Turn, site: SiteName, next: Required<MemberRoutes
   return true
 }
 
+/** Other members also pass on the last offer of a site that has stopped since. */
+export function whyNotLinked(context: LinkContext, site: SiteName): string | undefined {
+  const why = whyUnreachable(context, site)
+  return why && `the site is down; if it is running, ${why}`
+}
+
 /** Explains why an unlinked neighbor is unreachable, if it is known to be running. */
 export function whyUnreachable(context: LinkContext, site: SiteName): string | undefined {
   const { view, self } = context

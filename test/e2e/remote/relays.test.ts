@@ -94,8 +94,9 @@ t.slow(
     const as = { user: 'ada', folder: ctx.tmp() }
     const submit = ['submit', '--quiet', '--walltime', '1m', '--sites', b.name, '--', 'true']
     const job = (await gridnodeAs(a, submit, as)).out.trim()
-    await eventually(async () =>
-      (await gridnodeAs(a, ['why', job], as)).out.includes('network.relay'),
+    await eventually(
+      async () =>
+        (await gridnodeAs(a, ['why', job], as)).out.match(/is down;[^]*network\.relay/) !== null,
     )
   },
 )
