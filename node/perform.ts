@@ -23,6 +23,7 @@ import {
 } from './host/host-work.ts'
 import type { Removals } from './host/removals.ts'
 import type { PeerFiles } from './host/rentals/peer-files.ts'
+import { readCalendar } from './host/rentals/read-calendar.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
 import { deniedHead, headMessage } from './ledger/head-message.ts'
 import type { LiveLog } from './ledger/live-log.ts'
@@ -54,7 +55,7 @@ export interface PerformParts {
   readonly collecting: Lanes
   /** Lanes for storing results that arrived with their report. */
   readonly attached: Lanes
-  /** Lanes for the lists of rented machines, for which tasks may be waiting. */
+  /** Lanes for the lists of rented machines and the calendar, for which tasks or calls may be waiting. */
   readonly renting: Lanes
   readonly removals: Removals
   readonly peerFiles: PeerFiles
@@ -225,6 +226,8 @@ export function perform(parts: PerformParts, effect: Effect): void {
         parts.pollSoon()
       })
     }
+    case 'readCalendar':
+      return parts.renting.run('calendar', (signal) => readCalendar(host, signal))
     case 'syncPeers': {
       const { contract } = effect
       return parts.renting.run(`peers ${contract}`, () => parts.peerFiles.sync(contract))

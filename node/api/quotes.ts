@@ -115,6 +115,7 @@ export function openQuotes({
               key,
             ),
           now: () => clock.now(),
+          sleep: (milliseconds) => clock.sleep(milliseconds),
         },
         search,
       )

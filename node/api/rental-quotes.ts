@@ -24,9 +24,13 @@ interface SearchParts {
   /** Requests one quote. `sites` restricts it to these sites. */
   round(startEpochMs: number, sites: readonly SiteName[] | undefined): Reply<QuoteResponse>
   now(): number
+  sleep(milliseconds: number): Promise<void>
 }
 
-const roundsMax = 16
+/** On a busy cluster, machines become free one by one, so the first plan may take many rounds. */
+const roundsMax = { all: 256, fromFirstPlan: 16 } as const
+/** [RENT-16] For hosts that are still reading their scheduler's calendar. */
+const repeats = { max: 20, pauseMs: 500 } as const
 const searchMsMax = 60_000
 /** The limit of `rentals.ahead`. */
 const aheadMsMax = 90 * 86_400_000
@@ -35,7 +39,7 @@ const probeMs = 5_000
 
 export async function searchRentals(
   parts: SearchParts,
-  { earliestEpochMs, latestEpochMs }: RentalSearch,
+  { earliestEpochMs, latestEpochMs, machines }: RentalSearch,
 ): Reply<RentalQuoteResponse> {
   const beganEpochMs = parts.now()
   const plans: PlanRow[] = []
@@ -48,28 +52,45 @@ export async function searchRentals(
   let start = isFromNow ? probe : earliestEpochMs
   let cheapest: QuoteResponse['unaffordable']
   let called: readonly SiteName[] | undefined
+  let lastRound: number = roundsMax.all
+  let repeatsLeft: number = repeats.max
   for (let rounds = 1; ; rounds++) {
     const quoted = await parts.round(start, called)
     if (!quoted.ok) return quoted
     const { sites, unnamed, tasks, budget, queue, unaffordable } = quoted.value
+    for (const row of sites) {
+      if (!called || called.includes(row.site as SiteName)) responses.set(row.site, row)
+    }
+    const isUnrestricted = !called
+    // A silent site would delay every round by the bidding window.
+    if (sites.some(({ verdict }) => verdict === 'silent')) {
+      called = sites.filter(hasResponded).map(({ site }) => site as SiteName)
+    }
     const isOffered = start >= offeredFrom
+    if (isOffered && sites.some(isReading) && start > parts.now() + probeMs && repeatsLeft-- > 0) {
+      await parts.sleep(repeats.pauseMs)
+      lastRound++
+      continue
+    }
     if (isOffered) plans.push(...quoted.value.plans)
     if (unaffordable && (!cheapest || BigInt(unaffordable.cost) < BigInt(cheapest.cost))) {
       cheapest = unaffordable
     }
-    for (const row of sites) {
-      if (!called || called.includes(row.site as SiteName)) responses.set(row.site, row)
-    }
+    if (plans.length > 0 || cheapest)
+      lastRound = Math.min(lastRound, rounds + roundsMax.fromFirstPlan - 1)
     const changes = sites.map((row) =>
       !isOffered && row.verdict === 'bid' ? offeredFrom : nextStart(row.nextEpochMs, start),
     )
     // Nothing starts while the job's queue at the home is closed.
     const next = Math.max(
       offeredFrom,
+      ...sites
+        .filter((row) => lacksShare(row, machines))
+        .map((row) => nextStart(row.nextEpochMs, start)),
       queue ? nextStart(queue.opensEpochMs, start) : Math.min(...changes),
     )
     const isComplete = next > Math.min(latestEpochMs, beganEpochMs + aheadMsMax)
-    if (isComplete || rounds === roundsMax || parts.now() > beganEpochMs + searchMsMax) {
+    if (isComplete || rounds === lastRound || parts.now() > beganEpochMs + searchMsMax) {
       return ok({
         madeEpochMs: parts.now(),
         machines: tasks,
@@ -78,17 +99,25 @@ export async function searchRentals(
         lastStartEpochMs: start,
         ...(!isComplete && { resumeEpochMs: next }),
         sites: [...responses.values()],
-        ...(unnamed && !called && { unnamed }),
+        ...(unnamed && isUnrestricted && { unnamed }),
         ...(queue && { queue }),
         ...(cheapest && { unaffordable: cheapest }),
       })
     }
-    // A silent site would delay every round by the bidding window.
-    if (sites.some(({ verdict }) => verdict === 'silent')) {
-      called = sites.filter(hasResponded).map(({ site }) => site as SiteName)
-    }
     start = next
   }
+}
+
+function isReading({ reason, nextEpochMs }: QuotedSite): boolean {
+  return reason === 'scheduler_unknown' && nextEpochMs !== undefined
+}
+
+/** No common start precedes the next start of a site that has fewer machines than the user named. */
+function lacksShare(
+  { site, slots = 0, nextEpochMs }: QuotedSite,
+  machines: Rental['machines'],
+): boolean {
+  return nextEpochMs !== undefined && machines.some((one) => one.site === site && slots < one.count)
 }
 
 function hasResponded({ verdict }: QuotedSite): boolean {

@@ -301,6 +301,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       nodesTotal: capacity.nodesTotal ?? 1,
       gpusTotal: capacity.gpusTotal ?? 0,
       gpusFree: capacity.gpusFree ?? 0,
+      ...(capacity.reservesWholeNodes && { reservesWholeNodes: capacity.reservesWholeNodes }),
       ...(together.length > 0 && { largest: together }),
     }
   }
@@ -338,6 +339,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       }),
       ...(together.length > 0 && { largest: together }),
       ...(reservesWholeNodes && { reservesWholeNodes }),
+      ...(driver.calendar && { hasCalendar: true }),
       ...(capacities.length > 0 && { queues: capacities }),
       ...extendedCapacity(options, capacity),
       ...(reasons.length > 0 && {

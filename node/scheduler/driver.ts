@@ -9,6 +9,7 @@ import type { Finding, HealthCheck } from '../../protocol/api/health.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { NodeSelector } from '../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { QueueCalendar } from '../../protocol/rules/market/calendar.ts'
 import { Failure } from '../system/failure.ts'
 import type { AccountJobs, LocalAccount } from './job-account.ts'
 
@@ -434,6 +435,8 @@ export interface Driver {
    * Absent if the scheduler has no queues.
    */
   trackQueues?(queues: readonly string[]): void
+  /** [RENT-16] Covers the default and the tracked queues. Only if other users share the nodes. */
+  calendar?(signal: AbortSignal): Promise<readonly QueueCalendar[]>
   /** Reports the driver's own health checks. Never rejects, and returns within a few seconds. */
   findings?(site: SiteFacts): Promise<DriverFindings>
   /** [SPARE-5] Checks the scheduler's settings. Absent if the driver cannot read them. */

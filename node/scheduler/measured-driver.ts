@@ -40,7 +40,7 @@ export function measuredDriver(
       throw error
     }
   }
-  const { checkPreemption, enter, findings, trackQueues } = driver
+  const { calendar, checkPreemption, enter, findings, trackQueues } = driver
   return {
     kind: driver.kind,
     accountJobs: driver.accountJobs,
@@ -58,6 +58,7 @@ export function measuredDriver(
     query: (signal) => monitored('query', () => driver.query(signal)),
     cancel: (tag, tasks, signal) => timed('cancel', () => driver.cancel(tag, tasks, signal)),
     control: (tag, tasks, action, signal) => driver.control(tag, tasks, action, signal),
+    ...(calendar && { calendar: calendar.bind(driver) }),
     ...(checkPreemption && { checkPreemption: checkPreemption.bind(driver) }),
     ...(enter && { enter: enter.bind(driver) }),
     ...(findings && { findings: findings.bind(driver) }),

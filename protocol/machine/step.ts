@@ -41,12 +41,19 @@ import { onInputsMerged, onInputsMergeFailed } from './home/waiting.ts'
 import { onAccountCleaned } from './host/accounts.ts'
 import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
 import { offerQueryKey, onOfferPriced } from './host/bidder.ts'
-import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderResponse } from './host/bids.ts'
+import {
+  dropBidsToAccused,
+  onAnnounce,
+  onAuctionClosed,
+  onBidderResponse,
+  resumeRentalCalls,
+} from './host/bids.ts'
 import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
 import { noteTimes } from './host/clause.ts'
 import { onContractClosed, onContractOffer } from './host/contracts.ts'
 import { onGuestsEndRequested } from './host/guests.ts'
 import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
+import { storeCalendar } from './host/rentals/calendar-reads.ts'
 import { onMachineLocated, onPeers } from './host/rentals/peers.ts'
 import { reportMarked } from './host/reports.ts'
 import { onSourcesFailed } from './host/source-failures.ts'
@@ -166,6 +173,9 @@ function route(turn: Turn, event: Event): void {
     case 'capacityObserved':
       turn.view.put('capacity', 'own', event.capacity)
       return refresh(turn)
+    case 'calendarRead':
+      storeCalendar(turn, event)
+      return resumeRentalCalls(turn)
     case 'bidderAnswered':
       if (event.question !== offerQueryKey) return onBidderResponse(turn, event)
       onOfferPriced(turn, event.answer)

@@ -7,6 +7,7 @@
 // as finished.
 
 import type { Outcome } from '../../../protocol/base/outcome.ts'
+import type { CalendarNode, NodeUse } from '../../../protocol/rules/market/calendar.ts'
 import type {
   Abilities,
   Capacity,
@@ -211,6 +212,18 @@ export interface ReservationRefusal {
   readonly message: string
   /** The daemon's user may not create reservations. */
   readonly lacksRights?: true
+  /** The resources are in use at that time. */
+  readonly isBusy?: true
+}
+
+export interface ListedUse extends NodeUse {
+  /** The name of the reservation. Absent for a job. */
+  readonly reservation?: string
+}
+
+export interface ListedNode extends CalendarNode {
+  readonly name: string
+  readonly uses: readonly ListedUse[]
 }
 
 /**
@@ -220,6 +233,8 @@ export interface ReservationRefusal {
 export interface ReservationDialect {
   /** Returns the reservations that `user` created. May include those of other users. */
   list(shell: BatchShell, user: string, signal: AbortSignal): Promise<readonly Reservation[]>
+  /** [RENT-16] Returns the nodes of the dialect's queues. Omits jobs within a reservation. */
+  calendar(shell: BatchShell, signal: AbortSignal): Promise<readonly ListedNode[]>
   /** Returns undefined on success. Not idempotent. */
   reserve(
     shell: BatchShell,

@@ -96,6 +96,7 @@ export class BatchDriver implements Driver {
   #session: Session | undefined
   /** Dialects for the queues passed to `trackQueues`. */
   #named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[] = []
+  readonly calendar?: NonNullable<Driver['calendar']>
   readonly trackQueues?: (queues: readonly string[]) => void
 
   /**
@@ -131,6 +132,8 @@ export class BatchDriver implements Driver {
     const rentals = config.rentals ?? { siteId: config.stateDirectory, isOffered: () => false }
     this.#reservations =
       dialect.reservations && openReservations(this.#scheduler, dialect.reservations, rentals)
+    const reservations = this.#reservations
+    if (reservations) this.calendar = (signal) => reservations.calendar(this.#named, signal)
   }
 
   async findings(): Promise<DriverFindings> {

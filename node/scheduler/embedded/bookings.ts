@@ -37,7 +37,7 @@ export function bookingRefusal(
   const free = freeDuring(profile, wanted)
   if (fits(free, wanted) > 0) return undefined
   const words = `the rental needs ${describe(wanted)}, but only ${describe(free)} are free then`
-  return { reason: 'refused', words }
+  return { reason: 'full', words }
 }
 
 /** Returns the bookings, each extended by the grace period. */

@@ -111,7 +111,7 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
     submitEnvironment,
     script: gridEngineScript,
     defersJobs: true,
-    reservations: gridEngineReservations((one) => reservedResources(one, config), failure),
+    reservations: gridEngineReservations(config, (one) => reservedResources(one, config), failure),
     submit: (submission, script) => ({
       argv: ['qsub', ...submitArguments(submission, config, afterSeconds)],
       input: script.text,

@@ -183,7 +183,7 @@ export function parseLimit(text: string): number | undefined {
  * Parses `2026-11-20T18:13:08`, `Fri Nov 20 18:13:08 2026`, `11/20/2026 18:13:08`, or `2026-11-20
  * 18:13:08.123456` (qacct of Cluster Scheduler 9). Returns 0 for other input.
  */
-function parseTime(text: string): number {
+export function parseTime(text: string): number {
   const bare = text.trim()
   const epochMs = /^\d{4}-\d\d-\d\d[T ][\d:.]+$/.test(bare)
     ? Date.parse(`${bare.replace(' ', 'T')}Z`)
@@ -326,7 +326,7 @@ export function isUnreachable(output: string): boolean {
 }
 
 /** Checks for the closing element, to detect truncated output. */
-function isComplete(text: string): boolean {
+export function isComplete(text: string): boolean {
   return /^\s*<\?xml/.test(text) && text.trimEnd().endsWith('</job_info>')
 }
 
@@ -344,7 +344,7 @@ export function field(block: string, element: string): string | undefined {
   return plain(block.slice(start + element.length + 2, end))
 }
 
-function resource(block: string, name: string): string | undefined {
+export function resource(block: string, name: string): string | undefined {
   const match = new RegExp(`<resource name="${name}"[^>]*>([^<]*)<`).exec(block)
   return match ? plain(match[1] ?? '') : undefined
 }

@@ -6,10 +6,12 @@ import { posixTime } from '../batch/rentals/timing.ts'
 import { unreadable } from '../batch/shell.ts'
 import type { SchedulerFailure, Submission } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
+import { readGridEngineCalendar, type CalendarConfig } from './calendar.ts'
 import { blocks, field, isUnreachable } from './output.ts'
 
 /** @param resourcesOf returns the qrsub options that request the resources of all tasks */
 export function gridEngineReservations(
+  config: CalendarConfig,
   resourcesOf: (submission: Submission) => readonly string[],
   failure: (program: string, result: RunResult) => SchedulerFailure,
 ): ReservationDialect {
@@ -21,6 +23,7 @@ export function gridEngineReservations(
       if (!found) throw unreadable('qrstat', result.stdout)
       return found
     },
+    calendar: (shell, signal) => readGridEngineCalendar(shell, config, signal),
     async reserve(shell, { name, user, submission, timing }, signal) {
       const { beginsEpochMs, endsEpochMs } = timing
       // The dialect's environment selects UTC.
@@ -39,6 +42,7 @@ export function gridEngineReservations(
       if (result.code === 0) return undefined
       const message = `${result.stderr}\n${result.stdout}`.trim().replaceAll(/\s*\n\s*/g, '; ')
       if (message === '' || isUnreachable(message)) throw failure('qrsub', result)
+      if (/no suitable queues/i.test(message)) return { message, isBusy: true }
       return { message, ...(/arusers|must be manager/.test(message) && { lacksRights: true }) }
     },
     async unreserve(shell, { id }, signal) {

@@ -56,6 +56,7 @@ export interface NodeRow {
   readonly usable: boolean
   readonly cores: number
   readonly coresFree: number
+  readonly coresAllocated: number
   readonly coresPerTaskMax: number
   readonly memoryBytes: number
   readonly memoryBytesFree: number
@@ -69,9 +70,12 @@ export interface NodeRow {
 /**
  * States of nodes that are operational and accept jobs. A `planned` or `mixed-` node is reserved
  * for a larger job and accepts shorter jobs until then. The other flags indicate power saving and
- * scheduled reboots. Excluded are `*` (not responding), `$` (maintenance) and `^` (rebooting).
+ * scheduled reboots. Excluded are `*` (not responding), `$` (maintenance) and `^` (rebooting). A
+ * `reserved` node is idle within a reservation, so nothing on it is free until that ends.
  */
-const working = /^(idle|mixed|allocated|completing|planned)[+~#%!@-]*$/
+const working = /^(idle|mixed|allocated|completing|planned|reserved)[+~#%!@-]*$/
+/** A node in a maintenance reservation can be reserved for a later time. */
+const reservable = /^(idle|mixed|allocated|completing|planned|reserved|maint)[+~#%!@$-]*$/
 
 /**
  * Parses `sinfo -N`, which prints one line per node and partition. A node in several partitions is
@@ -112,22 +116,26 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
 }
 
 /** Parses `sinfo -N`. Returns undefined if a line is malformed. */
-export function parseNodeRows(text: string): NodeRow[] | undefined {
+export function parseNodeRows(
+  text: string,
+  usableFor: 'jobs' | 'reservations' = 'jobs',
+): NodeRow[] | undefined {
   const rows = text
     .split('\n')
     .filter((line) => line.trim() !== '')
-    .map(parseNode)
+    .map((line) => parseNode(line, usableFor === 'jobs' ? working : reservable))
   return rows.every((row) => row !== undefined) ? rows : undefined
 }
 
-function parseNode(line: string): NodeRow | undefined {
+function parseNode(line: string, usableStates: RegExp): NodeRow | undefined {
   const fields = line.split('|').map((field) => field.trim())
   const [node = '', partition = '', state = '', cpus = '', memory, allocated, limit = ''] = fields
   const [gres = '', gresUsed = '', available = 'up', maxCpus = '', features = ''] = fields.slice(7)
   const cores = /^(\d{1,9})\/(\d{1,9})\/(\d{1,9})\/(\d{1,9})$/.exec(cpus)
   const walltimeSecondsMax = parseTimeLimit(limit)
   const isUp = available === 'up' || available === ''
-  const usable = working.test(state) && isUp
+  const usable = usableStates.test(state) && isUp
+  const isOpen = usable && !state.startsWith('reserved')
   // A node that is down may not report its memory.
   const memoryBytes = usable ? mebibytes(memory) : 0
   const allocatedBytes = usable ? mebibytes(allocated) : 0
@@ -142,15 +150,16 @@ function parseNode(line: string): NodeRow | undefined {
     partition: partition.replace(/\*$/, ''),
     isDefault: partition.endsWith('*'),
     cores: total,
-    coresFree: usable ? Number(cores[2]) : 0,
+    coresFree: isOpen ? Number(cores[2]) : 0,
+    coresAllocated: Number(cores[1]),
     coresPerTaskMax: /^\d{1,9}$/.test(maxCpus) ? Math.min(total, Number(maxCpus)) : total,
     memoryBytes,
-    memoryBytesFree: Math.max(0, memoryBytes - allocatedBytes),
+    memoryBytesFree: isOpen ? Math.max(0, memoryBytes - allocatedBytes) : 0,
     walltimeSecondsMax,
     gpus: usable ? gpusOf(gres) : 0,
     gpuModels: usable ? gpuModelsOf(gres) : [],
     features: features.split(',').filter((one) => cpuFeatureNamed(one) !== undefined),
-    gpusFree: usable ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
+    gpusFree: isOpen ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
   }
 }
 

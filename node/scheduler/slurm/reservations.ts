@@ -1,20 +1,23 @@
 // Creates, lists and deletes Slurm reservations with scontrol, which requires an operator.
 //
 // A reservation of cores holds neither memory nor GPUs, so whole nodes are reserved where those
-// matter. Slurm selects reserved nodes regardless of their size, so the driver names the nodes if
-// some in the partition are too small.
+// matter.
 
 import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
+import { clock } from '../../system/clock.ts'
 import type {
   BatchShell,
+  ListedNode,
   Reservation,
   ReservationDialect,
   ReservationRefusal,
   ReservationRequest,
 } from '../batch/dialect.ts'
-import { slurmTime, utc } from '../batch/rentals/timing.ts'
+import { memoizingShell } from '../batch/query-batching.ts'
+import { slurmTime, utc, type RentalTiming } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
-import { chunksOf, type Chunk, type Submission } from '../driver.ts'
+import { chunksOf, type Chunk } from '../driver.ts'
+import { cpusPerCore, readSlurmCalendar, topologyCommand } from './calendar.ts'
 import { parseNodeRows, type NodeRow } from './capacity.ts'
 import { largestOf, nodesArguments } from './commands.ts'
 import { refusalOf } from './output.ts'
@@ -31,12 +34,13 @@ export function slurmReservations(partition: string | undefined): ReservationDia
       if (!found) throw unreadable('scontrol', text)
       return found
     },
+    calendar: (shell, signal) => readSlurmCalendar(shell, partition, signal),
     async reserve(shell, request, signal) {
       const { submission } = request
-      let refusal: ReservationRefusal = { message: 'no available node is large enough' }
+      let refusal: ReservationRefusal = { message: 'no suitable node is free then', isBusy: true }
       const selections = await selectionsOf(
-        shell,
-        submission,
+        memoizingShell(shell),
+        request,
         submission.queue ?? partition,
         signal,
       )
@@ -52,7 +56,7 @@ export function slurmReservations(partition: string | undefined): ReservationDia
         if (message === undefined) throw failed('scontrol', result)
         if (/Invalid user id|permission denied/i.test(message))
           return { message, lacksRights: true }
-        refusal = { message }
+        refusal = { message, ...(/busy|overlap/i.test(message) && { isBusy: true }) }
       }
       return refusal
     },
@@ -106,12 +110,12 @@ function createArguments({ name, user, timing, submission }: ReservationRequest)
 /** Returns alternative scontrol arguments that select the resources, in order of preference. */
 async function selectionsOf(
   shell: BatchShell,
-  { resources, tasks }: Submission,
+  { submission: { resources, tasks }, timing }: ReservationRequest,
   partitions: string | undefined,
   signal: AbortSignal,
 ): Promise<string[][]> {
   const text = await shell.output(['sinfo', ...nodesArguments()], signal)
-  const all = parseNodeRows(text)
+  const all = parseNodeRows(text, 'reservations')
   if (!all) throw unreadable('sinfo', text)
   const chunks = chunksOf(resources)
   const size = largestOf(chunks)
@@ -126,17 +130,45 @@ async function selectionsOf(
       size.gpusPerNode > 0 ||
       fitting.some(({ cores }) => cores === size.coresPerNode) ||
       (await reservesWholeNodes(shell, name, signal))
-    const cores = isWhole
-      ? 0
-      : Math.ceil(size.coresPerNode / (await cpusPerCore(shell, name, signal)))
-    const common = [`PartitionName=${name}`, ...(isWhole ? [] : [`CoreCnt=${count * cores}`])]
-    const nodes =
-      isWhole && fitting.length < usable.length
-        ? groupsOf(fitting, count).map((group) => `Nodes=${group}`)
-        : [`NodeCnt=${count}`]
-    selections.push(...nodes.map((one) => [...common, one]))
+    const partition = `PartitionName=${name}`
+    if (isWhole) {
+      const calendar = await readSlurmCalendar(shell, name, signal)
+      selections.push(
+        ...wholeNodes(calendar, fitting, { count, timing }).map((one) => [partition, one]),
+      )
+    } else {
+      const threads = cpusPerCore(await shell.output(topologyCommand, signal), name)
+      const cores = Math.ceil(size.coresPerNode / threads)
+      selections.push([partition, `CoreCnt=${count * cores}`, `NodeCnt=${count}`])
+    }
   }
   return selections
+}
+
+/**
+ * Slurm replaces a failed node only if it has selected the node itself. However, it disregards the
+ * size of nodes and most later periods of recurring reservations.
+ */
+function wholeNodes(
+  calendar: readonly ListedNode[],
+  fitting: readonly NodeRow[],
+  { count, timing }: { readonly count: number; readonly timing: RentalTiming },
+): string[] {
+  const hasRecurring = calendar.some(({ uses }) => {
+    const names = uses.flatMap(({ reservation }) => reservation ?? [])
+    return new Set(names).size < names.length
+  })
+  if (fitting.length === calendar.length && !hasRecurring) return [`NodeCnt=${count}`]
+  const { beginsEpochMs = clock.now(), endsEpochMs } = timing
+  const busy = new Set(
+    calendar
+      .filter(({ uses }) =>
+        uses.some((use) => use.untilEpochMs > beginsEpochMs && use.fromEpochMs < endsEpochMs),
+      )
+      .map(({ name }) => name),
+  )
+  const unused = fitting.filter(({ node }) => !busy.has(node))
+  return groupsOf(unused, count).map((group) => `Nodes=${group}`)
 }
 
 function fits(node: NodeRow, size: Chunk, gpuModel: string | undefined): boolean {
@@ -156,22 +188,6 @@ function groupsOf(nodes: readonly NodeRow[], count: number): string[] {
   return Array.from({ length: Math.floor(names.length / count) }, (_, at) =>
     names.slice(at * count, (at + 1) * count).join(','),
   )
-}
-
-/** Jobs request CPUs, which may be hardware threads, whereas reservations count cores. */
-async function cpusPerCore(
-  shell: BatchShell,
-  partition: string,
-  signal: AbortSignal,
-): Promise<number> {
-  const text = await shell.output(['sinfo', '--all', '-h', '-e', '-o', '%R %c %X %Y'], signal)
-  const lines = text.split('\n').filter((line) => line.startsWith(`${partition} `))
-  const ratios = lines.map((line) => {
-    const [, cpus = 0, sockets = 0, cores = 0] = line.split(' ').map(Number)
-    return Math.floor(cpus / (sockets * cores))
-  })
-  const smallest = Math.min(...ratios)
-  return Number.isSafeInteger(smallest) && smallest > 0 ? smallest : 1
 }
 
 /**

@@ -49,7 +49,14 @@ export function placeRefused(
   if (contract) closeContract(turn, contract)
   if (job.rental) {
     const message = refusalMeaning(detail) ? detail.slice(detail.indexOf(':') + 1).trim() : detail
-    return placeAgain(turn, id, tasks, `${host} could not reserve: ${message}`)
+    const failure = { reason: 'taken', detail: `${host} could not reserve: ${message}` } as const
+    placeAgain(turn, id, tasks, failure.detail)
+    // [RENT-16] Another start may be free. The rental falls through at the end of this step.
+    const isTaken = refusalMeaning(detail) === 'later' && !job.rental.confirmed
+    if (isTaken && view.get('homeTasks', taskKey(id, first))?.state === 'waiting') {
+      changeJob(turn, id, { rental: { ...job.rental, failure } })
+    }
+    return
   }
   const isLater = refusalMeaning(detail) === 'later'
   const isAttempt =

@@ -60,6 +60,8 @@ import { queueSeconds, tasksBesideBookings, tasksFittingNow } from './queue.ts'
 import { noteCall, noteOutcome } from './recent-calls.ts'
 import { tasksLeft } from './refusals.ts'
 import { considerRental } from './rentals/availability.ts'
+import { awaitCalendar, takeWaitingCalls } from './rentals/calendar-reads.ts'
+import { needsCalendar } from './rentals/reservable.ts'
 
 export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'announce'>): void {
   // [BUY-1] Only a call by gossip reaches such a site.
@@ -69,6 +71,18 @@ export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'annou
   const read = verifier && readAnnouncement(message.note, { federation, from, verifier })
   if (!read?.ok) return count(turn, 'announce_malformed')
   const call = read.value
+  const isReserved =
+    call.start_ms !== undefined && needsCalendar(turn, priceForTask(turn, calledTask(call)).row)
+  return isReserved && awaitCalendar(turn, call) ? undefined : respond(turn, call)
+}
+
+/** [RENT-16] Responds to the calls that waited for the calendar, even if it has not arrived. */
+export function resumeRentalCalls(turn: Turn): void {
+  for (const call of takeWaitingCalls(turn)) if (isUp(turn, call.home)) respond(turn, call)
+}
+
+function respond(turn: Turn, call: Announcement): void {
+  const from = call.home
   // Homes choose their own auction ids, so two homes may choose the same one.
   const key = openBidKey(from, call.auction)
   const existing = turn.view.get('openBids', key)

@@ -45,6 +45,7 @@ import {
 } from './records.ts'
 import { noteAccepted, noteRefused } from './refusals.ts'
 import { isRental, rentedTime } from './rentals/bookings.ts'
+import { expireCalendar, noteRefusedBooking } from './rentals/calendar-reads.ts'
 import { endangersBooking } from './rentals/firmness.ts'
 import { awaitsConfirmation, rentalLease, watchBooking } from './rentals/leases.ts'
 import { openPeers } from './rentals/peers.ts'
@@ -376,6 +377,7 @@ export function onSubmitted(turn: Turn, event: EventOf<'trancheSubmitted'>): voi
   if (tranche?.phase !== 'submitting') return
   changeTranche(turn, tranche.id, { phase: 'running', tries: 0, detail: event.localId })
   noteAccepted(turn)
+  if (rentedTime(turn, tranche)) expireCalendar(turn)
   startMeter(turn, tranche)
   runCommands(turn, tranche.id)
   if (tranche.directive !== 'go' || tranche.notice !== '') stopTranche(turn, tranche)
@@ -386,6 +388,7 @@ export function onSubmitRefused(turn: Turn, event: EventOf<'trancheSubmitRefused
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase !== 'submitting') return
   const message = clip(event.detail, 500) || 'the scheduler rejected the submission'
+  noteRefusedBooking(turn, tranche, message)
   finishUnstarted(turn, tranche, message)
   // [RENT-7] A refused reservation does not indicate a misconfigured site.
   if (!rentedTime(turn, tranche)) noteRefused(turn, message, rangesSize(tranche.tasks))

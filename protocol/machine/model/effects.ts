@@ -157,6 +157,8 @@ export type Effect =
   | { readonly kind: 'reach'; readonly site: SiteName }
   /** Deliver the notifications queued in `notices`; `noticeDelivered` follows for each. */
   | { readonly kind: 'deliverNotices' }
+  /** [RENT-16] List the scheduler's jobs and reservations; `calendarRead` follows. */
+  | { readonly kind: 'readCalendar' }
   /** Query the pricing program for the price of a call; `bidderAnswered` follows. */
   | { readonly kind: 'askBidder'; readonly question: string; readonly about: BidderQuery }
   /** Fetch a tranche's inputs from its home and create its task directories. */

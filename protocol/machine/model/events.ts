@@ -12,6 +12,7 @@ import type { SignedJob } from '../../rules/jobs/job.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
+import type { QueueCalendar } from '../../rules/market/calendar.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { JobPieces, Piece } from '../../rules/market/locality/pieces.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
@@ -118,6 +119,8 @@ export type Event = { readonly at: number } & (
       readonly epochMs: number
       readonly taken: boolean
     }
+  /** The result of `readCalendar`. `queues` is absent after a failure. */
+  | { readonly kind: 'calendarRead'; readonly queues?: readonly QueueCalendar[] }
   /** The result of `askBidder`. */
   | {
       readonly kind: 'bidderAnswered'

@@ -32,6 +32,7 @@ import type { HostPrices } from '../../rules/market/prices.ts'
 import type { DataCapacity, DataRules } from '../../rules/market/site-data.ts'
 import type { AccountTables } from './account-records.ts'
 import type { JobArchiveTables } from './archive-records.ts'
+import type { CalendarRecord } from './calendar-records.ts'
 import type { ControlTables } from './control-records.ts'
 import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
@@ -184,6 +185,7 @@ export interface QueueCapacityRecord
       | 'memoryMibPerTaskMax'
       | 'walltimeSecondsMax'
       | 'largest'
+      | 'reservesWholeNodes'
     >,
     Pick<CapacityMore, 'nodesTotal' | 'gpusTotal' | 'gpusFree'> {
   readonly name: string
@@ -216,6 +218,8 @@ export interface CapacityRecord {
   readonly queues?: readonly QueueCapacityRecord[]
   /** [RENT-7] Set if the driver can reserve only whole nodes, for all rentals or those with GPUs. */
   readonly reservesWholeNodes?: 'always' | 'gpus'
+  /** [RENT-16] The driver performs `readCalendar`. */
+  readonly hasCalendar?: true
   /** Messages for the operator that explain why less capacity than configured is available. */
   readonly reasons?: readonly string[]
 }
@@ -334,6 +338,8 @@ export interface CoreTables
   }
   /** Volatile. Key 'own'. */
   capacity: CapacityRecord
+  /** Volatile. Key 'own'. */
+  calendar: CalendarRecord
   /**
    * Volatile. Key 'own': the capacity for local jobs, if the offer describes guest capacity
    * [GUEST-4].
@@ -420,6 +426,7 @@ export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'offers',
   'moduleLists',
   'capacity',
+  'calendar',
   'offerState',
   'addresses',
   'counters',

@@ -8,6 +8,7 @@ const timerKinds = [
   'bid',
   'bidder',
   'booking',
+  'calendar',
   'challenge',
   'check',
   'claim',

@@ -1,7 +1,8 @@
 // Tests the series of quotes for a rental against scripted rounds.
 
-import { searchRentals } from '../../../node/api/rental-quotes.ts'
+import { searchRentals, type RentalSearch } from '../../../node/api/rental-quotes.ts'
 import type { QuotedSite } from '../../../protocol/api/quotes.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -22,11 +23,17 @@ const bid = (site: string, next?: number): QuotedSite => ({
   ...(next !== undefined && { nextEpochMs: at(next) }),
 })
 
-async function search(from: number, until: number, roundAt: (minute: number) => Round) {
+async function search(
+  from: number,
+  until: number,
+  roundAt: (minute: number) => Round,
+  machines: RentalSearch['machines'] = [],
+) {
   const rounds: [minute: number, sites: readonly string[] | undefined][] = []
   const result = await searchRentals(
     {
       now: () => now,
+      sleep: async () => {},
       async round(start, called) {
         const minute = Math.floor((start - at(0)) / 60_000)
         rounds.push([minute, called])
@@ -42,7 +49,7 @@ async function search(from: number, until: number, roundAt: (minute: number) => 
         return ok({ ...rest, plans: rows, sites })
       },
     },
-    { earliestEpochMs: at(from), latestEpochMs: at(until), machines: [] },
+    { earliestEpochMs: at(from), latestEpochMs: at(until), machines },
   )
   const quote = assert.accepted(result)
   const lines = quote.plans.map(
@@ -67,9 +74,15 @@ t(
   },
 )
 
-t('[RENT-5] stops after 16 rounds, and reports how far it searched', async () => {
-  const { minutes, quote } = await search(10, 600, (minute) => ({ sites: [bid('b', minute + 1)] }))
-  assert.equal([minutes.length, quote.lastStartEpochMs, quote.resumeEpochMs], [16, at(25), at(26)])
+t('[RENT-5] stops 16 rounds after the first plan, and reports how far it searched', async () => {
+  const { minutes, quote, lines } = await search(10, 600, (minute) => ({
+    ...(minute >= 74 && { plans: { b: 5 } }),
+    sites: [bid('b', minute + 1)],
+  }))
+  assert.equal(lines, ['1 b 74 5'])
+  assert.equal([minutes.length, quote.lastStartEpochMs, quote.resumeEpochMs], [80, at(89), at(90)])
+  const endless = await search(10, 600, (minute) => ({ sites: [bid('b', minute + 1)] }))
+  assert.equal([endless.minutes.length, endless.quote.resumeEpochMs], [256, at(266)])
   const stuck = await search(10, 600, () => ({ sites: [bid('b', 10)] }))
   assert.equal(stuck.minutes, [10])
 })
@@ -91,4 +104,22 @@ t('an unresponsive site is queried only in the first round, and is still reporte
     [20, ['b']],
   ])
   assert.equal(quote.sites, [bid('b'), silent])
+})
+
+t('[RENT-5] a search for a common start skips to the named site that is free last', async () => {
+  const machines = ['b', 'c'].map((site) => ({ site: site as SiteName, count: 1 }))
+  const round = (minute: number): Round =>
+    minute < 500
+      ? { sites: [bid('b', minute + 1), bid('c', 500)] }
+      : { plans: { 'b+c': 5 }, sites: [bid('b'), bid('c')] }
+  assert.equal((await search(10, 600, round, machines)).minutes, [10, 500])
+})
+
+t('[RENT-16] repeats a round while a host reads its calendar, but not forever', async () => {
+  const reading: Round = {
+    sites: [{ ...bid('b', 11), verdict: 'refused', reason: 'scheduler_unknown' }],
+  }
+  const script = [reading, reading, { plans: { b: 5 }, sites: [bid('b')] }]
+  assert.equal((await search(10, 10, () => script.shift()!)).lines, ['1 b 10 5'])
+  assert.equal((await search(10, 10, () => reading)).minutes.length, 21)
 })

@@ -36,7 +36,7 @@ rentalSuite('rentals: Grid Engine', async (ctx) => {
   return {
     reservations,
     programsDirectory: cluster.programs,
-    programs: ['qsub', 'qstat', 'qacct', 'qdel', 'qrsub', 'qrstat', 'qrdel'],
+    programs: ['qsub', 'qstat', 'qacct', 'qdel', 'qrsub', 'qrstat', 'qrdel', 'qhost', 'qconf'],
     submitProgram: 'qsub',
     grantCommand: /qconf -au \S+ arusers/,
     driver: (config) => gridEngineDriver({ ...config, ...cluster.config, queue: 'main' }),

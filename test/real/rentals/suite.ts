@@ -12,6 +12,7 @@ import type {
 } from '../../../node/scheduler/driver.ts'
 import { addressesName } from '../../../node/scheduler/processes/node-addresses.ts'
 import { clock } from '../../../node/system/clock.ts'
+import { fitChanges } from '../../../protocol/rules/market/calendar.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { openBench, readOutput, type Bench } from '../batch-rig.ts'
 
@@ -234,7 +235,7 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
         ])
         assert.equal(times, [[startsEpochMs - 300_000, startsEpochMs + 900_000]])
         const second = await driver.submit(rig.rental('5', startsEpochMs), never)
-        assert.equal(second.ok ? '' : second.refusal.reason, 'refused')
+        assert.equal(second.ok ? '' : second.refusal.reason, 'full')
         assert.equal((await names()).length, 1)
         await driver.forget(rental.tag)
         await noneLeft()
@@ -242,6 +243,24 @@ export function rentalSuite(title: string, start: (ctx: Context) => Promise<Rent
       assert.equal(await reservationFault(driver), undefined)
     },
   )
+
+  t('[RENT-16] the calendar predicts the first start that the scheduler grants', async (ctx) => {
+    const rig = openRig(ctx, cluster)
+    const driver = await rig.open()
+    const isPending = await cluster.submitLocalJob()
+    await eventually(async () => !(await isPending()))
+    const need = { cores: 4, memoryMib: 0, gpus: 0, walltimeSeconds: 600, durationMs: 1_200_000 }
+    // The first rental follows the job, and the second follows the first.
+    for (const tag of ['e', 'f']) {
+      const node = (await driver.calendar!(never))[0]!.nodes[0]!
+      const startsEpochMs = fitChanges(node, { ...need, sharing: 'any' })[0]!.epochMs + 300_000
+      const early = await driver.submit(rig.rental('0', startsEpochMs - 90_000), never)
+      assert.equal(early.ok ? '' : early.refusal.reason, 'full')
+      await submitted(driver, rig.rental(tag, startsEpochMs))
+    }
+    const { uses } = (await driver.calendar!(never))[0]!.nodes[0]!
+    assert.equal(uses.flatMap(({ tranche }) => tranche?.[0] ?? []).toSorted(), ['e', 'f'])
+  })
 
   t(
     'RENT-7: a crash between reserving and submitting neither duplicates nor leaks a reservation',

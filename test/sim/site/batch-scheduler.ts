@@ -12,6 +12,7 @@ import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ran
 import type { ControlCommand } from '../../../protocol/machine/model/control-records.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
+import type { CalendarNode } from '../../../protocol/rules/market/calendar.ts'
 import { seededRandom } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import { fitsBeside, type Claim } from './reservations.ts'
@@ -64,6 +65,8 @@ export interface BatchScheduler {
   forget(tag: TrancheId): void
   observe(): ObservedTask[]
   capacity(nowEpochMs: number): CapacityRecord
+  /** [RENT-16] The cluster is one node. */
+  calendar?(): CalendarNode
   /** The number of starts of each task, keyed by `tag/task`. */
   readonly starts: ReadonlyMap<string, number>
   readonly submitted: ReadonlySet<TrancheId>
@@ -325,6 +328,20 @@ export function batchScheduler(options: {
     history,
     reservations,
     preempt: () => void preempt(),
+    calendar() {
+      const owners = new Map([...reservations].map(([tag, claim]) => [claim, tag]))
+      const uses = claims().map((claim) => ({
+        cores: claim.cores,
+        memoryMib: claim.memoryMib,
+        fromEpochMs: 0,
+        untilEpochMs: claim.untilMs + offsetMs,
+        ...(owners.has(claim) && {
+          tranche: owners.get(claim)!,
+          fromEpochMs: claim.fromMs + offsetMs,
+        }),
+      }))
+      return { ...size, uses }
+    },
     loseRunning() {
       const lost = [...tags.values()].flat().filter(({ status }) => status.kind === 'running')
       for (const task of lost) end(task, 'lost', -1)

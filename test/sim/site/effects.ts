@@ -100,6 +100,21 @@ export function askBidder(
   )
 }
 
+/** Some reads take longer than a call waits. */
+export function readCalendar(machine: Machine, process: Process): void {
+  const {
+    world: { time },
+    scheduler,
+  } = machine
+  const node = scheduler.reachable && scheduler.calendar?.()
+  time.after(time.now() % 8 === 0 ? 2_000 : 20, () =>
+    result(machine, process, {
+      kind: 'calendarRead',
+      ...(node && { queues: [{ nodes: [node] }] }),
+    }),
+  )
+}
+
 /** No simulated user alters a job's dependencies. */
 function mustInherit({ inherits, after = [] }: JobDocument): boolean {
   return inherits === 1 && after.length > 0
@@ -253,7 +268,8 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
       process.look()
       if (!scheduler.reachable) return failed('no response: unknown whether it was submitted')
       over()
-      const detail = answer === 'busy' ? 'Requested nodes are busy' : 'refused: no such account'
+      const detail =
+        answer === 'busy' ? 'full: Requested nodes are busy' : 'refused: no such account'
       result(
         machine,
         process,

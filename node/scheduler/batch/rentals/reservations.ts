@@ -6,6 +6,7 @@
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../../../protocol/base/outcome.ts'
+import type { NodeUse, QueueCalendar } from '../../../../protocol/rules/market/calendar.ts'
 import { clock } from '../../../system/clock.ts'
 import { messageOf } from '../../../system/failure.ts'
 import {
@@ -14,11 +15,17 @@ import {
   type Submission,
   type SubmitRefusal,
 } from '../../driver.ts'
-import type { Reservation, ReservationDialect } from '../dialect.ts'
+import type { ListedUse, Reservation, ReservationDialect, SchedulerDialect } from '../dialect.ts'
+import { memoizingShell } from '../query-batching.ts'
 import type { Scheduler, Session, Tranche } from '../tranches.ts'
 import { reservationEndOf, type RentalTiming } from './timing.ts'
 
 export interface Reservations {
+  /** [RENT-16] Reads the calendars of the default queues and of these, with one set of commands. */
+  calendar(
+    named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[],
+    signal: AbortSignal,
+  ): Promise<QueueCalendar[]>
   /**
    * Returns the submission's reservation, and creates it unless it exists.
    *
@@ -109,7 +116,25 @@ export function openReservations(
     if (failures.length > 0) throw failures[0]
   }
 
+  const withTranche = ({ reservation = '', ...use }: ListedUse): NodeUse => {
+    const tranche = ownName.exec(reservation)?.[1]
+    return tranche === undefined ? use : { ...use, tranche }
+  }
+
   return {
+    async calendar(named, signal) {
+      const shared = memoizingShell(shell)
+      const nodesOf = async (one: ReservationDialect): Promise<QueueCalendar['nodes']> =>
+        (await one.calendar(shared, signal)).map((node) => ({
+          ...node,
+          uses: node.uses.map(withTranche),
+        }))
+      const queues: QueueCalendar[] = [{ nodes: await nodesOf(dialect) }]
+      for (const one of named)
+        queues.push({ queue: one.name, nodes: await nodesOf(one.dialect.reservations!) })
+      return queues
+    },
+
     async reserve(submission, timing, signal) {
       hasReserved = true
       const [known] = await find(submission.tag, signal)
@@ -134,6 +159,7 @@ export function openReservations(
       if (!refusal) {
         throw new SchedulerFailure('malformed', `${title} does not list the new reservation`)
       }
+      if (refusal.isBusy) return refuse({ reason: 'full', words: refusal.message })
       if (!refusal.lacksRights) return refuse({ reason: 'refused', words: refusal.message })
       denial = {
         sinceEpochMs: denial?.sinceEpochMs ?? clock.now(),

@@ -30,7 +30,7 @@ export function watchRental(turn: Turn, id: JobId): void {
   const hasBegun = confirmed && (turn.now >= start || tasks.some(hasStarted))
   if (lost[0] && !hasBegun) {
     const { host, detail } = lost[0]
-    const reason = confirmed ? 'lost' : 'refused'
+    const reason = confirmed ? 'lost' : (job.rental.failure?.reason ?? 'refused')
     return fallThrough(turn, id, { reason, detail: detail || `${host} cancelled a machine` })
   }
   if (!confirmed && awaitsConfirmation(turn, job)) return

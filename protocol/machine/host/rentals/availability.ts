@@ -26,6 +26,7 @@ import { capacityIn, inQueue, type LoadFilter } from '../capacity.ts'
 import { isDedicated, priceForTask, pricesNow } from '../prices.ts'
 import { hostQueue } from '../queue.ts'
 import { bookedOf, bookingsOf, intervalOf, originMs, type Booking } from './bookings.ts'
+import { needsCalendar, reservableIn, whyNoCalendar, type Reservable } from './reservable.ts'
 
 /** A resource over time, and how much of it one machine takes. */
 interface Limit {
@@ -40,6 +41,7 @@ interface Search {
   readonly bookings: readonly Booking[]
   /** By scheduler queue. */
   readonly limits: Map<string | undefined, readonly Limit[]>
+  readonly reservable: Map<string | undefined, Reservable | undefined>
 }
 
 /** The earliest start that the host suggests leaves the user this long to choose it. */
@@ -57,11 +59,20 @@ export function considerRental(
 ): Outcome<BidCapacity, CallRefusal> {
   const rules = turn.self.rentals
   if (!rules) return refuse({ reason: 'ability', detail: 'the site rents out no machines' })
-  const search: Search = { turn, call, rules, bookings: bookingsOf(turn), limits: new Map() }
+  const search: Search = {
+    turn,
+    call,
+    rules,
+    bookings: bookingsOf(turn),
+    limits: new Map(),
+    reservable: new Map(),
+  }
   const never = whyNever(search, state)
   if (never) return refuse(never)
   const quota = machinesInQuota(search)
   if (quota.machines === 0) return refuse({ reason: 'busy', detail: quota.detail })
+  const unknown = needsCalendar(turn, row) && whyNoCalendar(turn, startMs)
+  if (unknown) return refuse(unknown)
   const unsuitable = whyUnsuitable(search, { startMs, row })
   const free = unsuitable ? 0 : machinesFitting(search, { startMs, row })
   const slots = Math.min(free, quota.machines, state.tasksAffordable, state.tasksTaken ?? free)
@@ -174,13 +185,23 @@ function machinesFitting(search: Search, { startMs, row }: Start): number {
   const interval = intervalOf(turn, time)
   return Math.min(
     call.tasks,
+    reservableOf(search, row)?.machinesAt(startMs) ?? Infinity,
     ...limitsOf(search, row.queue).map(({ profile, need }) =>
       tasksFitting(profile, need, interval),
     ),
   )
 }
 
-/** [RENT-2] Returns everything that limits the machines in a scheduler queue. */
+function reservableOf(
+  { turn, call, reservable }: Search,
+  row: HostPriceRow,
+): Reservable | undefined {
+  if (!needsCalendar(turn, row)) return undefined
+  if (!reservable.has(row.queue)) reservable.set(row.queue, reservableIn(turn, call, row.queue))
+  return reservable.get(row.queue)
+}
+
+/** [RENT-2] Returns everything else that limits the machines in a scheduler queue. */
 function limitsOf(search: Search, queue: string | undefined): readonly Limit[] {
   const known = search.limits.get(queue)
   if (known) return known
@@ -197,7 +218,7 @@ function limitsOf(search: Search, queue: string | undefined): readonly Limit[] {
   const inThisQueue = search.bookings.filter(inQueue(queue))
   const found = [
     { profile: bookedProfile(turn, coresOnly(rules.cores), search.bookings), need },
-    // A batch scheduler has other users, whose ends are unknown, so it decides the rest itself.
+    // The tasks at a batch scheduler are in its calendar, or yield to its dedicated queue.
     traitsOf(turn.self.scheduler).hasOtherUsers
       ? { profile: bookedProfile(turn, total, inThisQueue), need }
       : withTasks(total, inQueue(queue)),
@@ -252,7 +273,10 @@ function nextChange(search: Search, { startMs, row }: Start): number {
   const { turn, call } = search
   const { guests, site, scheduler } = turn.self
   const firstMs = originMs(turn) + bookingMarginSeconds(scheduler) * 1_000
-  const times = [nextPrice(search, startMs)]
+  const times = [
+    nextPrice(search, startMs),
+    reservableOf(search, row)?.nextRise(startMs) ?? Infinity,
+  ]
   for (const { profile } of limitsOf(search, row.queue)) {
     const step = profile.find(({ at }) => firstMs + at * 1_000 > startMs)
     if (step) times.push(firstMs + step.at * 1_000)

@@ -10,6 +10,7 @@ import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import type { BidResponse } from '../../../../protocol/rules/market/bid.ts'
+import type { NodeUse } from '../../../../protocol/rules/market/calendar.ts'
 import { offerForRentals } from '../../../../protocol/rules/market/offer.ts'
 import type { HostPriceRow } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -132,7 +133,7 @@ t(
 )
 
 t(
-  'with Slurm, rental bids ignore batch jobs, leave a gap between rentals, and may require whole nodes',
+  'without a calendar, rental bids ignore batch jobs, leave a gap between rentals, and may require whole nodes',
   () => {
     const [world, pair, host] = two({ scheduler: 'slurm' })
     const bid = (call: Partial<Announcement>): string => summary(bidFor(world, pair, call))
@@ -281,4 +282,105 @@ t('a job that overlaps a rental is not submitted until the scheduler has the res
   pass(world, 2_000)
   assert.equal(host.effects.filter(({ kind }) => kind === 'stageTranche').length, 1)
   assert.equal(phaseWhenStaged(), 'submitting')
+})
+
+function withCalendar() {
+  const [world, pair, host] = two({ scheduler: 'slurm', rentals: { ...rentals, cores: 100 } })
+  dispatch(world, host, {
+    kind: 'capacityObserved',
+    capacity: capacity({ coresTotal: 16, hasCalendar: true }),
+  })
+  return {
+    world,
+    pair,
+    host,
+    bid: (call: Partial<Announcement>): string => summary(bidFor(world, pair, call)),
+    reads: (): number => host.effects.filter(({ kind }) => kind === 'readCalendar').length,
+    /** Each argument is a node of 8 cores. */
+    read(...uses: NodeUse[][]): void {
+      const nodes = uses.map((one) => ({ cores: 8, walltimeSecondsMax: 86_400, uses: one }))
+      dispatch(world, host, { kind: 'calendarRead', queues: [{ nodes }] })
+    },
+  }
+}
+
+const running = (cores: number, untilEpochMs: number): NodeUse => ({
+  cores,
+  fromEpochMs: 0,
+  untilEpochMs,
+})
+
+t('[RENT-16] machines fit on single nodes, after running jobs and between reservations', () => {
+  const { world, pair, bid, read } = withCalendar()
+  read(
+    [running(7, at(17)), { cores: 8, fromEpochMs: at(19), untilEpochMs: at(22) }],
+    [running(7, at(20))],
+  )
+  assert.equal(bid(machines(1, at(16))), 'busy: no machine is free, next 17:05')
+  assert.equal(bid(machines(1, at(16), 2)), 'busy: no machine is free, next 20:05')
+  assert.equal(bid(machines(8, at(17, 55))), '4, next 22:05')
+  assert.equal(bid(machines(1, at(17, 56))), 'busy: no machine is free, next 20:05')
+  openResponseTo(world, pair, machines(3, at(17, 5)))
+  assert.equal(bid(machines(2, at(17, 5))), '1, next 20:05')
+})
+
+t('[RENT-16] only calls for rentals read the calendar, and they share one read', () => {
+  const { world, pair, host, bid, read, reads } = withCalendar()
+  assert.equal([bid({}), reads()], ['1', 0])
+  for (const hour of [16, 18])
+    assert.equal(openResponseTo(world, pair, machines(1, at(hour))), undefined)
+  read([])
+  assert.equal(host.out.splice(0).filter(({ message }) => message.kind === 'answer').length, 2)
+  assert.equal([bid(machines(1, at(20))), reads()], ['1', 1])
+  pass(world, 60_000)
+  assert.equal([reads(), booked(host)], [1, 0])
+  // A slow read leaves the call to the previous calendar.
+  openResponseTo(world, pair, machines(1, at(20)))
+  pass(world, 400, cutOff)
+  assert.equal([reads(), booked(host)], [2, 2])
+})
+
+t('[RENT-16] a host that cannot read the calendar offers no start', () => {
+  const { world, host, bid } = withCalendar()
+  dispatch(world, host, { kind: 'calendarRead' })
+  assert.match(bid(machines(1, at(16))), /^scheduler_unknown: cannot list .* error$/)
+})
+
+t('[RENT-16] a booking counts once, whether or not the calendar has it yet', () => {
+  const { world, pair, bid, read, host } = withCalendar()
+  read([])
+  const { id, accept, observe } = book(world, pair, at(18))
+  host.out.length = 0
+  assert.equal(bid(machines(4, at(18))), '1, next 18:20')
+  accept()
+  read([{ cores: 6, fromEpochMs: at(17, 55), untilEpochMs: at(18, 15), tranche: id }])
+  assert.equal(bid(machines(4, at(18))), '1, next 18:20')
+  observe({
+    kind: 'ended',
+    how: 'cancelled',
+    exitCode: -1,
+    startedEpochMs: world.nowMs,
+    endedEpochMs: world.nowMs,
+  })
+  assert.equal(bid(machines(4, at(18))), '4')
+})
+
+t('[RENT-16] a refused start is reported as taken, and is not offered again', () => {
+  const { world, pair, host, bid, read } = withCalendar()
+  read([])
+  const { id, job } = book(world, pair, at(18))
+  dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail: 'full: no licenses' })
+  carry(world)
+  pass(world, 1_000)
+  assert.equal(view(pair[0]).get('jobs', job)!.rental!.failure, {
+    reason: 'taken',
+    detail: `${host.name} could not reserve: no licenses`,
+  })
+  read([])
+  const { memory_mib } = jobWith({}).document
+  assert.equal(
+    bid({ start_ms: at(18), cores: 6, memory_mib, walltime_seconds: 600 }),
+    'busy: no machine is free, next 19:00',
+  )
+  assert.equal(bid(machines(1, at(18))), '1')
 })
