@@ -217,6 +217,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     requests,
     sessions: openSessionRouter({
       self,
+      watchers,
       loop,
       users,
       streams: network.sessions,

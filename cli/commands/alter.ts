@@ -13,6 +13,7 @@ import {
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { runAssign } from '../jobs/assign-machines.ts'
 import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import { constraintsOf } from '../submit/constraints.ts'
@@ -90,6 +91,15 @@ export const alter: Command = {
       shownAs: 'max-running',
       help: 'maximum number of concurrent tasks across all sites; 0: no limit',
     },
+    assign: {
+      kind: 'list',
+      value: 'USER,...',
+      help: "let each user enter one machine of a rental, in order; 'none' revokes",
+    },
+    'shared-account': {
+      kind: 'flag',
+      help: 'with --assign: accept sites at which the users can reach all your tasks and their account',
+    },
     ...filterOptions,
     ...controlOptions,
   },
@@ -102,9 +112,17 @@ export const alter: Command = {
   examples: [
     ['gridnode alter 3f2a --walltime 4h --budget 20', 'change the walltime and the budget'],
     ['gridnode alter 3f2a --after none', 'remove all dependencies'],
+    ['gridnode alter 41cb --assign ada,bob', 'give machine 0 of a rental to ada, and 1 to bob'],
+    [
+      "gridnode alter '41cb[1]' --assign none",
+      'revoke machine 1, and end the sessions of its user',
+    ],
   ],
   async run(context) {
     const { words } = context.args
+    if (context.args.list('assign').length > 0) return runAssign(context)
+    if (context.args.flag('shared-account'))
+      throw usageFailure('--shared-account requires --assign')
     const change = await changeOf(context)
     // A job with a remote home is subject to that site's mail rules.
     if (change.notify_to !== undefined && !words.some((word) => word.includes('@'))) {

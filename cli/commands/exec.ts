@@ -33,7 +33,8 @@ export const exec: Command = {
   ],
   notes:
     'The command is terminated when the task finishes, when you press Ctrl-C, or when the ' +
-    'connection is lost, as when a daemon restarts. Only the owner of the job can run commands. With ' +
+    'connection is lost, as when a daemon restarts. Only the owner of the job, or the user to ' +
+    'whom a rented machine is assigned, can run commands. With ' +
     'some schedulers, startup takes about a second.',
   stopAtWord: 2,
   run: runExec,

@@ -1,4 +1,5 @@
-// `gridnode forward`: forwards local TCP ports to ports of a running task [PORT-3].
+// `gridnode forward`: forwards local TCP ports to ports of a running task [PORT-3], or a port of
+// running tasks to this machine (jobs/reverse/).
 
 import { once } from 'node:events'
 import { createServer, type AddressInfo, type Server, type Socket } from 'node:net'
@@ -16,21 +17,44 @@ import {
 import { jsonText, printable } from '../base/output.ts'
 import { homeOf, type JobHome } from '../jobs/job-home.ts'
 import { copyConnection } from '../jobs/port-connection.ts'
+import { runReverse } from '../jobs/reverse/reverse-forward.ts'
 import { selectTask } from '../jobs/select-task.ts'
 import { noPort, openTaskPort, type TaskPort } from '../jobs/task-port.ts'
 
 export const forward: Command = {
-  usage: ['[options] JOB [LOCAL:]PORT...'],
+  usage: [
+    '[options] JOB [LOCAL:]PORT...',
+    '[options] -R PORT[:LOCAL] JOB [-- COMMAND...]',
+    '[options] -R PORT[:LOCAL] --name PATTERN [-- COMMAND...]',
+  ],
   about:
     'Forwards a port of this machine to a TCP port on which a running task listens, ' +
     'at any site. Waits until the task runs and listens, then prints the local address. ' +
-    'Without LOCAL, the local port is PORT, or a free port if PORT is in use.',
+    'Without LOCAL, the local port is PORT, or a free port if PORT is in use. ' +
+    'With -R, as with ssh, 127.0.0.1:PORT in each running task leads to the port LOCAL of this ' +
+    'machine instead. With COMMAND, this lasts until COMMAND exits, and returns its exit code.',
   options: {
     task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
     timeout: {
       kind: 'value',
       value: 'DURATION',
       help: 'how long a running task may take to listen (default: 10m)',
+    },
+    reverse: {
+      kind: 'list',
+      short: 'R',
+      value: 'PORT[:LOCAL]',
+      help: 'forward PORT of the tasks to LOCAL (default: PORT)',
+    },
+    name: {
+      kind: 'value',
+      value: 'PATTERN',
+      help: 'with -R: select your current and future jobs by name; * and ? are wildcards',
+    },
+    'worker-ports': {
+      kind: 'value',
+      value: 'FIRST-LAST',
+      help: "with -R: a task's listener on these ports of A.B.C.D appears at 127.B.C.D",
     },
   },
   examples: [
@@ -39,11 +63,18 @@ export const forward: Command = {
       'start a notebook and connect to it',
     ],
     ['gridnode forward 3f2a 16006:6006', 'forward local port 16006 to port 6006'],
+    [
+      "gridnode forward -R 24321 --name 'parsl.*' -- python run.py",
+      'let the workers that a program submits connect to it',
+    ],
   ],
   notes:
     'Only your own account can connect to the local port, and only a listener of the ' +
     'task itself is reached. The command continues when a daemon restarts or the task is ' +
-    'rescheduled, and exits when the task finishes.',
+    'rescheduled, and exits when the task finishes.\n\n' +
+    'With -R, only processes of the selected tasks can connect, and only a listener of your own ' +
+    'account is reached. The port opens shortly after a task starts, so the task must retry. ' +
+    'The sites that run the tasks can use the port too; restrict them with --sites.',
   run: runForward,
 }
 
@@ -60,9 +91,15 @@ const probeMs = 500
 const connectMs = 60_000
 /** The same note is printed at most once in this time. */
 const repeatMs = 60_000
+const notesMax = 4_096
 
 async function runForward(context: Context): Promise<number> {
   const { args, terminal } = context
+  const note = openNotes(context)
+  if (args.list('reverse').length > 0) return runReverse(context, note)
+  const misplaced = ['name', 'worker-ports'].find((name) => args.value(name) !== undefined)
+  if (misplaced !== undefined) throw usageFailure(`--${misplaced} requires --reverse`)
+  if (args.rest?.length) throw usageFailure('a command after -- requires --reverse')
   const [jobArg, ...words] = args.words
   const mappings = parseMappings(words)
   const timeoutSeconds = parseDurationSeconds(args.value('timeout') ?? '10m')
@@ -71,7 +108,6 @@ async function runForward(context: Context): Promise<number> {
   }
   const home = await homeOf(context, jobArg)
   const task = selectTask(context, home)
-  const note = openNotes(context)
   const ending = new AbortController()
   const { signal } = ending
   const removeStopListener = terminal.onStop(() => ending.abort('interrupted'))
@@ -124,11 +160,15 @@ function parseMappings(words: readonly string[]): Mapping[] {
 }
 
 function openNotes({ terminal }: Context): (text: string) => void {
-  let last = { text: '', epochMs: 0 }
+  const printed = new Map<string, number>()
   return (text) => {
     const epochMs = terminal.nowEpochMs()
-    if (text === last.text && epochMs - last.epochMs < repeatMs) return
-    last = { text, epochMs }
+    for (const [old, printedEpochMs] of printed) {
+      if (epochMs - printedEpochMs < repeatMs && printed.size < notesMax) break
+      printed.delete(old)
+    }
+    if (printed.has(text)) return
+    printed.set(text, epochMs)
     void terminal.err.write(`${printable(text)}\n`)
   }
 }

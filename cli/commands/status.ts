@@ -5,13 +5,14 @@ import type { QueryOf } from '../../protocol/api/route-request.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
+import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
 import { age, credits, itemTable, jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
 import { passes, stateOption } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
+import { timeLeftText } from '../jobs/rental-text.ts'
 
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
@@ -98,7 +99,7 @@ async function runStatus(context: Context): Promise<number> {
           state,
           limit: remoteLimit,
         })
-  const jobs = remoteJobs
+  const listed = remoteJobs
     ? remoteJobs
         .filter(
           (job) =>
@@ -109,18 +110,23 @@ async function runStatus(context: Context): Promise<number> {
     : await context.client().call('GET /v1/jobs', { query: { ...query, limit } })
   const isTruncated = remoteJobs
     ? remoteJobs.length === remoteLimit
-    : !json && jobs.length === limit && (await hasOlder(context, { ...query, skip: limit }))
+    : !json && listed.length === limit && (await hasOlder(context, { ...query, skip: limit }))
   const older = !isTruncated
     ? ''
     : remoteJobs
       ? `only the newest ${remoteLimit} jobs at that site were searched\n`
       : `only the newest ${limit} are ` +
         `shown${limit < localJobsMax ? '; --limit N shows more' : ''}\n`
+  const assigned = own === undefined || isPart ? [] : await assignedRentals(context, own)
+  const jobs = [...assigned.filter(({ user }) => user !== own), ...listed]
   await warnOfQuarantine(context)
   if (json) await terminal.out.write(jsonText(jobs))
   else if (jobs.length > 0) {
     await terminal.out.write(
-      listText(context, jobs) + older + (await allowanceWarnings(context, jobs)),
+      listText(context, jobs) +
+        older +
+        (await assignmentsText(context, jobs)) +
+        (await allowanceWarnings(context, jobs)),
     )
   } else {
     await terminal.out.write(
@@ -133,6 +139,29 @@ async function runStatus(context: Context): Promise<number> {
     )
   }
   return exitCodes.done
+}
+
+/** An older daemon does not have this route. */
+function assignedRentals({ client }: Context, user: string): Promise<readonly JobSummary[]> {
+  return client()
+    .call('GET /v1/assignments', { query: { user } })
+    .catch((error: unknown) => {
+      if (hasCode(error, 'not_found')) return []
+      throw error
+    })
+}
+
+async function assignmentsText(context: Context, jobs: readonly JobSummary[]): Promise<string> {
+  if (!jobs.some(({ rental }) => rental?.assignments)) return ''
+  const { assignedMachines } = await import('../jobs/select-task.ts')
+  const lines = jobs.flatMap((job) =>
+    assignedMachines(context.terminal, job).map((task) => {
+      const time = timeLeftText(job.rental, context.terminal.nowEpochMs())
+      const command = context.suggest('shell', job.job, '--task', `${task}`)
+      return `${printable(job.user)} has assigned you a machine${time}: ${command}\n`
+    }),
+  )
+  return lines.join('')
 }
 
 /**

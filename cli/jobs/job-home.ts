@@ -55,7 +55,10 @@ export interface JobHome extends JobReader {
 
 /** The parameters of a request, other than its verb and job. */
 export type RequestParams = Partial<
-  Pick<JobRequest, 'tasks' | 'signal' | 'sites' | 'children' | 'change' | 'exec' | 'keys' | 'claim'>
+  Pick<
+    JobRequest,
+    'tasks' | 'signal' | 'sites' | 'children' | 'change' | 'assignments' | 'exec' | 'keys' | 'claim'
+  >
 >
 
 const followMs = 1_000

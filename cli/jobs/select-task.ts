@@ -1,10 +1,11 @@
 // Selects the task that a command applies to: the specified task, or the only candidate.
 
-import type { JobDetail } from '../../protocol/api/jobs.ts'
+import type { JobDetail, JobSummary } from '../../protocol/api/jobs.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { taskIndex } from '../base/argument-values.ts'
 import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
+import { userName } from '../base/user-key.ts'
 import type { JobHome } from './job-home.ts'
 import { exactClockText } from './rental-text.ts'
 
@@ -12,6 +13,8 @@ export function selectTask({ args, terminal }: Context, { name, detail }: JobHom
   requireBegun(detail, terminal.nowEpochMs())
   const named = taskIndex(args.value('task') ?? name.tasks)
   if (named !== undefined) return named
+  const [assigned, ...more] = assignedMachines(terminal, detail)
+  if (assigned !== undefined && more.length === 0) return assigned
   const running = detail.taskRows.filter(({ state }) => state === 'running')
   if (detail.tasks.total === 1 || running.length === 1)
     return (running[0] ?? detail.taskRows[0])?.task ?? 0
@@ -22,6 +25,16 @@ export function selectTask({ args, terminal }: Context, { name, detail }: JobHom
   throw usageFailure(
     `job ${detail.job} has ${detail.tasks.total} tasks; select one with --task N` +
       (running.length > 0 ? `; running: ${some}` : '; none is running'),
+  )
+}
+
+/** [ASSIGN-1] Returns the machines of another user's rental that this user may enter. */
+export function assignedMachines(
+  terminal: Context['terminal'],
+  { user: owner, rental }: JobSummary,
+): number[] {
+  return (rental?.assignments ?? []).flatMap(({ task, user }) =>
+    user !== owner && user === userName(terminal) ? task : [],
   )
 }
 

@@ -180,7 +180,7 @@ export function startSession(
     ({ detail }) => fail(invalid(detail)),
   )
   const onClose = (): void =>
-    fail(broken('the connection was lost; a daemon may have restarted, or your key was revoked'))
+    fail(broken('the connection was lost; a daemon may have restarted, or your access was revoked'))
   connection.on('error', onClose).on('end', onClose).on('close', onClose)
   signal.addEventListener('abort', onAbort)
   if (signal.aborted) onAbort()

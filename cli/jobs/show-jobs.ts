@@ -102,6 +102,12 @@ function detailText(context: Context, detail: JobDetail): string {
     lines.push(...more.map((line) => `${' '.repeat(13)}${line}`))
   }
   fact('tasks', tasksText(detail.tasks))
+  if (detail.rental?.assignments) {
+    fact(
+      'assigned',
+      detail.rental.assignments.map(({ task, user }) => `${task}=${user}`).join(', '),
+    )
+  }
   if (detail.isPurged) fact('results', 'purged')
   for (const row of schedulingFacts(detail.scheduling, (at) => clockText(at, now))) fact(...row)
   fact(

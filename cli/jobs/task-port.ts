@@ -4,6 +4,7 @@
 // ends with the task, so the job's status is polled only while there is none. A session that cannot
 // be opened is retried until the task has finished, wherever it runs by then [PORT-3].
 
+import { reverseVersion, reverseWord } from '../../node/web/channel-frames.ts'
 import { parsePortReply, type PortCommand, type PortReply } from '../../node/web/session.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
@@ -11,14 +12,19 @@ import { freshNonce } from '../base/user-key.ts'
 import type { JobHome } from './job-home.ts'
 import { openSession, type Session } from './session.ts'
 
-interface TaskPortOptions {
-  readonly home: JobHome
+interface PortTarget {
+  readonly home: Pick<JobHome, 'job' | 'site' | 'status'>
   readonly task: number
   readonly port: number
-  /** Closes all sessions. */
-  readonly signal: AbortSignal
+  /** The session listens on the port instead of connecting to it [PORT-4]. */
+  readonly isReverse?: boolean
   /** Reports why a session is delayed. */
   onWaiting(reason: string): void
+}
+
+interface TaskPortOptions extends PortTarget {
+  /** Closes all sessions. */
+  readonly signal: AbortSignal
   /** Reports that no further session can be opened. The code is `task_finished` in the usual case. */
   onEnd(error: unknown): void
 }
@@ -109,24 +115,24 @@ export function noPort(port: number, { state, listening }: PortReply): CommandFa
   return failure('no_port', problem + others)
 }
 
-function ignoreTemporary(error: unknown): undefined {
+export function ignoreTemporary(error: unknown): undefined {
   if (error instanceof CommandFailure && temporaryCodes.includes(error.code)) return undefined
   throw error
 }
 
 /** Returns a session whose process has responded. */
-async function openWhenRunning(
+export async function openWhenRunning(
   context: Context,
-  options: TaskPortOptions,
+  options: PortTarget,
   signal: AbortSignal,
 ): Promise<Session> {
-  const { home, task, port } = options
+  const { home, task, port, isReverse } = options
   for (let delayMs = retryFirstMs; ; delayMs = Math.min(2 * delayMs, retryMaxMs)) {
     const start = {
       session: freshNonce(),
       task,
       port,
-      command: [],
+      command: isReverse ? [reverseWord] : [],
       terminal: 0,
       rows: 0,
       columns: 0,
@@ -134,6 +140,11 @@ async function openWhenRunning(
     let reason: string
     try {
       const session = await openSession(context, home, start, signal)
+      if (isReverse && session.version < reverseVersion) {
+        session.stream.destroy()
+        const advice = 'select other sites with --sites'
+        throw failure('too_old', `the host runs a version without reverse forwarding; ${advice}`)
+      }
       // The last of it is also in the exit frame.
       session.errors.resume()
       await send(session, 'probe')

@@ -38,7 +38,7 @@ import { loadTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { parseJson } from '../system/decoding.ts'
 import { messageOf } from '../system/failure.ts'
-import { checkMayWrite } from '../users/task-entry.ts'
+import { checkMayAssign, checkMayWrite } from '../users/task-entry.ts'
 import type { Users } from '../users/users.ts'
 import { withFailures } from '../views/jobs/failures.ts'
 import { listJobs } from '../views/jobs/job-list.ts'
@@ -192,14 +192,20 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
     return result.ok ? ok(value(result.value)) : result
   }
   if (request.verb === 'list') return ok(value(await listOf(parts, request, incoming.args)))
-  const job = await jobFor(tables, request, operator.value !== undefined)
+  const isOperator = operator.value !== undefined
+  // A polled session could not be closed when its assignment is revoked.
+  const job = await jobFor(tables, request, {
+    isOperator,
+    admitsAssignees: request.verb === 'peek',
+  })
   if (!job.ok) {
     const isSilent = operator.value === undefined && operatorName(parts, request.key) !== undefined
     return isSilent ? refused('not_found', `${job.refusal.detail}; did you mean --operator?`) : job
   }
   if (isJobAction(request.verb)) {
-    const readOnly = checkMayWrite(tables, request.key)
-    if (readOnly) return readOnly
+    const denied =
+      checkMayWrite(tables, request.key) ?? checkMayAssign(tables, job.value.id, request)
+    if (denied) return denied
     const uploader = incoming.isRemote ? request : undefined
     const inputs = parseHash(request.change?.inputs ?? '')
     const notUploaded = inputs && (await parts.uploads.checkInputs(uploader, inputs))
@@ -229,7 +235,7 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
       )
     case 'peek':
     case 'exec':
-      return taskPiece(parts, job.value, request, incoming)
+      return taskPiece(parts, job.value, request, { ...incoming, isOperator })
     case 'logs':
       return checkNotPurged(job.value) ?? logPiece(parts, job.value, incoming.args)
     default:
@@ -361,10 +367,10 @@ async function taskPiece(
   parts: RequestParts,
   job: Job,
   request: JobRequest,
-  { note, args }: IncomingRequest,
+  { note, args, isOperator }: IncomingRequest & { readonly isOperator: boolean },
 ): RequestResult {
   const { self, loop, network, serving } = parts
-  const found = runningTask(loop.tables, job, request, args.task)
+  const found = runningTask(loop.tables, job, request, { peeked: args.task, isOperator })
   if (!found.ok) {
     // Released commands know this refusal as a conflict.
     const { reason, detail } = found.refusal

@@ -5,15 +5,16 @@ import { limits } from '../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseRanges, rangesHave } from '../../protocol/base/ranges.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import type { Job } from '../../protocol/machine/model/home-records.ts'
+import type { Job, StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { refused, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import { requestReasons } from '../loop/refusals.ts'
 import { get } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
-import { checkMayWrite, entryVouches } from '../users/task-entry.ts'
+import { checkMayWrite, entryAssignment, entryVouches } from '../users/task-entry.ts'
 import { jobsWithPrefix } from '../views/jobs/archived-jobs.ts'
+import { assignedTo, checkAssigneeProven } from '../views/jobs/assignees.ts'
 import { isOwn } from '../views/jobs/visibility.ts'
 
 export interface RunningTask {
@@ -22,6 +23,8 @@ export interface RunningTask {
   readonly task: number
   /** For `exec`: the notes that tie the request's key to the job's key [LOGIN-4]. */
   readonly vouches: readonly string[]
+  /** Present if the requester is not the owner, but the user of this machine [ASSIGN-1]. */
+  readonly assignment?: StoredAssignment
 }
 
 /** Verifies a request to a job of `site` that arrived through `from`, by default directly. */
@@ -36,17 +39,18 @@ export function verifyRequest(
 /** [ASK-3] Resolves a job id prefix among the jobs that the requester may access. */
 export async function jobFor(
   tables: Tables,
-  { job: prefix, key }: JobRequest,
-  isOperator: boolean,
+  { job: prefix, key, user }: JobRequest,
+  { isOperator = false, admitsAssignees = false },
 ): Reply<Job> {
-  const found =
-    prefix === ''
-      ? ok(undefined)
-      : await resolveJob(tables, prefix, (id) => isOperator || isOwn(tables, id, key))
+  const isVisible = (id: JobId): boolean =>
+    isOperator ||
+    isOwn(tables, id, key) ||
+    (admitsAssignees && assignedTo(tables, id, key).length > 0)
+  const found = prefix === '' ? ok(undefined) : await resolveJob(tables, prefix, isVisible)
   if (!found.ok) return found
-  return found.value
-    ? ok(found.value)
-    : refused('not_found', `job ${prefix} not found, or not accessible to you`)
+  if (found.value) return ok(found.value)
+  const unproven = admitsAssignees ? checkAssigneeProven(tables, { user, key }) : undefined
+  return unproven ?? refused('not_found', `job ${prefix} not found, or not accessible to you`)
 }
 
 /** Returns the only visible job whose id starts with `prefix`, or undefined if there is none. */
@@ -91,20 +95,36 @@ export function runningTask(
   tables: Tables,
   job: Job,
   request: JobRequest,
-  peeked?: number,
+  {
+    peeked,
+    isOperator = false,
+  }: { readonly peeked?: number | undefined; readonly isOperator?: boolean } = {},
 ): Outcome<RunningTask, ApiRefusal | { readonly reason: 'not_running'; readonly detail: string }> {
   const readOnly = request.verb === 'exec' && checkMayWrite(tables, request.key)
   if (readOnly) return readOnly
   const selected = selectTask(tables, job, request.exec?.task ?? peeked)
   if (!selected.ok) return selected
   const task = selected.value
+  const isAssignee = !isOperator && !isOwn(tables, job.id, request.key)
+  const assigned = isAssignee
+    ? entryAssignment(tables, request.key, { job: job.id, task })
+    : ok(undefined)
+  if (!assigned.ok) return assigned
+  const assignment = assigned.value
   const row = get(tables, 'homeTasks', taskKey(job.id, task))
   if (row?.state !== 'running') {
     const detail = `task ${task} of job ${job.id} is not running (state: ${row?.state ?? 'waiting'})`
     return refuse({ reason: 'not_running', detail })
   }
   const target = { job: job.id, isAtHome: row.host === request.home }
-  const vouches = request.verb === 'exec' ? entryVouches(tables, request.key, target) : ok([])
+  const { key } = assignment ?? request
+  const vouches = request.verb === 'exec' ? entryVouches(tables, key, target) : ok([])
   if (!vouches.ok) return vouches
-  return ok({ host: row.host, tranche: row.tranche, task, vouches: vouches.value })
+  return ok({
+    host: row.host,
+    tranche: row.tranche,
+    task,
+    vouches: vouches.value,
+    ...(assignment && { assignment }),
+  })
 }

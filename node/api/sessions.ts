@@ -5,9 +5,11 @@
 // the wait for their first frame are bounded. If one side of a session closes, so does the other.
 
 import type { Duplex } from 'node:stream'
-import type { SiteName } from '../../protocol/base/ids.ts'
+import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { assignmentsOf } from '../../protocol/machine/home/rentals/assignments.ts'
+import type { StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import { readSigned } from '../../protocol/rules/jobs/request.ts'
 import {
   encodeFrame,
@@ -33,7 +35,7 @@ import type { RequestParts } from './job-requests.ts'
 import { checkReachable } from './request-forwarding.ts'
 import { jobFor, runningTask, verifyRequest } from './request-target.ts'
 
-interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop'> {
+interface SessionRouterParts extends Pick<RequestParts, 'self' | 'loop' | 'watchers'> {
   readonly streams: SessionStreams
   readonly tasks: Pick<TaskAccess, 'serve'>
   readonly users: Pick<Users, 'watchKey'>
@@ -122,22 +124,46 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
     }
   }
 
+  function closeWithKey(stream: Duplex, key: string): void {
+    // [TOKEN-3] A socket that only the daemon's account can open also admits unregistered keys.
+    if (!get(loop.tables, 'keys', key)) return
+    const stopWatching = parts.users.watchKey(key, () => stream.destroy())
+    stream.once('close', stopWatching)
+  }
+
+  /** [ASSIGN-3] */
+  function closeWithAssignment(
+    stream: Duplex,
+    job: JobId,
+    { task, user, key }: StoredAssignment,
+  ): void {
+    const stopWatching = parts.watchers.watch(job, () => {
+      const current = assignmentsOf(get(loop.tables, 'jobs', job))
+      if (!current.some((one) => one.task === task && one.user === user)) stream.destroy()
+    })
+    stream.once('close', stopWatching)
+    closeWithKey(stream, key)
+  }
+
   async function toHost(from: SiteName, stream: Duplex, note: string): Routed {
     const read = verifyRequest(note, { site, from })
     if (!read.ok) return read
     if (read.value.verb !== 'exec') return refused('malformed', 'expected an exec request')
-    const job = await jobFor(loop.tables, read.value, false)
-    const found = job.ok ? runningTask(loop.tables, job.value, read.value) : job
+    const job = await jobFor(loop.tables, read.value, { admitsAssignees: true })
+    if (!job.ok) return job
+    const found = runningTask(loop.tables, job.value, read.value)
     if (!found.ok) return found
-    const { host, tranche, task, vouches } = found.value
-    const request = { note, tranche, task, vouches }
-    // [TOKEN-3] A socket that only the daemon's account can open also admits unregistered keys.
-    if (get(loop.tables, 'keys', read.value.key) && !stream.destroyed) {
-      stream.once(
-        'close',
-        parts.users.watchKey(read.value.key, () => stream.destroy()),
-      )
+    const { host, tranche, task, vouches, assignment } = found.value
+    const request = {
+      note,
+      tranche,
+      task,
+      vouches,
+      ...(assignment && { assignment: assignment.note }),
     }
+    if (stream.destroyed) return ok(undefined)
+    closeWithKey(stream, read.value.key)
+    if (assignment) closeWithAssignment(stream, job.value.id, assignment)
     if (host !== site) return forward(stream, host, { kind: 'start', ...request })
     tasks.serve(stream, { from: site, ...request })
     return ok(undefined)

@@ -3,13 +3,16 @@
 // daemon has.
 
 import { toHex, type KeyPair } from '../../protocol/base/crypto.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
+import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { isSameToken } from '../../protocol/machine/home/users/token-budgets.ts'
 import { isActive, keysOf, mayControl } from '../../protocol/machine/home/users/users.ts'
 import { vouchesFor, vouchOfToken } from '../../protocol/machine/home/users/vouches.ts'
+import { documentNow } from '../../protocol/machine/model/current-job.ts'
+import type { StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import type { KnownKey, StoredVouch } from '../../protocol/machine/model/user-records.ts'
+import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import {
   vouchChainMax,
   vouchOutlastsMs,
@@ -19,6 +22,7 @@ import { outOfScope } from '../http/caller.ts'
 import { refused, type ApiRefusal, type ApiRefused } from '../http/refusal.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
+import { assignedTo } from '../views/jobs/assignees.ts'
 
 /** Returns the refusal if the key is that of a token that may only read [TOKEN-2]. */
 export function checkMayWrite(tables: Tables, key: string): ApiRefused | undefined {
@@ -70,6 +74,37 @@ function commandKeysOf(tables: Tables, user: string): (readonly [string, KnownKe
 function isCommandKey(known: KnownKey | undefined): boolean {
   if (!known || known.token || known.ssh !== undefined || known.how === 'browser') return false
   return isActive(known, clock.now())
+}
+
+/** [ASSIGN-1] Returns the assignment with which a user other than the owner enters a machine. */
+export function entryAssignment(
+  tables: Tables,
+  key: string,
+  { job, task }: { readonly job: string; readonly task: number },
+): Outcome<StoredAssignment, ApiRefusal> {
+  const own = isCommandKey(get(tables, 'keys', key)) ? assignedTo(tables, job, key) : []
+  const assignment = own.find((one) => one.task === task)
+  if (!assignment) return refused('not_owner', `machine ${task} of ${job} is not assigned to you`)
+  const signer = get(tables, 'keys', assignment.key)
+  return signer && !isActive(signer, clock.now())
+    ? refused(
+        'not_owner',
+        `the key that assigned machine ${task} has ended; ask the owner to assign it again`,
+      )
+    : ok(assignment)
+}
+
+/** [ASSIGN-1] Only a key that may enter all machines of a rental can assign them. */
+export function checkMayAssign(
+  tables: Tables,
+  job: JobId,
+  { key, home, assignments = [] }: JobRequest,
+): ApiRefused | undefined {
+  if (assignments.length === 0) return undefined
+  const machines = documentNow(viewOf(tables), job)?.rental?.machines ?? []
+  const isAtHome = machines.every(({ site }) => site === home)
+  const vouches = entryVouches(tables, key, { job, isAtHome })
+  return vouches.ok ? undefined : vouches
 }
 
 /** The list is empty if the key signed the job, or if the task is at the home and needs none. */

@@ -272,6 +272,7 @@ export interface Routes {
   'GET /v1/jobs/:id/why': { response: WhyResponse }
   'GET /v1/jobs/:id/events': { response: AsyncIterable<JobEvent> }
   'GET /v1/jobs/:id/session': { response: WebSocketResponse }
+  'GET /v1/assignments': { query: { user: string }; response: readonly JobSummary[] }
   'POST /v1/jobs/:id/cancel': { body: string | Empty; response: JobDetail }
   'POST /v1/jobs/:id/hold': { body: Empty; response: JobDetail }
   'POST /v1/jobs/:id/release': { body: Empty; response: JobDetail }

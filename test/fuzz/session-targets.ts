@@ -1,6 +1,12 @@
 // Fuzzes the frames of streamed sessions, and the replies of the process that forwards a port.
 
 import { PassThrough } from 'node:stream'
+import {
+  channelKinds,
+  encodeChannelFrame,
+  parseChannelFrame,
+  parseListeners,
+} from '../../node/web/channel-frames.ts'
 import { parsePortEnd, parsePortReply, readFrames } from '../../node/web/session.ts'
 import { keyPairFromSeed } from '../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
@@ -77,6 +83,34 @@ export function sessionTargets(): Target[] {
       seeds: () => ['gridnode-port ok', 'gridnode-port closed 6006 8889'],
       check: (input) =>
         requireThat((parsePortReply(input)?.listening.length ?? 0) <= 10, 'the list is bounded'),
+    },
+    {
+      name: 'channel-frame',
+      bytes: true,
+      cost: 1,
+      seeds: () =>
+        channelKinds.map((kind) =>
+          textOf(
+            encodeChannelFrame({
+              kind,
+              channel: 1,
+              body: Buffer.from('192.0.2.7:9000 127.0.0.1:9099'),
+            }),
+          ),
+        ),
+      check(input) {
+        const frame = parseChannelFrame(Buffer.from(input, 'latin1'))
+        if (!frame) return
+        same(
+          textOf(encodeChannelFrame(frame)).slice(5),
+          textOf(Buffer.from(input, 'latin1')).slice(5),
+        )
+        const listeners = parseListeners(textOf(frame.body), { first: 9_000, last: 9_099 })
+        requireThat(
+          listeners.every(({ port }) => port >= 9_000 && port <= 9_099),
+          'listeners are in the range',
+        )
+      },
     },
     {
       name: 'port-end',

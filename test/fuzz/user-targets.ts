@@ -6,6 +6,7 @@ import { keyPairFromSeed, sha256, toBase64, toHex } from '../../protocol/base/cr
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
+import { readAssignment, signAssignment } from '../../protocol/rules/jobs/users/assignment.ts'
 import { readCaller, signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { readKeyRequest, signKeyRequest } from '../../protocol/rules/jobs/users/key-request.ts'
 import {
@@ -38,6 +39,11 @@ function keyTargets(): Target[] {
   const token = encodeToken({ site, key, user, addresses: ['a:7700'], seed: pair.secretKey })
   const login = encodeLoginKey(pair, { machine: 'laptop', siteKey: key })
   const vouch = signVouch({ user, home: site, from: key, to: key, until_ms: 1 }, signer)
+  const rental = { home: site, job: 'a'.repeat(12) }
+  const assignment = signAssignment(
+    { ...rental, user, key, task: 1, assignee: 'bob', shared_account: 0 },
+    signer,
+  )
   const action = { kind: 'vouch', notes: [vouch] } as const
   const request = signKeyRequest({ user, key, site, at: 1, action }, signer)
   const exact = (name: string, seed: string, read: (input: string) => { ok: boolean }): Target => ({
@@ -51,6 +57,7 @@ function keyTargets(): Target[] {
   return [
     exact('token', token, decodeToken),
     exact('login-key', login, decodeLoginKey),
+    exact('assignment', assignment, (input) => readAssignment(input, rental)),
     exact('vouch', vouch, readVouch),
     exact('key-request', request, readKeyRequest),
     {

@@ -111,7 +111,12 @@ for (const version of available(latest)) {
       await Promise.all(
         directions.map(async ([home, host]) => {
           const options = ['--at', `${host.name}=1`, ...startingIn(8), '-t', '5s']
-          const cost = await costOf(home, (await rent(home, options, ada)).job)
+          const { job } = await rent(home, options, ada)
+          if (home === today && version.name === '3') {
+            const { err } = await gridnodeAs(home, ['alter', job, '--assign', 'bob'], ada)
+            assert.match(err, /admits only the owner|has already ended/)
+          }
+          const cost = await costOf(home, job)
           assert.ok(cost > 0n && cost % 2_000_001n === 0n, `${home.name} paid ${cost}`)
         }),
       )

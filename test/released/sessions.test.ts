@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { run } from '../e2e/command.ts'
 import { echo, openService, receive, serverScript, startForward } from '../e2e/remote/forwarding.ts'
 import { checkHalfClose } from '../e2e/remote/transparency.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { openPair } from './pair.ts'
 import { allReleased, available } from './versions.ts'
@@ -49,6 +49,18 @@ for (const version of available(...allReleased.filter(({ name }) => name === '3'
           const cut = (await openService(local, 'c')).end()
           await receive(cut)
           assert.equal((cut.errored as NodeJS.ErrnoException | null)?.code, 'ECONNRESET')
+        }
+        // The task's server is on this machine, so it can be the local end too.
+        const reverse = startForward(
+          ctx,
+          today.program,
+          ['-R', `${await freePort()}:${port}`, job],
+          around.env,
+        )
+        if (host === today) await eventually(() => reverse.err().includes('is forwarded'))
+        else {
+          assert.equal(await reverse.ended, 1)
+          assert.match(reverse.err(), 'a version without reverse forwarding')
         }
         await run(home.program, ['cancel', job], around)
       }

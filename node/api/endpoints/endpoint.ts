@@ -9,6 +9,7 @@ import { count, oneOf } from '../../http/params.ts'
 import { refused, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
+import { checkAssigneeProven } from '../../views/jobs/assignees.ts'
 import { maySee, seesOnlyOwn, type JobPart, type Reader } from '../../views/jobs/visibility.ts'
 import { bearerOf } from '../bearer.ts'
 import { checkNotPurged, resolveJob } from '../request-target.ts'
@@ -68,6 +69,8 @@ export function ofJob<Params extends { readonly id: string }, Allowed extends Ca
 ): (node: Services, params: Params, caller: Allowed) => Reply<T> {
   return async (node, params, caller) => {
     const reader = readerOf(node, caller)
+    const unproven = reader !== 'unrestricted' && checkAssigneeProven(node.tables, reader)
+    if (unproven) return unproven
     const job = await resolveJob(node.tables, params.id, (id) =>
       maySee(node.tables, id, reader, partToFind(caller, part)),
     )

@@ -25,11 +25,13 @@ const ownership = `processes() {
   done
   for pid in "\${!pids[@]}"; do echo "/proc/$pid/fd"; done
 }
+own_sockets() {
+  QUOTING_STYLE=literal ls -ln $(processes) /dev/null 2>/dev/null | grep -o ' -> socket:.*'
+}
 is_own() {
   [ "$isolation" != pod ] || return 0
   [ "$1" = "$EUID" ] || return 1
-  [[ $sockets = *"[$2]"* || -n $is_current ]] || is_current=1 sockets=$(
-    QUOTING_STYLE=literal ls -ln $(processes) /dev/null 2>/dev/null | grep -o ' -> socket:.*')
+  [[ $sockets = *"[$2]"* || -n $is_current ]] || is_current=1 sockets=$(own_sockets)
   [[ $sockets = *"[$2]"* ]]
 }`
 
@@ -136,15 +138,22 @@ printf '\\n${portReplyPrefix}ok\\n'
 ${copying}
 `
 
+/** -p ignores the startup files and functions that the task's environment may name. */
+const bash = ['/bin/bash', '--norc', '-p', '-O', 'extglob', '-c']
+
+/** [PORT-2] Returns a command that prints the inode numbers of the task's sockets. */
+export function socketsCommand(isolation: 'sandbox' | undefined): readonly string[] {
+  const script = `isolation=$1 PATH=/usr/bin:/bin:$PATH\n${ownership}\nown_sockets`
+  return [...bash, script, 'gridnode-port', isolation ?? 'none']
+}
+
 /** @param version the session version that the user supports [STREAM-3] */
 export function portCommand(
   port: number,
   isolation: TaskEntry['isolation'],
   version: number,
 ): readonly string[] {
-  // -p ignores the startup files and functions that the task's environment may name.
-  const bash = ['/bin/bash', '--norc', '-p', '-O', 'extglob', '-c', program, 'gridnode-port']
-  const command = [...bash, `${port}`, isolation ?? 'none', `${version}`]
+  const command = [...bash, program, 'gridnode-port', `${port}`, isolation ?? 'none', `${version}`]
   return isolation === 'pod'
     ? ['/bin/sh', '-c', podProgram, 'gridnode-port', `${port}`, ...command]
     : command

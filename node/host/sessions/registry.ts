@@ -1,7 +1,8 @@
 // Starts and tracks the processes that users run in their tasks, for streamed and polled sessions.
 //
-// Invariants: a process is started only by a request that the job's owner has signed, and only once
-// [ASK-4]. The number of sessions is bounded [STREAM-2]. No process outlives its task.
+// Invariants: a process is started only by a request that the job's owner or the task's assignee has
+// signed, and only once [ASK-4]. The number of sessions is bounded [STREAM-2]. No process outlives
+// its task.
 
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -17,14 +18,17 @@ import {
   requestedVersion,
   sessionBounds,
 } from '../../../protocol/rules/jobs/session-frames.ts'
+import { readAssignment, unisolatedText } from '../../../protocol/rules/jobs/users/assignment.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Driver, TaskEntry } from '../../scheduler/driver.ts'
 import { spawnPiped, type Piped } from '../../scheduler/processes/exec.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
+import { reverseWord } from '../../web/channel-frames.ts'
 import { endWarnings, type EndWarning } from '../rentals/end-warnings.ts'
 import { portCommand } from './port-program.ts'
+import { reverseCommand } from './reverse-program.ts'
 import { openTerminal, type TerminalSize } from './terminal.ts'
 
 export interface SessionRequest {
@@ -35,6 +39,7 @@ export interface SessionRequest {
   /** The user's signed request. */
   readonly note: string
   readonly vouches: readonly string[]
+  readonly assignment?: string
 }
 
 export interface VerifiedRequest extends SessionRequest {
@@ -42,8 +47,10 @@ export interface VerifiedRequest extends SessionRequest {
   readonly name: string
   /** The key that signed the request, in hexadecimal. */
   readonly key: string
-  /** The job's user at its home. */
+  /** The job's user at its home, or the assignee. */
   readonly user: string
+  /** [ASSIGN-2] */
+  readonly needsIsolation: boolean
   readonly signedEpochMs: number
   readonly exec: Exec
 }
@@ -135,12 +142,19 @@ export function openSessions({
       : refused('busy', `too many sessions (${exceeded}); close one or try again later`)
   }
 
-  async function enter({ tranche, task }: Session): Promise<Outcome<TaskEntry, SessionRefusal>> {
+  async function enter({
+    tranche,
+    task,
+    needsIsolation,
+  }: VerifiedRequest): Promise<Outcome<TaskEntry, SessionRefusal>> {
     if (!driver.enter) {
       return refused('conflict', 'this scheduler does not support running commands inside a task')
     }
     try {
       const entered = await driver.enter(tranche, task, clock.deadline(enterMs))
+      if (entered.ok && needsIsolation && !entered.value.isolation) {
+        return refused('conflict', unisolatedText(site))
+      }
       if (entered.ok) return entered
       const { reason, words } = entered.refusal
       return refused(reason === 'state' ? 'not_running' : 'conflict', words)
@@ -155,12 +169,18 @@ export function openSessions({
       const known = get(loop.tables, 'hostTranches', tranche)
       const job = known?.home === from && get(loop.tables, 'hostJobs', known.contract)
       if (!job) return refused('not_running', 'the task has already finished at its host')
-      const owner = { key: job.document.key, home: from, nowMs: clock.now(), vouches }
+      const assigned =
+        request.assignment === undefined
+          ? ok(undefined)
+          : readAssignment(request.assignment, { home: from, job: job.job })
+      if (!assigned.ok) return refused('conflict', assigned.refusal)
+      const assignment = assigned.value
+      const owner = { key: job.document.key, home: from, nowMs: clock.now(), vouches, assignment }
       // [LOGIN-4] As the job's home, this site has already checked that the signer may enter.
       const signed = from === site ? readSigned(note) : undefined
       const read = readExec(
         note,
-        signed?.ok ? { ...owner, key: signed.value.key, vouches: [] } : owner,
+        signed?.ok ? { ...owner, key: (assignment ?? signed.value).key, vouches: [] } : owner,
       )
       if (!read.ok) return refused('conflict', read.refusal.detail)
       const { exec, job: id, key, at } = read.value
@@ -170,7 +190,9 @@ export function openSessions({
       if (!isTarget || (open && !isSameTask(open, request))) {
         return refused('conflict', 'the request is for another task')
       }
-      return ok({ ...request, name, key, user: job.document.user, signedEpochMs: at, exec })
+      const user = assignment?.assignee ?? job.document.user
+      const needsIsolation = assignment?.shared_account === 0
+      return ok({ ...request, name, key, user, needsIsolation, signedEpochMs: at, exec })
     },
 
     async start(request, handlers) {
@@ -185,7 +207,7 @@ export function openSessions({
         session.process?.terminate()
         closed.set(name, clock.monotonicMs())
       }
-      const entered = await enter(session)
+      const entered = await enter(request)
       if (!sessions.has(name)) return refused('busy', 'the host is shutting down')
       const onExit: SessionHandlers['onExit'] = (code) => {
         delete session.warn
@@ -263,7 +285,9 @@ function spawnIn(
   const argv =
     exec.port === undefined
       ? (terminal?.wrap(inside) ?? withPipedOutput(inside, unbufferedVariable))
-      : portCommand(exec.port, entry.isolation, requestedVersion(exec))
+      : exec.command[0] === reverseWord
+        ? reverseCommand(exec.port, entry.isolation)
+        : portCommand(exec.port, entry.isolation, requestedVersion(exec))
   const env = {
     ...environment,
     ...(unbufferedVariable && { [unbufferedVariable]: '1' }),

@@ -2,15 +2,31 @@
 
 import type { JobSummary, WhyRow } from '../../../protocol/api/jobs.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { assignmentsOf } from '../../../protocol/machine/home/rentals/assignments.ts'
 import type { Auction, Job } from '../../../protocol/machine/model/home-records.ts'
-import { get } from '../../loop/tables.ts'
+import type { KnownKey } from '../../../protocol/machine/model/user-records.ts'
+import { get, viewOf } from '../../loop/tables.ts'
 
-export function rentalOf(tables: Tables, { id, rental }: Job): Pick<JobSummary, 'rental'> {
+const userOfKey = ({ user }: KnownKey): string => user
+
+export function rentalOf(tables: Tables, job: Job): Pick<JobSummary, 'rental'> {
+  const { id, rental } = job
   if (!rental) return {}
   const { startEpochMs, confirmed, failure } = rental
   const endEpochMs = startEpochMs + walltimeOf(tables, id) * 1_000
+  const assignments = assignmentsOf(job).map(({ task, user }) => ({
+    task,
+    user,
+    ...(viewOf(tables).countHaving('keys', userOfKey, user) === 0 && { isUnknown: true as const }),
+  }))
   return {
-    rental: { startEpochMs, endEpochMs, confirmed, ...(failure && { failure: failure.reason }) },
+    rental: {
+      startEpochMs,
+      endEpochMs,
+      confirmed,
+      ...(failure && { failure: failure.reason }),
+      ...(assignments.length > 0 && { assignments }),
+    },
   }
 }
 

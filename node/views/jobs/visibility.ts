@@ -9,6 +9,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
 import type { Viewer } from '../../http/caller.ts'
 import { get, viewOf } from '../../loop/tables.ts'
+import { assignedTo } from './assignees.ts'
 
 /** On a socket, `user` is unverified, so access depends on `key`. Both are '' without a key. */
 type UserReader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
@@ -44,7 +45,7 @@ export function provenName(tables: Tables, { key }: UserReader): string {
 export function maySee(tables: Tables, job: string, reader: Reader, part: JobPart): boolean {
   if (reader === 'unrestricted' || reader.isAdmin || isOwn(tables, job, reader.key)) return true
   return part === 'summary'
-    ? reader.others !== 'none'
+    ? reader.others !== 'none' || assignedTo(tables, job, reader.key).length > 0
     : part === 'contents' && reader.others === 'all'
 }
 
@@ -52,8 +53,18 @@ export function maySee(tables: Tables, job: string, reader: Reader, part: JobPar
 export function asSeen<Job extends JobSummary>(tables: Tables, reader: Reader, job: Job): Job {
   if (maySee(tables, job.job, reader, 'control')) return job
   const { allowance: _, ...rest } = job
+  const rental =
+    job.rental && reader !== 'unrestricted' && rentalFor(provenName(tables, reader), job.rental)
   const note = maySee(tables, job.job, reader, 'contents') ? job.note : publicNote(job)
-  return { ...rest, note, isOthers: true } as Job
+  return { ...rest, note, ...(rental && { rental }), isOthers: true } as Job
+}
+
+function rentalFor(
+  user: string,
+  { assignments: all = [], ...rental }: NonNullable<JobSummary['rental']>,
+): JobSummary['rental'] {
+  const assignments = all.filter((one) => one.user === user)
+  return { ...rental, ...(assignments.length > 0 && { assignments }) }
 }
 
 function publicNote({ wait }: Pick<JobSummary, 'wait'>): string {

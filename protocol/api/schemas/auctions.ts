@@ -136,6 +136,16 @@ export const rental = named(
       endEpochMs: integer(),
       confirmed: boolean('The scheduler of every machine has accepted it.'),
       failure: optional(code(rentalFailureReasons, 'Why the rental has fallen through.')),
+      assignments: optional(
+        list(
+          object({
+            task: integer(),
+            user: string(),
+            isUnknown: flag('The site has no key of this user yet.'),
+          }),
+          'The machines that other users may enter. Such a user sees only their own.',
+        ),
+      ),
     },
     'Present if the job is a rental.',
   ),

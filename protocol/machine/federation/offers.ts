@@ -239,6 +239,7 @@ function offeredRentals(turn: Turn, capacity: CapacityRecord): Pick<ClusterOffer
       cores,
       soonest_s: soonestSeconds,
       ahead_s: aheadSeconds,
+      assignments: 1,
       ...(bookedCoreHoursMax > 0 && { booked_core_hours_max: bookedCoreHoursMax }),
       ...(always && {
         cores_per_task_max: always.cores_per_task_max,

@@ -41,6 +41,7 @@ import {
   unplaced,
 } from './records.ts'
 import { whyRentalUnchanged } from './rentals/admission.ts'
+import { assignMachines } from './rentals/assignments.ts'
 import { backloggedHost, sendControl, tranchesWith } from './task-control.ts'
 import { openChildrenOf } from './users/children.ts'
 import { updateWaiting } from './waiting.ts'
@@ -169,6 +170,7 @@ function execute(
     case 'cancel':
       return cancel(turn, params)
     case 'alter':
+      if (params.request.assignments) return assignMachines(turn, params)
       return alter(turn, params.job, params.request)
   }
 }

@@ -76,6 +76,14 @@ export interface Job {
   readonly refusedBy?: readonly ReturnedBy[]
 }
 
+/** [ASSIGN-1] `user` may enter this machine of a rental. The owner's `key` has signed `note`. */
+export interface StoredAssignment {
+  readonly task: number
+  readonly user: string
+  readonly key: string
+  readonly note: string
+}
+
 export interface RentalState {
   readonly startEpochMs: number
   /** [RENT-8] Never reset. */
@@ -119,7 +127,7 @@ export interface ReturnedBy {
 }
 
 export type JobState =
-  | { readonly kind: 'open' }
+  | { readonly kind: 'open'; readonly assignments?: readonly StoredAssignment[] }
   | { readonly kind: 'cancelling' }
   | {
       readonly kind: 'ended'

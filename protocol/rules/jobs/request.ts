@@ -22,8 +22,9 @@ import {
   unshape,
   type Shaped,
 } from '../../base/shape.ts'
-import { constraintFields } from './constraints.ts'
+import { constraintFields, rentalMachinesMax } from './constraints.ts'
 import { afterShape, userSignerName } from './job.ts'
+import { assignmentNoteShape, type Assignment } from './users/assignment.ts'
 import { isVouchedFor } from './users/vouch.ts'
 
 /** Actions that modify a job, followed by read-only queries. */
@@ -114,7 +115,7 @@ export const execShape = record({
   end: integer({ min: 0, max: 1 }),
   /** 1: the user has disconnected, and the process must be terminated. */
   leave: optional(integer({ min: 0, max: 1 })),
-  /** Connects the session to this port of the task instead of running a command [PORT-1]. */
+  /** Connects the session to this port of the task instead of running a command [PORT-1] [PORT-4]. */
   port: optional(integer({ min: 1, max: 65_535 })),
 })
 export type Exec = Shaped<typeof execShape>
@@ -140,6 +141,8 @@ export const requestShape = record({
   /** For `cancel`: 1 also cancels the jobs that the job's tasks have submitted [CHILD-4]. */
   children: optional(integer({ min: 0, max: 1 })),
   change: optional(changeShape),
+  /** For `alter`, instead of `change`: the new assignments of the selected tasks [ASSIGN-1]. */
+  assignments: optional(list(assignmentNoteShape, { max: rentalMachinesMax })),
   exec: optional(execShape),
   /** For `account`: a key to revoke, identified by a prefix, or a key to add. */
   keys: optional(
@@ -175,7 +178,8 @@ export function signRequest(request: JobRequest, signer: Signer): string {
 
 /**
  * [ASK-4] Verifies the owner's `exec` request, which a host requires for access to a task. `key` is
- * the job's key, and `vouches` connect it with the requester's [LOGIN-4].
+ * the job's key, and `vouches` connect it with the requester's [LOGIN-4], or with the key of the
+ * verified `assignment` that admits the requester [ASSIGN-1].
  */
 export function readExec(
   note: string,
@@ -184,11 +188,17 @@ export function readExec(
     readonly home: SiteName
     readonly nowMs: number
     readonly vouches?: readonly string[]
+    readonly assignment?: Assignment | undefined
   },
 ): Outcome<JobRequest & { readonly exec: Exec }, RequestRefusal> {
   const signed = readSigned(note)
   if (!signed.ok) return signed
-  const { exec, verb, key, user, home } = signed.value
+  const { exec, verb, home } = signed.value
+  const { assignment } = owner
+  if (assignment && (assignment.assignee !== signed.value.user || assignment.task !== exec?.task)) {
+    return refuse({ reason: 'not_here', detail: 'the assignment is for another user or machine' })
+  }
+  const { key, user } = assignment ?? signed.value
   const chain = { from: owner.key, to: key, user, home: owner.home, nowMs: owner.nowMs }
   if (
     verb !== 'exec' ||

@@ -21,6 +21,7 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { requestBytesMax, type Exec } from './request.ts'
+import { assignmentNoteShape } from './users/assignment.ts'
 import { vouchesShape } from './users/vouch.ts'
 
 export const sessionBounds = {
@@ -37,8 +38,11 @@ export const sessionBounds = {
   perHost: 512,
 } as const
 
-/** [STREAM-3] Version 1 adds `stderr` frames, and the half-close of a forwarded connection. */
-export const sessionVersion = 1
+/**
+ * [STREAM-3] Version 1 adds `stderr` frames, and the half-close of a forwarded connection. Version 2
+ * adds reverse forwarding.
+ */
+export const sessionVersion = 2
 
 /**
  * Returns the version that the user of a streamed session supports. Released sites reject a request
@@ -74,6 +78,8 @@ const controlShape = union('kind', {
     tranche: trancheId(),
     task: integer({ min: 0, max: limits.taskNumberMax }),
     vouches: vouchesShape,
+    /** [ASSIGN-1] For another user than the owner. `vouches` then lead to the key of this note. */
+    assignment: optional(assignmentNoteShape),
   }),
   /** `version` is the host's; absent means 0. */
   started: openRecord({

@@ -128,6 +128,8 @@ export const offerShape = openRecord({
       soonest_s: count(),
       ahead_s: count(),
       booked_core_hours_max: optional(count()),
+      /** [ASSIGN-1] 1: the site admits the users to whom machines are assigned. */
+      assignments: optional(count()),
       /** With guest hours: the limits above, as they are when the hours do not reduce them. */
       cores_per_task_max: optional(count()),
       walltime_seconds_max: optional(count()),

@@ -35,6 +35,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'GET /v1/jobs/:id/why': 'Returns the bids and refusals of each auction round of a job.',
   'POST /v1/jobs/:id/cancel': 'Cancels a job. Requires a signed request or a token.',
   'GET /v1/jobs/:id/session': 'Opens a WebSocket for a session in a running task (STREAM-1).',
+  'GET /v1/assignments': 'Lists the rentals with a machine that is assigned to the caller.',
   'POST /v1/ask': 'Sends a signed request about a local or remote job.',
   'GET /v1/jobs/:id/events': 'Streams events until the job has finished and its results arrive.',
   'GET /v1/jobs/:id/log': 'Returns the stdout or stderr of a task.',

@@ -6,6 +6,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { assert, eventually, exitOf, suite, type Context } from '../../harness.ts'
 import { busyboxRoot } from '../../real/data/registry.ts'
@@ -153,6 +154,54 @@ except ConnectionError: print("reset")`
     await eventually(() => forwarding.err().includes('it came from another account'))
     forwarding.interrupt()
     assert.equal(await forwarding.ended, 130)
+    await gridnode('cancel', job)
+  },
+)
+
+t(
+  '[PORT-4] later jobs of a name reach a local port from their sandboxes, also after a restart',
+  async (ctx) => {
+    const connected = new Set<string>()
+    const server = createServer((socket) => {
+      socket
+        .on('error', () => undefined)
+        .once('data', (name) => {
+          connected.add(String(name))
+          socket.once('close', () => connected.delete(String(name)))
+        })
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    ctx.after(() => void server.close())
+    const port = await freePort()
+    const mapping = `${port}:${(server.address() as AddressInfo).port}`
+    const forwarding = forward(ctx, '-R', mapping, '--name', 'pilot-*')
+    await forwarding.port()
+    const script = `#!/bin/bash
+while sleep 0.2; do (exec 3<>/dev/tcp/127.0.0.1/$1 && printf $GRIDNODE_TASK_ID >&3 && cat <&3); done
+`
+    const job = await submit(
+      script,
+      ['--sites', 'sandboxed', '--name', 'pilot-a', '--array', '1-2'],
+      port,
+    )
+    await eventually(() => connected.has('1') && connected.has('2'))
+    const byOther = await gridnodeAs(home(), ['forward', '-R', mapping, job], {
+      user: 'eve',
+      folder,
+    })
+    assert.equal(byOther.code, 1)
+    assert.match(byOther.err, /not found/)
+    await home().kill()
+    await eventually(() => connected.size === 0)
+    await home().start()
+    await eventually(() => connected.size === 2)
+    forwarding.interrupt()
+    assert.equal(await forwarding.ended, 130)
+    await eventually(() => connected.size === 0)
+    assert.equal(
+      (await gridnode('forward', '-R', mapping, job, '--', 'sh', '-c', 'exit 7')).code,
+      7,
+    )
     await gridnode('cancel', job)
   },
 )

@@ -1,11 +1,14 @@
 // Tests the access matrix of the local API: every route against every kind of caller, through the
 // real listeners. A new route fails this test until it has a row.
 
+import { once } from 'node:events'
 import { request, type RequestOptions } from 'node:http'
 import { join } from 'node:path'
+import { duplexPair, type Duplex } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { Services } from '../../../node/api/services.ts'
+import { openSessionRouter } from '../../../node/api/sessions.ts'
 import { openSockets } from '../../../node/api/sockets.ts'
 import type { Config } from '../../../node/config/config.ts'
 import { openConsole } from '../../../node/console/listener.ts'
@@ -14,11 +17,14 @@ import { refused, type ApiReason } from '../../../node/http/refusal.ts'
 import { clock } from '../../../node/system/clock.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import type { Opened } from '../../../node/system/opened.ts'
+import { reverseWord } from '../../../node/web/channel-frames.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
-import type { SiteName } from '../../../protocol/base/ids.ts'
+import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
 import { signRequest } from '../../../protocol/rules/jobs/request.ts'
+import { encodeFrame, parseFrame } from '../../../protocol/rules/jobs/session-frames.ts'
 import { signCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
@@ -70,6 +76,7 @@ sweoA -u-a -  GET /v1/jobs/:id/why
 sweoA ---- -  POST /v1/jobs/:id/cancel
 sweoA ---- -  POST /v1/ask
 sweoA ---- -  GET /v1/jobs/:id/session
+sweoA ---- -  GET /v1/assignments
 sweoA ---- -  GET /v1/jobs/:id/events
 -w-oA -u-a -  GET /v1/jobs/:id/log
 -w-oA ---- -  GET /v1/jobs/:id/log/lines
@@ -187,9 +194,11 @@ const denials: readonly ApiReason[] = ['no_login', 'not_admin', 'not_owner', 'un
 type Others = 'all' | 'summary' | 'none'
 
 /** Has only what access decisions read. A handler that needs more throws, after it was allowed. */
-function daemonWith(others: Others): Services {
+function daemonWith(others: Others, assignee?: string): Services {
+  const assignments = [{ task: 1, user: assignee, key: keyOf('ada'), note: '' }]
+  const rental = assignee && { rental: {}, state: { kind: 'open', assignments } }
   const tables = new Map<string, unknown>([
-    ['jobs', new Map([[job, { id: job, user: 'ada' }]])],
+    ['jobs', new Map([[job, { id: job, user: 'ada', ...rental }]])],
     ['jobNotes', new Map([[job, { document: { key: keyOf('ada') } }]])],
     ['keys', new Map(['ada', 'eve'].map((user) => [keyOf(user), { user, state: 'good' }]))],
   ])
@@ -264,7 +273,7 @@ function statusOf(options: RequestOptions): Promise<number | undefined> {
   })
 }
 
-async function measure(ctx: Context, others: Others): Promise<string[]> {
+async function measure(ctx: Context, others: Others, assignee?: string): Promise<string[]> {
   const directory = ctx.tmp()
   const logger = createLogger({
     sink: { write: () => {} },
@@ -282,8 +291,8 @@ async function measure(ctx: Context, others: Others): Promise<string[]> {
     limits: { apiConnectionsMax: 64, consoleConnectionsMax: 64 },
   } as unknown as Config
   const parts = { directory, config, opened: { add } as unknown as Opened, logger }
-  await openSockets(parts, daemonWith(others))
-  await openConsole(parts, daemonWith(others))
+  await openSockets(parts, daemonWith(others, assignee))
+  await openConsole(parts, daemonWith(others, assignee))
   const monitor = await startMonitor({
     listen: { host: '127.0.0.1', port: 0 },
     token: () => undefined,
@@ -386,3 +395,80 @@ t('console.others = "none" hides jobs from all but their owner and operators', a
     ],
   )
 })
+
+t("[ASSIGN-1] an assignee sees a hidden rental's summary, and nothing else of it", async (ctx) => {
+  const rows = await measure(ctx, 'none', 'eve')
+  assert.equal(
+    rows
+      .filter((row) => row.includes('/jobs/:id') && row[2] === 'e')
+      .map((row) => row.slice(1))
+      .toSorted(),
+    matrix
+      .filter((row) => row.includes('/jobs/:id') && row[2] === 'e')
+      .map((row) => row.slice(1))
+      .toSorted(),
+  )
+})
+
+// Any user can open the route of sessions. The signed request in the first frame decides.
+t(
+  '[PORT-4] [ASSIGN-1] only the owner and the assignee enter a task or forward its ports',
+  async () => {
+    const daemon = daemonWith('all', 'eve')
+    const keys = {
+      ada: { user: 'ada', state: 'good' },
+      eve: { user: 'eve', state: 'good' },
+      olga: { user: 'olga', state: 'good' },
+      "ada's read token": { user: 'ada', token: { scope: 'read', active: 1 } },
+      "ada's revoked key": { user: 'ada', state: 'revoked' },
+      "eve's token": { user: 'eve', token: { scope: 'all', active: 1 } },
+      "eve's browser": { user: 'eve', state: 'good', how: 'browser' },
+      "eve's expired login": { user: 'eve', state: 'good', untilEpochMs: 1 },
+    }
+    const tables = new Map<string, unknown>([
+      ...daemon.tables,
+      ['jobNotes', new Map([[job, { document: { key: keyOf('ada'), tasks: '0-1' } }]])],
+      ['keys', new Map(Object.entries(keys).map(([name, known]) => [keyOf(name), known]))],
+      [
+        'homeTasks',
+        new Map(
+          [0, 1].map((task) => [taskKey(job as JobId, task), { state: 'running', host: site }]),
+        ),
+      ],
+    ])
+    const router = openSessionRouter({
+      ...daemon,
+      loop: { tables },
+      watchers: { watch: () => () => {} },
+      streams: { onIncoming() {} },
+      tasks: { serve: (stream: Duplex) => stream.write(encodeFrame({ kind: 'started' })) },
+    } as never)
+    const callers = Object.entries({ ...keys, 'an unregistered key': { user: 'eve' } })
+    const nonce = '0'.repeat(32)
+    const blank = { session: nonce, terminal: 0, rows: 0, columns: 0, input: '', before: 2, end: 0 }
+    for (const kind of [
+      { command: ['sh'] },
+      { command: [], port: 8_888 },
+      { command: [reverseWord], port: 8_786 },
+    ]) {
+      const admitted: string[] = []
+      for (const [name, { user }] of callers) {
+        for (const task of [0, 1]) {
+          const route = { job, home: site, via: site, at: clock.now(), nonce }
+          const note = signRequest(
+            { verb: 'exec', user, key: keyOf(name), ...route, exec: { ...blank, ...kind, task } },
+            { name: userSignerName(user), key: pairOf(name) },
+          )
+          const [client, server] = duplexPair()
+          router.accept(server, { job, viewer: undefined })
+          client.write(encodeFrame({ kind: 'request', note }))
+          const [bytes] = (await once(client, 'data')) as [Buffer]
+          if (assert.accepted(parseFrame(bytes)).kind === 'started')
+            admitted.push(`${name} ${task}`)
+          server.destroy()
+        }
+      }
+      assert.equal(admitted, ['ada 0', 'ada 1', 'eve 1'], JSON.stringify(kind))
+    }
+  },
+)

@@ -26,6 +26,7 @@ import {
   sessionVersion,
   type SessionFrame,
 } from '../../../protocol/rules/jobs/session-frames.ts'
+import { signAssignment, type Assignment } from '../../../protocol/rules/jobs/users/assignment.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('streamed exec and shell sessions')
@@ -36,14 +37,14 @@ const key = keyPairFromSeed(new Uint8Array(32).fill(7))
 const { windowBytes, dataBytes } = sessionBounds
 let sessionCount = 0
 
-function requestFor(script: string, change: Partial<Exec> = {}): string {
+function requestFor(script: string, change: Partial<Exec> = {}, as = { name: 'ada', key }): string {
   const session = (++sessionCount).toString(16).padStart(32, '0')
   const sizes = { task: 0, terminal: 0, rows: 0, columns: 0, before: sessionVersion, end: 0 }
   const exec = { session, command: ['sh', '-c', script], input: '', ...sizes, ...change }
-  const user = { user: 'ada', key: toHex(key.publicKey) }
+  const user = { user: as.name, key: toHex(as.key.publicKey) }
   return signRequest(
     { verb: 'exec', job, ...user, home, via: home, at: clock.now(), nonce: session, exec },
-    { name: userSignerName('ada'), key },
+    { name: userSignerName(as.name), key: as.key },
   )
 }
 
@@ -221,3 +222,39 @@ t('[RENT-15] a terminal is warned of the end of a rental, but a pipe is not', as
   pipe.end('data')
   assert.equal(await text(pipe), 'data')
 })
+
+t(
+  "[ASSIGN-1] [ASSIGN-2] a host admits another user only with the owner's assignment",
+  async (ctx) => {
+    const bob = { name: 'bob', key: keyPairFromSeed(new Uint8Array(32).fill(8)) }
+    const sessions = openSessions({
+      site: 'host.example' as SiteName,
+      loop: { tables: tablesOf() } as Loop,
+      driver: { enter: async () => ok({ prefix: [], environment: {}, cwd: '/' }) },
+    })
+    ctx.after(() => sessions.stop())
+    const verify = (change: Partial<Assignment>, signer = key) => {
+      const terms = { home, job, task: 0, assignee: 'bob', shared_account: 0, ...change }
+      const assignment = signAssignment(
+        { user: 'ada', key: toHex(signer.publicKey), ...terms },
+        { name: userSignerName('ada'), key: signer },
+      )
+      const note = requestFor('true', {}, bob)
+      return sessions.verify({ from: home, tranche, task: 0, note, vouches: [], assignment })
+    }
+    for (const change of [
+      { task: 1 },
+      { assignee: 'eve' },
+      { job: 'b'.repeat(12) },
+      { home: 'b.example' as SiteName },
+    ]) {
+      assert.equal(verify(change).ok, false, JSON.stringify(change))
+    }
+    assert.equal(verify({}, bob.key).ok, false)
+    assert.equal(verify({ key: toHex(key.publicKey) }, bob.key).ok, false)
+    const start = (change: Partial<Assignment>) =>
+      sessions.start(assert.accepted(verify(change)), { onOutput() {}, onExit() {} })
+    assert.match(JSON.stringify(await start({})), 'without a sandbox')
+    assert.accepted(await start({ shared_account: 1 })).close()
+  },
+)

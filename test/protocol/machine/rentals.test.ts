@@ -3,14 +3,17 @@
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import { assignmentsOf } from '../../../protocol/machine/home/rentals/assignments.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import { assert, suite } from '../../harness.ts'
+import { assignmentOf } from '../../sim/actors/rentals.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import {
+  capacity,
   carry,
   federation,
   dispatch,
@@ -71,7 +74,11 @@ function open(ofHome: Partial<Self> = {}) {
     )
     const notify = ['start', 'ending', 'end'] as const
     const alter = request(job.id, { change: { rental, notify, ...change } })
-    return { id: job.id, response: send({ kind: 'jobSubmitted', request: 'r', job, alter }) }
+    return {
+      id: job.id,
+      signed: job,
+      response: send({ kind: 'jobSubmitted', request: 'r', job, alter }),
+    }
   }
   function quote(machines: number, rental = at()) {
     const document = { ...signed(machines).document, rental }
@@ -340,4 +347,41 @@ t('[RENT-10] a site whose clock differs by more than 5 s is not asked to bid', (
   dispatch(world, c, { kind: 'peerCameUp', site: home.name })
   carry(world)
   assert.equal(reasons(), ['unreachable', 'unreachable'])
+})
+
+t('[ASSIGN-1] assignments are all or nothing, and end with their user or their rental', () => {
+  const { world, home, b, at, job, rent, send, schedule } = open()
+  const more = {
+    nodesTotal: 1,
+    gpusTotal: 0,
+    gpusFree: 0,
+    licences: [],
+    queues: [],
+    attributes: [],
+  }
+  const able = capacity({ more: { ...more, abilities: ['children'] } })
+  dispatch(world, b, { kind: 'capacityObserved', capacity: able })
+  pass(world, 60_000)
+  const { id, signed } = rent(at([b, 2]))
+  schedule(b)
+  const assign = (of: typeof signed, names: string[], shared = 1, change = {}): string => {
+    const asked = { ...assignmentOf(home.name, of, names, shared), ...change }
+    return JSON.stringify(
+      send({ kind: 'verbRequested', request: 'r', job: asked.job as JobId, asked }),
+    )
+  }
+  const users = (): string[] => assignmentsOf(job(id)).map(({ user }) => user)
+  assert.match(assign(signed, ['bob', 'eve']), 'assigned: 2 machines')
+  const parent = rent(at([b, 1]), { may_submit: microcredits(1n) }, { sites: [b.name] }).signed
+  assert.match(assign(parent, ['zoe']), 'rent without --may-submit')
+  assert.match(assign(parent, ['zoe'], 1, { job: id }), 'for another job')
+  assert.match(assign(signed, ['zoe'], 0), '--shared-account')
+  assert.match(assign(signed, ['zoe', 'zoe', 'zoe']), 'machine 2 does not match')
+  assert.match(assign(signed, ['zoe'], 1, { key: 'a'.repeat(64) }), 'machine 0 does not match')
+  restart(world, home)
+  assert.equal(users(), ['bob', 'eve'])
+  send({ kind: 'userErased', request: 'r', user: 'eve', pseudonym: 'erased-1' })
+  assert.equal(users(), ['bob'])
+  send({ kind: 'cancelRequested', request: 'r', job: id })
+  assert.ok(!('assignments' in job(id).state))
 })

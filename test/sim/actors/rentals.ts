@@ -1,13 +1,15 @@
 // Simulates the users of rentals and interruptible capacity. A renter takes a plan from a quote, or
-// names the sites without asking, and sometimes cancels.
+// names the sites without asking, and sometimes assigns a machine or cancels.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
-import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
+import { userSignerName, type SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import { signAssignment } from '../../../protocol/rules/jobs/users/assignment.ts'
 import type { Profile } from '../profile.ts'
 import { seededRandom, type Random } from '../random.ts'
+import { keyFor } from '../site/identity.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { jobWith } from './users.ts'
@@ -34,6 +36,22 @@ export function alterOf(
 ): JobRequest {
   const nonce = sha256Hex(`constraints ${id}`).slice(0, 32)
   return { verb: 'alter', job: id, user, key, home: site, via: site, at: 0, nonce, change }
+}
+
+/** Returns the request that assigns the first machines of a rental to these users. */
+export function assignmentOf(
+  home: SiteName,
+  job: SignedJob,
+  users: readonly string[],
+  shared_account = 1,
+): JobRequest {
+  const { change: _, ...request } = alterOf(home, job, {})
+  const { user, key } = request
+  const signer = { name: userSignerName(user), key: keyFor(user, 'user') }
+  const assignments = users.map((assignee, task) =>
+    signAssignment({ user, key, home, job: job.id, task, assignee, shared_account }, signer),
+  )
+  return { ...request, nonce: sha256Hex(assignments.join()).slice(0, 32), assignments }
 }
 
 export function startRenters(world: World): void {
@@ -72,6 +90,16 @@ function rent(world: World, home: Machine, index: number, random: Random): void 
   })
   const book = (machines: Rental['machines']): void => {
     world.submit(home, job, alterOf(home.identity.site, job, { rental: { start_ms, machines } }))
+    if (index % 4 === 3) {
+      const asked = assignmentOf(home.identity.site, job, ['bob'])
+      time.after(30_000, () =>
+        world.ask(home, {
+          times: 1,
+          ask: (request) => ({ kind: 'verbRequested', request, job: job.id, asked }),
+          answered: () => undefined,
+        }),
+      )
+    }
     if (!random.bernoulli(350)) return
     const afterMs = random.pick([3_000, 60_000, minutes * 60_000])
     time.after(random.between(50, afterMs), () => world.cancel(home, job.id))

@@ -9,6 +9,7 @@ import type { EventOf } from '../../model/events.ts'
 import { answer, type Turn } from '../../model/turn.ts'
 import { userOfOwner } from '../archive/job-records.ts'
 import { purgeJob, whyRetained } from '../archive/purge.ts'
+import { rentalsAssignedTo, revokeAssignmentsTo } from '../rentals/assignments.ts'
 import { countTokens } from './token-budgets.ts'
 
 export function eraseUser(turn: Turn, event: EventOf<'userErased'>): void {
@@ -17,7 +18,8 @@ export function eraseUser(turn: Turn, event: EventOf<'userErased'>): void {
   const jobs = [...view.entries('jobs')].map(([, job]) => job).filter((job) => job.user === user)
   const keys = [...view.entries('keys')].filter(([, key]) => key.user === user)
   const hasArchived = (): boolean => view.countHaving('archivedOwners', userOfOwner, user) > 0
-  if (jobs.length + keys.length + deleted === 0 && !hasArchived() && !hasUsage(turn, user)) {
+  const count = jobs.length + keys.length + deleted + rentalsAssignedTo(view, user).length
+  if (count === 0 && !hasArchived() && !hasUsage(turn, user)) {
     const detail = `this site has no records of ${user}`
     return answer(turn, request, { kind: 'refused', code: 'not_found', detail })
   }
@@ -51,6 +53,7 @@ export function eraseUser(turn: Turn, event: EventOf<'userErased'>): void {
       })
     }
   }
+  revokeAssignmentsTo(turn, user)
   eraseUsage(turn, event)
   if (view.get('used', user)) view.remove('used', user)
   for (const [key] of Array.from(view.entries('allowancesTold'))) {
