@@ -18,6 +18,7 @@ import { sourceLookups } from './data/lookups.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
 import { openUsageFiles } from './ledger/usage-files.ts'
+import { sorted } from './loop/tables.ts'
 import { openSiteHealth, type SiteHealth } from './monitoring/site-health.ts'
 import { openSiteMetrics, serveMetrics } from './monitoring/site-metrics.ts'
 import { openStandbyWatch } from './monitoring/standby-watch.ts'
@@ -213,7 +214,13 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     serving,
     ticketService: core.ticketService,
     pool: core.pool,
-    sourceLookups: sourceLookups(() => current.config.data),
+    sourceLookups: sourceLookups(
+      () => current.config.data,
+      async () =>
+        sorted(loop.tables, 'offers').map(([, { offer }]) =>
+          String(offer.attributes.find(({ name }) => name === 'arch')?.value),
+        ),
+    ),
     requests,
     sessions: openSessionRouter({
       self,
