@@ -1,8 +1,8 @@
 // `gridnode alter`: changes the options of a submitted job.
 
 import { limits } from '../../protocol/base/limits.ts'
-import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
+import { readTime } from '../../protocol/scripts/options/begin-time.ts'
 import { readSlurmDependency } from '../../protocol/scripts/options/dependency-syntax.ts'
 import {
   entriesOf,
@@ -19,6 +19,7 @@ import { homeOf } from '../jobs/job-home.ts'
 import { constraintsOf } from '../submit/constraints.ts'
 import { specOf, type OptionHelp } from '../submit/option-help.ts'
 import { mailNotes, printNotes } from '../submit/preflight.ts'
+import { beginEpochMs } from '../submit/start-conditions.ts'
 
 interface AlterHelp extends OptionHelp {
   /** An empty value means `none`. */
@@ -42,7 +43,7 @@ const alterHelp: Readonly<Record<AlterableName, AlterHelp>> = {
   },
   begin: {
     value: 'WHEN',
-    help: 'earliest start: now+2h or 2030-01-20T12:00:00',
+    help: 'earliest start: now+2h, 16:00, 2030-01-20T12:00; a date alone is 00:00 UTC',
     resolve: beginChange,
   },
   deadline: { value: 'WHEN', help: "every task must end by then; 'none': no limit" },
@@ -160,23 +161,11 @@ function parsedChange(
   return read.value.change ?? constraintsOf(read.value.options, terminal.nowEpochMs())
 }
 
-/** Released versions accept forms here that `submit` does not, such as `now+1h30m` and UTC times. */
 function beginChange({ terminal }: Context, text: string): JobChange {
-  const epochMs = beginMs(text, terminal.nowEpochMs())
-  if (epochMs !== undefined) return { begin_ms: epochMs }
-  throw usageFailure(
-    `--begin: expected a time such as now+2h or 2030-01-20T12:00:00, got '${text}'`,
-  )
-}
-
-function beginMs(text: string, nowMs: number): number | undefined {
-  const relative = /^now(?:\+(.+))?$/.exec(text)
-  if (relative) {
-    const seconds = relative[1] === undefined ? 0 : parseDurationSeconds(relative[1])
-    return seconds === undefined ? undefined : nowMs + seconds * 1_000
-  }
-  const at = /^\d{4}-\d{2}-\d{2}(T\d{2}:\d{2}(:\d{2})?Z?)?$/.test(text) ? Date.parse(text) : NaN
-  return Number.isSafeInteger(at) ? at : undefined
+  // Released versions read a date without a time as UTC here.
+  const read = readTime(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text)
+  if (!read.ok) throw usageFailure(`--begin: ${read.refusal.detail}`)
+  return { begin_ms: beginEpochMs(read.value.begin, terminal.nowEpochMs())! }
 }
 
 /** Parses --after. As elsewhere, a job is specified by its id or a prefix of it. */
