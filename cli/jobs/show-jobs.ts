@@ -92,7 +92,8 @@ function detailText(context: Context, detail: JobDetail): string {
   ]
   if (!isCountsNote(detail)) {
     const left = detail.endedEpochMs === undefined ? timeLeftText(detail.rental, now) : ''
-    const note = printable(inLocalTime(detail.note, now)) + left
+    // Another user's rental has no note.
+    const note = (printable(inLocalTime(detail.note, now)) + left).replace(/^; /, '')
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }
   lines.push(...adviceLines(detail.wait, width))
