@@ -1,5 +1,6 @@
 // Reads a profile from the configuration and credentials files of the AWS command line.
 
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { DataError } from '../interface.ts'
 import type { Environment } from '../proxy.ts'
@@ -23,7 +24,8 @@ export interface AwsProfile {
 export function readAwsProfile(env: Environment, name: string): AwsProfile {
   const read = (variable: string, file: string) => {
     const path = expandHome(env, env[variable] || `~/.aws/${file}`)
-    return { path, sections: parseAwsFile(path.startsWith('~/') ? '' : readLoginFile(path), path) }
+    // A service may have a HOME that it cannot enter, which counts as having no files.
+    return { path, sections: parseAwsFile(existsSync(path) ? readLoginFile(path) : '', path) }
   }
   const { path, sections } = read('AWS_CONFIG_FILE', 'config')
   const keys = read('AWS_SHARED_CREDENTIALS_FILE', 'credentials')
