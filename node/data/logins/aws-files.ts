@@ -68,7 +68,8 @@ export function parseAwsFile(text: string, path: string): ReadonlyMap<string, Se
       const expected = section ? 'KEY = VALUE' : 'a section such as [default]'
       throw new DataError('denied', `${path}, line ${index + 1}: expected ${expected}`)
     }
-    const [key, value] = [line.slice(0, at).trim().toLowerCase(), line.slice(at + 1).trim()]
+    const key = line.slice(0, at).trim().toLowerCase()
+    const value = valueOf(key, line.slice(at + 1))
     const indent = raw.search(/\S/)
     if (parent && indent > parent.indent) section.set(`${parent.key}.${key}`, value)
     else {
@@ -77,4 +78,11 @@ export function parseAwsFile(text: string, path: string): ReadonlyMap<string, Se
     }
   }
   return sections
+}
+
+/** Removes a trailing comment and enclosing quotes, except from a command, which has its own syntax. */
+function valueOf(key: string, text: string): string {
+  if (key === 'credential_process') return text.trim()
+  const [value = ''] = text.trim().split(/\s[#;]/, 1)
+  return value.trim().replace(/^(["'])(.*)\1$/, '$2')
 }

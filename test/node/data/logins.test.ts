@@ -21,7 +21,7 @@ function homeWith(ctx: Context, files: Record<string, string | Buffer>) {
 const keyOf = (id: string): string => `aws_access_key_id = ${id}\naws_secret_access_key = a/b=#c\n`
 const config = `# comment
 [default]
-region = eu-west-1
+region = "eu-west-1"  # comment
 ${keyOf('overridden')}
 [profile "my lab"]
 s3 =
