@@ -170,6 +170,11 @@ export const commandTable: CommandTable = {
     summary: 'install sbatch, qsub, bsub and related commands',
     load: async () => (await import('./commands/compat.ts')).compat,
   },
+  tes: {
+    role: 'user',
+    summary: 'serve the GA4GH TES API for workflow managers',
+    load: async () => (await import('./commands/workflows/tes.ts')).tes,
+  },
   completion: {
     role: 'user',
     summary: 'print a completion script for bash, zsh or fish',

@@ -231,7 +231,7 @@ async function runVersion(context: Context): Promise<number> {
   return printResult(context, shown, () => text)
 }
 
-function programVersion(): string {
+export function programVersion(): string {
   const text = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
   const { version: own } = JSON.parse(text) as { version: string }
   return own

@@ -15,6 +15,7 @@ import { scanTarget } from './scan-target.ts'
 import { sessionTargets } from './session-targets.ts'
 import { stepTargets } from './step-targets.ts'
 import type { Target } from './target.ts'
+import { tesTarget } from './tes-target.ts'
 import { ticketTargets } from './ticket-targets.ts'
 import { userTargets } from './user-targets.ts'
 import { walkTarget } from './walk-target.ts'
@@ -32,6 +33,7 @@ export function allTargets(): Target[] {
     ...routeTargets,
     leaderTokenTarget,
     elfTarget,
+    tesTarget,
     scanTarget,
     ...ticketTargets(),
     ...consoleTargets(),

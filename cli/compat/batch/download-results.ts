@@ -36,7 +36,10 @@ export interface Downloads extends Disposable {
 }
 
 /** @param all every file that may be downloaded */
-export function openDownloads(source: TaskSource, all: readonly ResultFile[]): Downloads {
+export function openDownloads(
+  source: Omit<TaskSource, 'rules'>,
+  all: readonly ResultFile[],
+): Downloads {
   const { share, job, task } = source
   const name = `${partPrefix}${job}-${task}`
   const existingParents = (path: string): string[] => {
@@ -104,7 +107,7 @@ export async function* resultBytes(
 
 /** Returns nothing if the daemon runs a version without bundles. */
 async function readBundle(
-  { context, job, task, isArray }: TaskSource,
+  { context, job, task, isArray }: Omit<TaskSource, 'rules'>,
   files: readonly ResultFile[],
 ): Promise<readonly Uint8Array[]> {
   const paths = files.map(({ path }) => (isArray ? `${task}/${path}` : path))

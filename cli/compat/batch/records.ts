@@ -236,8 +236,9 @@ function prune(directory: string): void {
   }
 }
 
-function stateDirectory({ env: { XDG_STATE_HOME: states, HOME: home } }: Terminal): string {
-  return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', 'batch')
+export function stateDirectory({ env }: Terminal, name: 'batch' | 'tes' = 'batch'): string {
+  const { XDG_STATE_HOME: states, HOME: home } = env
+  return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
 }
 
 /** Returns the working directory for jobs that request `/`, as programs that need none do. */

@@ -134,8 +134,8 @@ t('[ROOT-3] an input is not mounted through a link in a root of an image', (ctx)
     environment: {},
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 },
     image: busyboxImage(ctx, 'bubblewrap'),
-    roots: [{ kind: 'task', source: 'work', path: '/work' }],
-    readOnly: ['/work/jobs/data'],
+    roots: [{ kind: 'task', source: 'work', path: '/step' }],
+    readOnly: ['/step/jobs/data'],
   })
   assert.match(error!, 'is a symbolic link')
 })
