@@ -15,6 +15,7 @@ import { build, type Plugin } from 'esbuild'
 import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
 
+const mainEntry = 'cli/main.ts'
 const native = ['classic-level', 'sodium-native']
 const copied = [
   'cli/gridnode',
@@ -25,6 +26,14 @@ const copied = [
   'cli/compat/drmaa/libdrmaa.c',
   'cli/compat/drmaa/session.h',
 ]
+
+const common = {
+  bundle: true,
+  platform: 'node',
+  target: 'node22',
+  legalComments: 'none',
+  logLevel: 'warning',
+} as const
 
 /** Entry points of the child processes and worker threads. */
 const companions = [
@@ -54,27 +63,24 @@ const lazyCrypto: Plugin = {
 export async function bundleProgram(
   root: string,
   directory: string,
-  entry = 'cli/main.ts',
+  entry = mainEntry,
 ): Promise<void> {
   rmSync(join(directory, 'lib'), { recursive: true, force: true })
   const { metafile } = await build({
+    ...common,
     metafile: true,
     absWorkingDir: root,
     entryPoints: [entry, ...companions],
     outdir: join(directory, 'lib'),
     entryNames: '[name]',
     chunkNames: '[name]-[hash]',
-    bundle: true,
     splitting: true,
     format: 'esm',
-    platform: 'node',
-    target: 'node22',
-    legalComments: 'none',
     external: native,
     plugins: [sourceRelativePaths(root), lazyCrypto],
-    logLevel: 'warning',
   })
   optimizeImports(join(directory, 'lib'), constants)
+  if (entry === mainEntry) await bundleCompat(root, join(directory, 'lib'))
   const { buildPage } = await import('../../node/console/page-build.ts')
   const page = buildPage(root)
   writeFileSync(join(directory, 'lib/console-page.json'), JSON.stringify(page.scripts))
@@ -82,6 +88,44 @@ export async function bundleProgram(
   writeFileSync(join(directory, 'lib/LICENCES.txt'), licensesOf(root, inputs))
   if (directory === root) return
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
+}
+
+/** Compiles `gridnode compat` a second time, as the one function that compat-entry.ts calls. */
+async function bundleCompat(root: string, lib: string): Promise<void> {
+  const options = { ...common, absWorkingDir: root, format: 'cjs' } as const
+  const contents = `import { processTerminal } from './base/terminal.ts'
+    import { runGridnode } from './main.ts'
+    runGridnode(process.argv.slice(2), processTerminal()).then((code) => (process.exitCode = code))`
+  await build({
+    ...options,
+    stdin: { contents, resolveDir: join(root, 'cli') },
+    outfile: join(lib, 'compat-script.js'),
+    banner: { js: '(function (require, programRoot) {"use strict";' },
+    footer: { js: '})' },
+    define: { 'import.meta.main': 'false' },
+    supported: { 'dynamic-import': false },
+    minifyWhitespace: true,
+    lineLimit: 200,
+    plugins: [sourceRelativePaths(root), onlyCompat()],
+  })
+  await build({
+    ...options,
+    entryPoints: ['cli/build/compat-entry.ts'],
+    outfile: join(lib, 'compat.cjs'),
+  })
+}
+
+/** Omits the other commands, and with them the daemon. */
+function onlyCompat(): Plugin {
+  return {
+    name: 'only compat',
+    setup(bundler) {
+      bundler.onResolve({ filter: /^\.\// }, ({ path, kind, resolveDir }) => {
+        const isCommand = kind === 'dynamic-import' && basename(resolveDir) === 'cli'
+        return isCommand && path !== './commands/compat.ts' ? { external: true } : undefined
+      })
+    },
+  }
 }
 
 /** Rewrites paths relative to `import.meta.url`, because bundling moves the source file. */

@@ -98,6 +98,8 @@ t('installs from the package file without scripts, and runs as another user', (c
     'LICENSE',
     'README.md',
     'lib/main.js',
+    'lib/compat.cjs',
+    'lib/compat-script.js',
     'lib/LICENCES.txt',
     'lib/console-page.json',
     ...page,

@@ -6,7 +6,6 @@
 // record before it checks for the helper, and the helper checks for records again after it releases
 // its lock.
 
-import { spawn } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Context } from '../../base/command.ts'
@@ -47,6 +46,8 @@ export function startHelper(context: Context): void {
   for (const name of ['GRIDNODE_USER_KEY', 'GRIDNODE_TOKEN_FILE']) {
     env[name] &&= resolve(terminal.cwd, env[name])
   }
+  // Loaded here, because most submissions find the helper running.
+  const { spawn } = process.getBuiltinModule('node:child_process')
   const child = spawn(process.execPath, args, {
     detached: true,
     stdio: 'ignore',

@@ -70,10 +70,11 @@ function trailingComment({ body, plain, fixed }: Line): string | undefined {
 }
 
 function quotes({ body, plain, fixed }: Line): string | undefined {
-  if (!/(^|\/)["'`“„‘].*["'`”“’](\/|\*|$)/.test(plain)) return undefined
+  if (!/(^|\/)["'`\u201c\u201e\u2018].*["'`\u201d\u201c\u2019](\/|\*|$)/.test(plain))
+    return undefined
   return (
     'quotes are matched literally, and spaces need no quoting; write ' +
-    `${fixed(body.replaceAll(/["'`“„”‘’]/g, ''))}, or a backslash before a quote in a name`
+    `${fixed(body.replaceAll(/["'`\u201c\u201e\u201d\u2018\u2019]/g, ''))}, or a backslash before a quote in a name`
   )
 }
 

@@ -4,7 +4,6 @@
 // Only the hashes of an archive are cached on this machine. If the daemon no longer has its chunks,
 // the layer is packed again.
 
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { lstatSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -104,6 +103,8 @@ async function pack(
 ): Promise<Pick<PackedLayer, 'chunks' | 'sizeBytes'>> {
   const client = context.client()
   const options = ['--format=gnu', '--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
+  // Loaded here, because most submissions pack nothing.
+  const { spawn } = process.getBuiltinModule('node:child_process')
   const tar = spawn('tar', ['-c', '-b', '2048', '-f', '-', ...options, '--null', '-T', '-'], {
     cwd: dirname(layer.path),
     env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
