@@ -22,6 +22,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   sizes: () => measure('sizes', 'current'),
   failover: async () => (await import('./failover.ts')).failoverFigures(),
   'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),
+  workflow: async () => (await import('./workflow.ts')).workflowFigures(),
   crowd: async () => (await import('./crowd.ts')).crowdFigures(),
   console: async () => (await import('./console.ts')).consoleFigures(),
   image: async () => (await import('./image.ts')).imageFigures(),
