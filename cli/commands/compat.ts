@@ -10,7 +10,6 @@ import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failur
 import { inLocalTime } from '../base/output.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
-import { buildLibrary, helperName, libraryName } from '../compat/drmaa/library.ts'
 import { compatNotes } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
@@ -53,7 +52,6 @@ export const compat: Command = {
       'gridnode compat --drmaa ~/grid-bin && export DRMAA_LIBRARY_PATH=~/grid-bin/libdrmaa.so',
       'submit through DRMAA; native specifications are sbatch options',
     ],
-    ['snakemake --cluster "sbatch --parsable" --jobs 50', 'run a workflow on the federation'],
   ],
   notes: compatNotes,
   run: runCompat,
@@ -83,6 +81,7 @@ async function runCompat(context: Context): Promise<number> {
   }
   const names = wrappers.map(({ name }) => name)
   if (args.flag('drmaa')) {
+    const { buildLibrary, helperName, libraryName } = await import('../compat/drmaa/library.ts')
     buildLibrary(directory)
     write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
     names.push(libraryName, helperName)

@@ -35,9 +35,8 @@ export const compatNotes = [
     'The directory of such a job is not rescanned. With per-task or read-only files or --out-to, ' +
     'files that a task deletes are not deleted locally. With --out-to, only the standard streams ' +
     'are copied back.',
-  'Pilot jobs. Long jobs that run many small ones, such as parsl and dask workers, see files ' +
-    'as they were when the long job started, and their files are copied back when it finishes. ' +
-    'Return values are not affected. The workers connect back to the client over the network.',
+  'Workflow managers. docs/WORKFLOWS.md has recipes for Nextflow, Snakemake, Cromwell, Toil, ' +
+    'Dask, Parsl and submitit.',
   'Ignored files. A .gridnodeignore file lists the files that are not sent, in gitignore(5) ' +
     'format; such files in subdirectories also apply. A line that is probably a mistake (braces, ' +
     'quotes, a comment after the pattern, a leading ./) is rejected with a suggested fix. The ' +
@@ -56,8 +55,7 @@ export const compatNotes = [
   'Dependencies. A job that depends on other jobs (--dependency, -W depend, -hold_jid, -w) ' +
     'also sees their changes to the directory, wherever they ran, even before those are copied ' +
     'back. It sees all lines that they appended to a file. If two of them otherwise changed ' +
-    'a file independently, it sees both versions. As a result, ' +
-    "'snakemake --immediate-submit' works.",
+    'a file independently, it sees both versions.',
   'Environment. sbatch and bsub export your environment as usual, except for variables ' +
     'specific to this login or machine and names that look like secrets (*TOKEN*, *PASSWORD*, ' +
     '*_KEY* and similar). To export such a variable, list it explicitly.',

@@ -1,12 +1,14 @@
 // Runs Snakemake, Cromwell, submitit and Toil with every job at another site, and compares their
 // results with those of plain Slurm. All but Debian's Snakemake come from conda-forge, and are
-// installed only in the user's home directory.
+// installed only in the user's home directory. The commands and settings are the recipes of
+// docs/WORKFLOWS.md.
 
 import { openCampus, type Campus } from '../campus/campus.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { programPath } from '../real/data/service.ts'
 import { compare, hosts, openProject, receivedBytes } from './campus/compared.ts'
 import { installPrefix, sciencePackages } from './campus/conda.ts'
+import { recipe } from './campus/recipes.ts'
 
 const t = suite('workflow managers')
 let campus: Campus
@@ -24,9 +26,7 @@ async function install(ctx: Context, name: string, packages: readonly string[]):
 
 const steps = 50
 
-const snakemake =
-  'snakemake --nocolor --jobs 50 --retries 1 --cluster-cancel ./cancel ' +
-  `--cluster 'sbatch --parsable -t 10 --mem 300M'`
+const snakemake = `${recipe('Snakemake', '--cluster')} --nocolor --retries 1`
 
 const snakefile = `
 SAMPLES, = glob_wildcards("data/{sample}.txt")
@@ -57,8 +57,7 @@ t('Snakemake works with links to $SCRATCH, 50 steps, a retry, Ctrl-C and a rerun
     ${snakemake} --rerun-incomplete 2>second.log
     cat results/total.txt; grep -c '^Trying to restart' first.log; grep -c '^Submitted' second.log
     ls logs; cd $store; grep -r . results | sort`
-  // Snakemake kills its cancel command after two seconds, which a busy machine exceeds.
-  const cancel = '#!/bin/sh\nscancel "$@" &\nwait\n'
+  const cancel = recipe('Snakemake', '#!/bin/sh')
   const work = { name: 'snakemake', files: { Snakefile: snakefile, cancel } }
   const output = await compare(campus, work, script, ['sge'])
   assert.equal(output.split('\n', 3), [`${steps * (steps + 1)}`, '1', '1'])
@@ -104,20 +103,6 @@ workflow main {
 }
 `
 
-const cromwellConfig = (localization: string): string => `include required(classpath("application"))
-backend.default = slurm
-backend.providers.slurm {
-  actor-factory = "cromwell.backend.impl.sfs.config.ConfigBackendLifecycleActorFactory"
-  config {
-    submit = """sbatch -J \${job_name} -D \${cwd} -o \${out} -e \${err} -t 10 --mem 200M --wrap "/bin/bash \${script}" """
-    kill = "scancel \${job_id}"
-    check-alive = "squeue -j \${job_id}"
-    job-id-regex = "Submitted batch job (\\\\d+).*"
-    filesystems.local.localization = ["${localization}"]
-  }
-}
-`
-
 for (const [links, host] of [
   ['hard-link', 'sge'],
   ['soft-link', 'embedded'],
@@ -127,10 +112,15 @@ for (const [links, host] of [
     async (ctx) => {
       // The steps do not need Cromwell's environment of 1 GiB, which is sent if it is active.
       await install(ctx, 'cromwell', ['cromwell'])
-      const files = { 'main.wdl': wdl, 'slurm.conf': cromwellConfig(links) }
+      const config = recipe('Cromwell', 'sbatch').replace('hard-link', links)
+      const files = { 'main.wdl': wdl, 'slurm.conf': config }
+      const command = recipe('Cromwell', 'slurm.conf').replace(
+        'cromwell.jar',
+        '$prefix/share/cromwell/cromwell.jar',
+      )
       const script = `prefix=~/envs/cromwell; echo ACGT >$SCRATCH/reference.fa
       echo '{"main.reference": "'$SCRATCH'/reference.fa"}' >inputs.json
-      $prefix/bin/java -Dconfig.file=slurm.conf -jar $prefix/share/cromwell/cromwell.jar run main.wdl -i inputs.json -m run.json >run.log 2>&1
+      $prefix/bin/${command} -m run.json >run.log 2>&1
       python3 -c 'import json; o = json.load(open("run.json"))["outputs"]; print(o["main.count"], *o["main.lines"])'`
       const output = await openProject(campus, { name: links, files }, host).run(script)
       assert.equal(output, `${steps * 300} 45150 ${steps}\n`)
@@ -143,11 +133,10 @@ const submititFiles = {
 def square(n):
     return int(numpy.square(n))
 `,
-  'main.py': `import logging, time, submitit, model
+  'main.py': `import logging, time, model
+${recipe('submitit', 'AutoExecutor')}
 # The Slurm of the campus has no accounting, about which submitit warns.
 logging.getLogger("submitit").setLevel(logging.ERROR)
-executor = submitit.AutoExecutor(folder="log/%j", cluster="slurm")
-executor.update_parameters(timeout_min=10, slurm_mem="300M")
 parts = [job.result() for job in executor.map_array(model.square, [1, 2, 3, 4])]
 print(parts, end=" ")
 job = executor.submit(print, sum(parts))
@@ -231,11 +220,15 @@ t('Toil runs CWL workflows: scatter and gather, secondary files and directories'
   const activate = await install(ctx, 'toil', ['python=3.12', 'toil', 'cwltool'])
   // Toil cannot unpickle the classes of a compiled cwltool, whose sources are installed too.
   await campus.site('slurm').user('ada').run('find envs/toil/lib/*/*/cwltool -name "*.so" -delete')
+  const toil = (args: string): string =>
+    recipe('Toil', 'toil-cwl-runner').replace(
+      '--jobStore store workflow.cwl',
+      `--retryCount 0 --jobStore ${args} >>run.log 2>&1`,
+    )
   const script = `${activate}; data=$SCRATCH/\${PWD##*/}; mkdir -p $data
     echo abc >$data/a; echo def >$data/b; echo 0 >$data/a.idx
-    toil() { toil-cwl-runner --batchSystem slurm --slurmTime 10 --retryCount 0 --outdir out --no-container "$@" >>run.log 2>&1; }
-    toil --jobStore store scatter.cwl --texts $data/a --texts $data/b
-    toil --jobStore $data.store directory.cwl --indexed $data/a --all $data
+    ${toil('store scatter.cwl --texts $data/a --texts $data/b')}
+    ${toil('$data.store directory.cwl --indexed $data/a --all $data')}
     grep -r . out | sort`
   assert.equal(
     await compare(campus, { name: 'toil', files: toilFiles }, script),
