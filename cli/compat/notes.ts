@@ -8,7 +8,7 @@ export const compatNotes = [
     'up to a few seconds of CPU time. Jobs larger than 16 KiB, including their environment, ' +
     'still get long ids.',
   'Working directory. The submission directory is sent with the job, and tasks see it under ' +
-    'the same path; this requires bubblewrap at the host. The directory is rescanned one second ' +
+    'the same path; this requires bubblewrap at the host. The directory is rescanned one or two seconds ' +
     'after submission, and the job starts with its contents at that time. If that fails, it ' +
     'keeps its original files, and the next query reports the reason. When a task finishes, ' +
     'the files it changed, added or deleted are synchronized back, along with its output files. ' +

@@ -17,15 +17,18 @@ const width = 20
 const command = `snakemake --cluster sbatch --jobs ${width}`
 
 const snakefile = `
-def previous(wildcards):
-    stage, n = int(wildcards.stage), int(wildcards.n)
-    return [f"results/{stage - 1}/{m % ${width}}.txt" for m in (n, n + 1)] if stage > 1 else "seed.txt"
+def previous(stage):
+    if stage == 1:
+        return "seed.txt"
+    return lambda step: [f"results/{stage - 1}/{(int(step.n) + m) % ${width}}.txt" for m in (0, 1)]
 rule all:
     input: expand("results/${stages}/{n}.txt", n=range(${width}))
-rule add:
-    input: previous
-    output: "results/{stage}/{n}.txt"
-    shell: "awk '{{ sum += $1 }} END {{ print sum }}' {input} >{output}"
+for stage in range(1, ${stages + 1}):
+    rule:
+        name: "stage%d" % stage
+        input: previous(stage)
+        output: "results/%d/{n}.txt" % stage
+        shell: "awk '{{ sum += $1 }} END {{ print sum }}' {input} >{output}"
 `
 
 export async function workflowFigures(): Promise<Figure[]> {

@@ -78,7 +78,7 @@ export function openFollower(context: Context, records: Records): Follower {
             one,
             isStarted: false,
             dueEpochMs: 0,
-            pauseMs: pauseMsMin / 4,
+            pauseMs: pauseMsMin,
           }
           known.one = one
           running.set(key, known)

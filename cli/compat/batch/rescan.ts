@@ -20,6 +20,7 @@ import { openRecords, type JobRecord, type PendingRescan, type Records } from '.
 
 /** Time that a program has after submission to write the job's files. */
 export const rescanDelayMs = 1_000
+const rescanDelayMsMax = 2_000
 /** Delay after which a job starts if its directory is not rescanned. */
 export const startDelayMs = 10_000
 const concurrentRequests = 8
@@ -47,16 +48,24 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
 
 /** Rescans the job directories that are due. Returns the number of jobs that are not yet due. */
 export async function rescanDue(context: Context, records: Records): Promise<number> {
-  const rescans = records.pendingRescans(context.directory)
-  const due = rescans.filter(
-    ({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + rescanDelayMs,
-  )
   // Jobs from the same directory share one scan.
-  const groups = Map.groupBy(due, ({ share, archives }) => JSON.stringify([share, archives]))
+  const groups = Map.groupBy(records.pendingRescans(context.directory), ({ share, archives }) =>
+    JSON.stringify([share, archives]),
+  )
+  let waiting = 0
   for (const group of groups.values()) {
-    await rescanDirectory(context, records, group)
+    const due = dueOf(group, context.terminal.nowEpochMs())
+    if (due.length > 0) await rescanDirectory(context, records, due)
+    waiting += group.length - due.length
   }
-  return rescans.length - due.length
+  return waiting
+}
+
+/** While submissions continue, jobs wait a little for the next ones, so that each needs no scan of its own. */
+function dueOf(group: readonly PendingRescan[], nowEpochMs: number): readonly PendingRescan[] {
+  const due = group.filter(({ epochMs }) => nowEpochMs >= epochMs + rescanDelayMs)
+  const isOverdue = due.some(({ epochMs }) => nowEpochMs >= epochMs + rescanDelayMsMax)
+  return isOverdue || due.length === group.length ? due : []
 }
 
 /**

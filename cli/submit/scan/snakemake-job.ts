@@ -2,6 +2,7 @@
 // the files for which the step waits.
 
 import { attempt } from '../local-paths.ts'
+import { textOf } from '../software/file-lookup.ts'
 import { textAt } from './arguments.ts'
 import { linesOfFiles } from './command-output.ts'
 import { reportExamined } from './conditions.ts'
@@ -13,9 +14,14 @@ interface Declaration {
   readonly line: number
   readonly inputs: Values
   readonly outputs: Values
+  readonly logs: Values
+  /** Undefined for a group of steps, which does not list its inner outputs. */
+  readonly rule: unknown
 }
 
 const input = { use: 'read', isPath: true } as const
+const recordNameLengthMax = 254
+const recordsReadMax = 1_000
 
 export function declarationOf(script: string): Declaration | undefined {
   const match = /^# properties = (\{.*)/m.exec(script)
@@ -27,17 +33,43 @@ export function declarationOf(script: string): Declaration | undefined {
     return Array.isArray(value) ? value.filter((one) => typeof one === 'string') : []
   }
   const line = script.slice(0, match.index).split('\n').length
-  return { line, inputs: listed('input'), outputs: [...listed('output'), ...listed('log')] }
+  const outputs = listed('output')
+  return {
+    line,
+    inputs: listed('input'),
+    outputs,
+    logs: listed('log'),
+    rule: Reflect.get(properties, 'rule'),
+  }
 }
 
-/** Call this after the script is interpreted, which determines the directory of the step. */
-export function reportDeclaredFiles(start: Shell, { line, inputs, outputs }: Declaration): void {
+/** Returns the file in which Snakemake records how an output was created. */
+function recordOf(output: string): string {
+  const name = Buffer.from(output).toString('base64').replaceAll('+', '-').replaceAll('/', '_')
+  const directories = new RegExp(`.{${recordNameLengthMax}}(?=.)`, 'g')
+  return `.snakemake/metadata/${name.replaceAll(directories, '@$&/')}`
+}
+
+/**
+ * Call this after the script is interpreted, which determines the directory of the step.
+ *
+ * @returns whether the step needs no records other than those of its outputs
+ */
+export function reportDeclaredFiles(
+  start: Shell,
+  { line, inputs, outputs, logs, rule }: Declaration,
+): boolean {
   const { request, commands } = start.scanner
   const step = [...commands.values()].find(({ words }) => words.includes('snakemake'))
   const directory = [step?.directory ?? request.directory]
   const shell = { ...start, directory, origin: { file: '', line } }
   reportPaths(shell, inputs, input)
-  reportPaths(shell, outputs, { use: 'write', isPath: true })
+  const records = rule === undefined ? [] : outputs.map(recordOf)
+  reportPaths(shell, [...outputs, ...logs, ...records], { use: 'write', isPath: true })
+  // A step repeats earlier steps of its own rule, unless their records show that they are current.
+  const isOfSameRule = (path: string): boolean =>
+    textOf(`${directory[0]}/${recordOf(path)}`).includes(`"rule": ${JSON.stringify(rule)}`)
+  return rule !== undefined && inputs.length <= recordsReadMax && !inputs.some(isOfSameRule)
 }
 
 /** Reports the arguments that have a special meaning, and returns the others. */

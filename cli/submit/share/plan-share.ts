@@ -28,6 +28,7 @@ import {
   type PlanRequest,
 } from './share-draft.ts'
 import { isHomeSetting } from './share.ts'
+import { withStepRecords } from './step-records.ts'
 
 interface Planner {
   readonly draft: Draft
@@ -53,7 +54,8 @@ const moduleSetup = /\/(init\/(ba|z|k|t?c)?sh|(lmod|modules?)\.c?sh)$/
 
 /** @throws CommandFailure `share_too_large`, `no_input` */
 export function planShare(request: PlanRequest): Draft {
-  const draft = openDraft(request)
+  const rules = request.scan.namesRecords ? withStepRecords(request.rules) : request.rules
+  const draft = openDraft({ ...request, rules })
   const { scan, software, top, sends, listed } = draft
   const queue = usedPaths([
     ...scan.paths,
@@ -397,7 +399,7 @@ function queueSiblings({ draft, queue, siblingsOf }: Planner, used: UsedPath): v
 
 /** Adds a part, and queues what its links lead to. Returns false if it does not fit. */
 function addTo({ draft, queue, whole }: Planner, part: Part): boolean {
-  const added = add(draft, part)
+  const added = add(draft, draft.scan.namesRecords ? { ...part, omitsRecords: true } : part)
   if (!added) return false
   if (part.extent === 'whole' && !added.files.has(part.path)) whole.push(part.path)
   for (const [path, { place }] of added.links) {

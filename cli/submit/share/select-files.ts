@@ -16,6 +16,7 @@ import { readLink, type FoundLink } from '../links.ts'
 import { attempt } from '../local-paths.ts'
 import { isMissingFile } from './file-hashes.ts'
 import type { PathRules } from './path-rules.ts'
+import { withStepRecords } from './step-records.ts'
 
 /**
  * A file or directory, by its real path. Of a directory, tasks get everything (`whole`), its
@@ -24,6 +25,8 @@ import type { PathRules } from './path-rules.ts'
 export interface Part {
   readonly path: string
   readonly extent: 'whole' | 'small' | 'empty'
+  /** See step-records.ts. */
+  readonly omitsRecords?: true
 }
 
 /** A path that is not sent, and the reason. */
@@ -87,11 +90,16 @@ export function emptySelection(): Selection {
  *
  * @throws CommandFailure `no_input` if a directory cannot be listed
  */
-export function addPart(selector: Selector, { path, extent }: Part): Selection | undefined {
-  const { selection, rules, bytesMax } = selector
+export function addPart(
+  selector: Selector,
+  { path, extent, omitsRecords }: Part,
+): Selection | undefined {
+  const { selection, bytesMax } = selector
+  const rules = omitsRecords ? withStepRecords(selector.rules) : selector.rules
   const entries = limits.filesPerManifest - selection.files.size - selection.directories.size
   const walk: Walk = {
     ...selector,
+    rules,
     root: path,
     found: emptySelection(),
     room: { bytes: bytesMax - selection.bytes, entries },

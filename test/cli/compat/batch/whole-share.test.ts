@@ -63,6 +63,69 @@ t("a file written just after submission is added to the job's inputs by a rescan
 })
 
 t(
+  'a series of submissions shares rescans, which delays no job by more than a second',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, script)
+    const rescan = await helper(ctx, rig)
+    const records = openRecords({ env: rig.env } as unknown as Terminal)
+    for (const ms of [0, 700, 1_400]) {
+      await rig.call('slurm/sbatch', 'job.sh')
+      records.scheduleRescan(
+        { ...records.rescanOf(rig.job().id)!, epochMs: fixtureEpochMs + ms },
+        true,
+      )
+    }
+    for (const [ms, started] of [
+      [1_999, 0],
+      [2_000, 2],
+      [2_399, 2],
+      [2_400, 3],
+    ] as const) {
+      assert.equal([await rescan(ms), rig.requests.length], [3 - started, started])
+    }
+  },
+)
+
+t(
+  'a Snakemake step gets only its own records, unless it is a group or its rule is recursive',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    const rescan = await helper(ctx, rig)
+    const longName = 'eHh4'.repeat(70)
+    const own = [
+      '.snakemake/metadata/YWF-YQ==',
+      `.snakemake/metadata/@${longName.slice(0, 254)}/${longName.slice(254)}`,
+      'slurm-1.out',
+      'undeclared.txt',
+    ]
+    const others = [
+      '.snakemake/metadata/Yg==',
+      '.snakemake/log/1.log',
+      'slurm-2.out',
+      'snakejob.r.1.sh.e3',
+    ]
+    put(rig, Object.fromEntries([...own, ...others].map((path) => [path, 'x'])))
+    put(rig, { [others[0]!]: '{"rule": "first"}' })
+    for (const [rule, expected] of [
+      ['second', own],
+      ['first', [...own, ...others]],
+      [undefined, [...own, ...others]],
+    ] as const) {
+      const properties = { rule, input: ['b', 'slurm-1.out'], output: ['aa~a', 'x'.repeat(210)] }
+      put(rig, { 'job.sh': `#!/bin/sh\n# properties = ${JSON.stringify(properties)}\ntrue\n` })
+      await rig.call('slurm/sbatch', 'job.sh')
+      put(rig, { 'undeclared.txt': String(rule) })
+      await rescan(rescanDelayMs)
+      const { inputs } = rig.requests.at(-1)!['change'] as { inputs: string }
+      for (const files of [sent(rig), sent(rig, inputs)]) {
+        assert.equal(new Set(Object.keys(files)), new Set([...expected, 'job.sh']))
+      }
+    }
+  },
+)
+
+t(
   'a failed rescan of the directory is reported by the next command, with the reason',
   async (ctx) => {
     const rig = await openRig(ctx)
