@@ -197,8 +197,11 @@ export function perform(parts: PerformParts, effect: Effect): void {
       const known = () => get(host.loop.tables, 'hostTranches', tranche)
       const home = known()?.home ?? ''
       const name = `stage ${tranche}`
-      const defer = (): void =>
-        remote.run(name, (signal) => stageTranche(host, tranche, signal), home)
+      const defer = (): void => {
+        // [DATA-15] A transfer may wait an hour for the quota of its user.
+        const user = workOf(host, tranche)?.document.user
+        remote.run(name, (signal) => stageTranche(host, tranche, signal), home, user)
+      }
       return parts.removals.admit(home, tranche, () => {
         // The tranche may have ended while it waited.
         if (known()?.phase !== 'staging') return
@@ -240,7 +243,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       const work = workOf(host, tranche)
       if (!work?.document.data?.out_to) return parts.collecting.run(name, collect)
       // Uploads count as another peer, so that they and the home's downloads do not block each other.
-      return remote.run(name, collect, `uploads ${work.tranche.home}`)
+      return remote.run(name, collect, `uploads ${work.tranche.home}`, work.document.user)
     }
     case 'removeTranche': {
       const { tranche } = effect

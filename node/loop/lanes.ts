@@ -1,6 +1,6 @@
 // Runs slow background work for the state machine with bounded concurrency. Work is deduplicated by
 // name while it is queued or running. Work that waits for a peer names that peer, and one peer can
-// occupy at most half of the lanes.
+// occupy at most half of the lanes. One user of a peer can occupy at most three quarters of those.
 
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
@@ -9,7 +9,12 @@ export interface Lanes {
   /**
    * Queues work, which must report its own result. An error that it throws is a bug and is logged.
    */
-  run(name: string, work: (signal: AbortSignal) => Promise<void>, peer?: string): void
+  run(
+    name: string,
+    work: (signal: AbortSignal) => Promise<void>,
+    peer?: string,
+    user?: string,
+  ): void
   /** Cancels the work. Resolves when it has stopped. */
   end(name: string): Promise<void>
   /** Rejects new work, aborts the rest, and waits for it to finish. */
@@ -19,7 +24,8 @@ export interface Lanes {
 interface WorkItem {
   readonly name: string
   readonly work: (signal: AbortSignal) => Promise<void>
-  readonly peer: string | undefined
+  /** The shares that the work counts against. */
+  readonly shares: readonly { readonly key: string; readonly max: number }[]
   readonly controller: AbortController
   /** Set while the work is running. */
   done: Promise<void> | undefined
@@ -30,15 +36,17 @@ export function openLanes(width: number, logger: Logger): Lanes {
   const known = new Map<string, WorkItem>()
   const waiting: WorkItem[] = []
   const running = new Set<Promise<void>>()
-  const byPeer = new Map<string, number>()
+  const used = new Map<string, number>()
   const perPeer = Math.max(1, Math.floor(width / 2))
-  const isFree = ({ peer }: WorkItem): boolean =>
-    peer === undefined || (byPeer.get(peer) ?? 0) < perPeer
-  const account = ({ peer }: WorkItem, change: number): void => {
-    if (peer === undefined) return
-    const now = (byPeer.get(peer) ?? 0) + change
-    if (now > 0) byPeer.set(peer, now)
-    else byPeer.delete(peer)
+  const perUser = Math.max(1, Math.floor((perPeer * 3) / 4))
+  const isFree = ({ shares }: WorkItem): boolean =>
+    shares.every(({ key, max }) => (used.get(key) ?? 0) < max)
+  const account = ({ shares }: WorkItem, change: number): void => {
+    for (const { key } of shares) {
+      const now = (used.get(key) ?? 0) + change
+      if (now > 0) used.set(key, now)
+      else used.delete(key)
+    }
   }
 
   const next = (): void => {
@@ -67,9 +75,11 @@ export function openLanes(width: number, logger: Logger): Lanes {
   }
 
   return {
-    run(name, work, peer) {
+    run(name, work, peer, user) {
       if (known.has(name) || stopping) return
-      const item = { name, work, peer, controller: new AbortController(), done: undefined }
+      const shares = peer === undefined ? [] : [{ key: peer, max: perPeer }]
+      if (user !== undefined) shares.push({ key: `${user}@${peer}`, max: perUser })
+      const item = { name, work, shares, controller: new AbortController(), done: undefined }
       known.set(name, item)
       waiting.push(item)
       next()

@@ -82,3 +82,19 @@ t('a cancelled work item is aborted, and its worker slot is freed when it ends',
   await stopped
   assert.equal(happened.at(-1), 'last is signaled')
 })
+
+t('one user leaves lanes for the other users of the same peer', async () => {
+  const lanes = openLanes(16, logger)
+  const finished = Promise.withResolvers<void>()
+  let started = ''
+  for (const [index, user] of [...'aaaaaaaabbb'].entries()) {
+    const work = (): Promise<void> => {
+      started += user
+      return finished.promise
+    }
+    lanes.run(String(index), work, 'a.example', user)
+  }
+  assert.equal(started, 'aaaaaabb')
+  finished.resolve()
+  await lanes.stop()
+})
