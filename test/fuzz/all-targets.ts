@@ -2,6 +2,7 @@
 
 import { apiTargets } from './api-targets.ts'
 import { baseTargets } from './base-targets.ts'
+import { calendarTargets } from './calendar-targets.ts'
 import { consoleTargets } from './console-targets.ts'
 import { corpus } from './corpus.ts'
 import { elfTarget } from './elf-target.ts'
@@ -28,6 +29,7 @@ export function allTargets(): Target[] {
     ...nodeTargets(recorded),
     ...kubernetesTargets,
     ...federationTargets,
+    ...calendarTargets,
     ...userTargets(),
     ...apiTargets,
     ...routeTargets,
