@@ -14,14 +14,20 @@ t.before(async (ctx) => {
 
 type Id = 'slurm' | 'sge' | 'embedded'
 
+const gridEngineState = `exec 2>&1
+timeout 30 qstat -f -explain aE -u '*'; timeout 30 qstat -j '*' | tail -n 20
+tail -n 10 $SGE_ROOT/spool/qmaster/messages $SGE_ROOT/spool/execd/*/messages`
+
 function project(name: string, host: Id, compat: UserRunOptions['compat'] = 'slurm') {
   const ada = campus.site(host === 'embedded' ? 'sge' : 'embedded').user('ada')
   const options = { cwd: name, compat: compat!, host: campus.site(host) }
   return {
     run: (script: string) =>
-      ada.run(script, options).catch((error: Error & { details?: string }) => {
+      ada.run(script, options).catch(async (error: Error & { details?: string }) => {
         // The user's output does not show why a task stays queued.
-        error.details = `${error.details}\n${options.host.log().slice(-3_000)}`
+        const state =
+          host === 'sge' ? await options.host.user('root').attempt(gridEngineState) : undefined
+        error.details = `${error.details}\n${state?.out ?? ''}${options.host.log().slice(-3_000)}`
         throw error
       }),
     attempt: (script: string) => ada.attempt(script, options),
