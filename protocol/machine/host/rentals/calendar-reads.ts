@@ -16,7 +16,7 @@ const pauseMs = 10_000
 const readMsMax = 2 * minuteMs
 const waitMsMax = 5_000
 /** Longer than a home keeps a table, so that its lines can be booked while a read is slow. */
-const retainedMs = 15 * minuteMs
+export const retainedMs = 15 * minuteMs
 const entriesMax = { all: 200, home: 25 } as const
 const timer = 'calendar/own'
 

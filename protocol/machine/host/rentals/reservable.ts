@@ -1,7 +1,6 @@
 // Determines how many machines of a call the batch scheduler would reserve at each start [RENT-16]:
 // by its calendar, corrected for the bookings and refusals since that was read.
 
-import type { TrancheId } from '../../../base/ids.ts'
 import { divUp, minuteMs } from '../../../base/units.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
 import type { CallRefusal } from '../../../rules/market/bid.ts'
@@ -20,7 +19,7 @@ import type { Turn } from '../../model/turn.ts'
 import { capacityIn, inQueue } from '../capacity.ts'
 import { isDedicated } from '../prices.ts'
 import { bookingsOf } from './bookings.ts'
-import { calendarOf } from './calendar-reads.ts'
+import { calendarOf, retainedMs } from './calendar-reads.ts'
 
 export interface Reservable {
   machinesAt(startMs: number): number
@@ -60,17 +59,22 @@ export function reservableIn(
   queue: string | undefined,
 ): Reservable | undefined {
   const { known, refused } = calendarOf(turn)
-  const listed = known?.queues.find((one) => one.queue === queue)?.nodes
-  if (!listed) return undefined
+  const nodes = known?.queues.find((one) => one.queue === queue)?.nodes
+  if (!known || !nodes) return undefined
   // The reservation of a machine is deleted before its end is reported.
-  const isCurrent = ({ tranche }: NodeUse): boolean =>
-    tranche === undefined || (turn.view.get('hostTranches', tranche as TrancheId)?.open ?? 0) > 0
-  const nodes = listed.map((node) => ({ ...node, uses: node.uses.filter(isCurrent) }))
+  const tranches = new Set(
+    nodes
+      .flatMap(({ uses }) => uses.filter(({ tranche }) => tranche !== undefined))
+      .map(({ tranche }) => tranche!)
+      .filter((id) => (turn.view.get('hostTranches', id)?.open ?? 0) > 0),
+  )
   const nodesEach = call.needs?.chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1
   const need = needOf(turn, call, { queue, nodes })
+  const untilEpochMs =
+    known.epochMs + retainedMs + turn.self.rentals!.aheadSeconds * 1_000 + need.durationMs
   const changes = [
-    ...nodes.flatMap((node) => fitChanges(node, need)),
-    ...unlistedBookings(turn, need, { queue, nodes }),
+    ...listedChanges(nodes, need, { tranches, untilEpochMs }),
+    ...unlistedBookings(turn, need, { queue, tranches }),
   ].sort((a, b) => a.epochMs - b.epochMs)
   let count = 0
   const steps = changes.map(({ epochMs, by }) => ({
@@ -96,6 +100,30 @@ export function reservableIn(
       return Math.min(steps[at]?.startMs ?? Infinity, ...ends)
     },
   }
+}
+
+/** The rounds of a search repeat one request, which is expensive with thousands of jobs. */
+const lastChanges = new WeakMap<object, { readonly key: string; readonly changes: FitChange[] }>()
+
+/** Of the site's own reservations, only those of `tranches` count. */
+function listedChanges(
+  nodes: readonly CalendarNode[],
+  need: NodeNeed,
+  {
+    tranches,
+    untilEpochMs,
+  }: { readonly tranches: ReadonlySet<string>; readonly untilEpochMs: number },
+): readonly FitChange[] {
+  const key = JSON.stringify([need, untilEpochMs, ...tranches])
+  const last = lastChanges.get(nodes)
+  if (last?.key === key) return last.changes
+  const counts = ({ tranche, fromEpochMs }: NodeUse): boolean =>
+    fromEpochMs < untilEpochMs && (tranche === undefined || tranches.has(tranche))
+  const changes = nodes
+    .flatMap((node) => fitChanges({ ...node, uses: node.uses.filter(counts) }, need))
+    .sort((a, b) => a.epochMs - b.epochMs)
+  lastChanges.set(nodes, { key, changes })
+  return changes
 }
 
 function firstAfter(steps: readonly { readonly startMs: number }[], epochMs: number): number {
@@ -130,12 +158,15 @@ function needOf(turn: Turn, call: Announcement, { queue, nodes }: Queue): NodeNe
 }
 
 /** The nodes of these machines are unknown, so each is assumed to displace as many as it can. */
-function unlistedBookings(turn: Turn, need: NodeNeed, { queue, nodes }: Queue): FitChange[] {
-  const tranches = new Set(nodes.flatMap(({ uses }) => uses.flatMap((use) => use.tranche ?? [])))
-  const listed = Map.groupBy(
+function unlistedBookings(
+  turn: Turn,
+  need: NodeNeed,
+  {
+    queue,
     tranches,
-    (id) => turn.view.get('hostTranches', id as TrancheId)?.contract,
-  )
+  }: { readonly queue: string | undefined; readonly tranches: ReadonlySet<string> },
+): FitChange[] {
+  const listed = Map.groupBy(tranches, (id) => turn.view.get('hostTranches', id)?.contract)
   return bookingsOf(turn)
     .filter(inQueue(queue))
     .flatMap(({ contract, machines, cores, startEpochMs, walltimeSeconds }) => {
