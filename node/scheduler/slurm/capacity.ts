@@ -135,7 +135,7 @@ function parseNode(line: string, usableStates: RegExp): NodeRow | undefined {
   const walltimeSecondsMax = parseTimeLimit(limit)
   const isUp = available === 'up' || available === ''
   const usable = usableStates.test(state) && isUp
-  const isOpen = usable && !state.startsWith('reserved')
+  const isOpen = acceptsJobs({ usable, state })
   // A node that is down may not report its memory.
   const memoryBytes = usable ? mebibytes(memory) : 0
   const allocatedBytes = usable ? mebibytes(allocated) : 0
@@ -161,6 +161,10 @@ function parseNode(line: string, usableStates: RegExp): NodeRow | undefined {
     features: features.split(',').filter((one) => cpuFeatureNamed(one) !== undefined),
     gpusFree: isOpen ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
   }
+}
+
+function acceptsJobs({ usable, state }: Pick<NodeRow, 'usable' | 'state'>): boolean {
+  return usable && !state.startsWith('reserved')
 }
 
 function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
@@ -204,7 +208,7 @@ function reasonsOf(
   for (const name of names) {
     const rows = all.filter((row) => row.partition === name)
     const [first] = rows
-    if (!first || rows.some(({ usable }) => usable)) continue
+    if (!first || rows.some(acceptsJobs)) continue
     if (first.available !== 'up') {
       const state = first.available === 'inact' ? 'inactive' : first.available
       reasons.push(`Slurm partition ${name} is not starting jobs: its state is ${state}`)

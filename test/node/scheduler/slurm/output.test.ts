@@ -284,12 +284,11 @@ t('does not count nodes that are down, drained or not responding', () => {
     'unknown',
     'fail',
     'maint',
-    'reserved',
     'idle^',
   ]) {
     assert.equal(parseNodes(line(state))?.coresTotal, 0, state)
   }
-  for (const state of ['planned', 'mixed-', 'allocated+', 'idle#', 'mixed@']) {
+  for (const state of ['reserved', 'planned', 'mixed-', 'allocated+', 'idle#', 'mixed@']) {
     assert.equal(parseNodes(line(state))?.coresTotal, 4, state)
   }
   assert.equal(
