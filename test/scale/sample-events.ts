@@ -54,6 +54,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     peerNotReached: {},
     offerReceived: { kept: pair.view(peer).get('offers', site) },
     callReceived: { from: site, note: call },
+    calendarRead: { queues: [] },
     capacityObserved: { capacity: pair.capacity() },
     noticeDelivered: { key: job, epochMs: at, taken: true },
     bidderAnswered: { question: 'q', answer: { kind: 'price' } },
