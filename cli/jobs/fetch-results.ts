@@ -6,6 +6,7 @@ import { createReadStream, existsSync, statSync } from 'node:fs'
 import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { inParallel } from '../../node/system/parallel.ts'
+import { noteTransientBytes } from '../../node/web/transient-buffers.ts'
 import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
 import { uploadedText, type Uploads } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -227,6 +228,7 @@ async function fetchFile(
         yield chunk
         size += chunk.length
         onBytes(chunk.length)
+        noteTransientBytes(chunk.length)
       }
     }
     // The stream joins what arrives during one write into the next one, and closes the file.

@@ -11,7 +11,7 @@ import { Duplex } from 'node:stream'
 import { WebSocket, WebSocketServer } from 'ws'
 import { clock } from '../system/clock.ts'
 import { Failure, messageOf } from '../system/failure.ts'
-import { noteTransientBytes } from '../system/transient-buffers.ts'
+import { noteTransientBytes } from './transient-buffers.ts'
 
 export const frameBytesMax = 256 * 1024
 const defaultPingMs = 20_000

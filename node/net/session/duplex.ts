@@ -3,7 +3,7 @@
 
 import { Duplex } from 'node:stream'
 import type { Stream } from '@libp2p/interface'
-import { noteTransientBytes } from '../../system/transient-buffers.ts'
+import { noteTransientBytes } from '../../web/transient-buffers.ts'
 import { failure } from '../failure.ts'
 import type { PeerTransfers } from '../interface.ts'
 import type { NetBounds } from '../limits.ts'

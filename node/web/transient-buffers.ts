@@ -4,9 +4,6 @@
 // dead buffers add up until they force a full collection, about once per 10 MiB of a session, which
 // doubles its CPU time.
 
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
-
 type Collect = (options: { readonly type: 'minor' }) => void
 
 /** Each byte is copied about four times, and V8 starts a full collection at 32 MiB or more. */
@@ -21,6 +18,9 @@ export function noteTransientBytes(bytes: number): void {
   if (pendingBytes < intervalBytes) return
   pendingBytes = 0
   if (!collect) {
+    // The modules are loaded late, because most commands never need them.
+    const { setFlagsFromString } = process.getBuiltinModule('node:v8')
+    const { runInNewContext } = process.getBuiltinModule('node:vm')
     // The flag affects only new contexts, so this program's globals stay unchanged.
     setFlagsFromString('--expose-gc')
     collect = runInNewContext('gc') as Collect
