@@ -152,7 +152,7 @@ released() {
 claim || { released && claim; } || {
   # After a requeue, the last task of this job may run again.
   ${worklifeSeconds === 0 ? '' : selectLatestTask}
-  mv "$base.again" "$base.used" 2>/dev/null || {
+  [ -e "$base.again" ] && mv "$base.again" "$base.used" 2>/dev/null || {
     # The scheduler restarted the job and abandoned the first run.
     read -r word first <"$base.start" && [ "$first" = "$job $position" ] && echo >"$base.twice"
     exit ${claimedElsewhereCode}
@@ -286,7 +286,7 @@ const awaitRemaining = `linger() {
  * Sends SIGALRM to timeout(1) when the task has run for its walltime. A sleep that took much longer
  * than requested spanned a suspension, which is not counted. The first sleeps are short, because
  * the last sleep outlives the task. The function is stopped with SIGKILL, because dash may lose any
- * other signal that arrives while it forks.
+ * other signal that arrives while it forks. Loading a locale would double the cost of sleep(1).
  */
 const suspendableWalltime = `keep_walltime() {
   left=$((walltime * 100)) nap=1
@@ -294,7 +294,7 @@ const suspendableWalltime = `keep_walltime() {
     pause=$((left > nap * 100 ? nap : (left + 99) / 100))
     nap=$((nap < 5 ? nap * 2 : 10))
     read -r from idle </proc/uptime
-    sleep "$pause"
+    LC_ALL=C sleep "$pause"
     read -r to idle </proc/uptime
     took=$((\${to%.*}\${to#*.} - \${from%.*}\${from#*.}))
     [ "$took" -le $((pause * 100 + 200)) ] || took=$((pause * 100))
