@@ -21,6 +21,7 @@ import {
 } from '../../base/ranges.ts'
 import { clampMicrocredits } from '../../base/units.ts'
 import { trancheTasksMax } from '../../rules/jobs/data/data-needs.ts'
+import { traitsOf } from '../../rules/jobs/platform/scheduler-traits.ts'
 import { noUsage } from '../../rules/jobs/run.ts'
 import { trancheCommitment, trancheDocument } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
@@ -38,7 +39,7 @@ import type { Ack } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, isUp, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import { leftInTime, scheduleStartCheck } from './deadlines.ts'
-import { inheritedInputs } from './inherited-inputs.ts'
+import { inheritedInputs, inputBytes } from './inherited-inputs.ts'
 import { leaseUntil, renewWithHeartbeats } from './leases.ts'
 import { oweProof } from './proofs.ts'
 import { trackTranche } from './queue/backlog.ts'
@@ -59,6 +60,8 @@ const startGraceSeconds = 30
 const holdValidMs = 3_600_000
 const leaseAfterRentalMs = 3_600_000
 const rampTasksMin = 64
+/** Copying inputs of this size takes about as long as creating the task's directory. */
+const quickInputBytesMax = 256 * 1024
 
 /**
  * [TRANCHE-1] Commits up to `requested` pending tasks under a contract. The credit hold is in the
@@ -99,7 +102,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     affordable(turn, contract, job),
     leftInTime(turn, contract),
     trancheTasksMax(documentOf(turn, job.id).data),
-    rampLimit(contract),
+    rampLimit(turn, contract),
   )
   const { size, checkpoint } = nextTranche(turn, job, Math.min(requested, limit))
   const { taken: tasks, rest } = takeRanges(job.waiting, size)
@@ -179,8 +182,23 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
  * A host creates all directories of a tranche before it starts a task. When tasks turn out to be
  * short [CONTRACT-7], the tranches therefore grow by doubling, so that the slots do not stay idle.
  */
-function rampLimit({ committed, ran }: HomeContract): number {
-  return ran.tasks === 0 ? limits.tasksPerTranche : Math.max(rampTasksMin, committed)
+function rampLimit(turn: Turn, contract: HomeContract): number {
+  const { committed, ran } = contract
+  if (ran.tasks === 0 || prefersFewTranches(turn, contract)) return limits.tasksPerTranche
+  return Math.max(rampTasksMin, committed)
+}
+
+/**
+ * Returns whether a further tranche costs the host more than staging a larger one. A
+ * cluster's scheduler starts a job in every slot for each tranche, however short the tasks are.
+ */
+export function prefersFewTranches(turn: Turn, { host, job }: HomeContract): boolean {
+  const scheduler = turn.view.get('offers', host)?.offer.scheduler ?? ''
+  return (
+    traitsOf(scheduler).tasksRun === 'cluster' &&
+    documentOf(turn, job).data === undefined &&
+    inputBytes(turn, job) <= quickInputBytesMax
+  )
 }
 
 function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {

@@ -10,7 +10,7 @@ import { isSpreading } from '../auction-request.ts'
 import { leavePlan, leftInPlan } from '../job-plan.ts'
 import { atOnceLeft, closeContract, openContracts } from '../records.ts'
 import { isBrief, sharedOut } from '../sharing.ts'
-import { commitTasks } from '../tranches.ts'
+import { commitTasks, prefersFewTranches } from '../tranches.ts'
 import { queueRoom } from './backlog.ts'
 import { blockerAt, idleCores, type Pass } from './pass.ts'
 
@@ -33,7 +33,7 @@ export function refill(pass: Pass, jobClass: JobClass, job: Job): void {
   const usesQueues = !isSpreading(turn, job)
   const capacity = (contract: HomeContract, waiting: number): number =>
     Math.min(
-      shareOfBacklog(pass, jobClass, contract),
+      awaitsFirstResult(turn, contract) ? 0 : shareOfBacklog(pass, jobClass, contract),
       !usesQueues
         ? Math.max(0, Math.min(waiting, contract.slots - contract.outstanding))
         : tasksToCommit({
@@ -54,6 +54,16 @@ export function refill(pass: Pass, jobClass: JobClass, job: Job): void {
     const count = Math.min(wanted, atOnceLeft(turn, now), share, leftInPlan(turn, now, contract))
     if (count > 0 && commitTasks(turn, contract.id, count) > 0) turn.toPlace.add(job.id)
   }
+}
+
+/**
+ * Returns whether the tasks beyond the bid wait until a task has finished, to join the
+ * next tranche. The tasks that are queued at the host already hide the round trip.
+ */
+function awaitsFirstResult(turn: Turn, contract: HomeContract): boolean {
+  const { committed, outstanding, slots, queueSlots } = contract
+  const isFilled = slots > 0 && 2 * queueSlots >= slots && outstanding >= slots + queueSlots
+  return isFilled && outstanding === committed && prefersFewTranches(turn, contract)
 }
 
 /**
