@@ -12,7 +12,6 @@ import { allowanceText } from '../jobs/allowance-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
 import { passes, stateOption } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
-import { timeLeftText } from '../jobs/rental-text.ts'
 
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
@@ -154,6 +153,7 @@ function assignedRentals({ client }: Context, user: string): Promise<readonly Jo
 async function assignmentsText(context: Context, jobs: readonly JobSummary[]): Promise<string> {
   if (!jobs.some(({ rental }) => rental?.assignments)) return ''
   const { assignedMachines } = await import('../jobs/select-task.ts')
+  const { timeLeftText } = await import('../jobs/rental-text.ts')
   const lines = jobs.flatMap((job) =>
     assignedMachines(context.terminal, job).map((task) => {
       const time = timeLeftText(job.rental, context.terminal.nowEpochMs())
