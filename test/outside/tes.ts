@@ -29,6 +29,7 @@ backend.providers.gridnode {
     root = "cromwell-executions"
     dockerRoot = "/cromwell-executions"
     use_tes_11_preview_backend_parameters = true
+    poll-backoff { min = 2s, max = 10s, multiplier = 1.1, randomization-factor = 0.2 }
   }
 }
 `
