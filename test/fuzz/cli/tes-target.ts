@@ -1,14 +1,14 @@
 // Fuzzes the task documents that `gridnode tes` receives.
 
-import { hasCode } from '../../cli/base/failure.ts'
-import { readTask } from '../../cli/tes/task-document.ts'
-import { taskLayout } from '../../cli/tes/task-layout.ts'
-import { taskOptions, withSupportedResources } from '../../cli/tes/task-options.ts'
-import { taskScript } from '../../cli/tes/task-script.ts'
-import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
-import { isMountPoint } from '../../protocol/rules/jobs/roots.ts'
-import { requireThat } from './require-that.ts'
-import type { Target } from './target.ts'
+import { hasCode } from '../../../cli/base/failure.ts'
+import { readTask } from '../../../cli/tes/task-document.ts'
+import { taskLayout } from '../../../cli/tes/task-layout.ts'
+import { taskOptions, withSupportedResources } from '../../../cli/tes/task-options.ts'
+import { taskScript } from '../../../cli/tes/task-script.ts'
+import { pathErrorOf } from '../../../protocol/rules/jobs/manifest.ts'
+import { isMountPoint } from '../../../protocol/rules/jobs/roots.ts'
+import { requireThat } from '../require-that.ts'
+import type { Target } from '../target.ts'
 
 const sample = {
   name: 'align',

@@ -1,9 +1,9 @@
 // Fuzzes the reader of ELF files, which a submission runs on any file of an installation.
 
-import { parseElf } from '../../cli/submit/software/elf.ts'
-import { elfSample } from '../cli/submit/software/elf-sample.ts'
-import { requireThat } from './require-that.ts'
-import type { Target } from './target.ts'
+import { parseElf } from '../../../cli/submit/software/elf.ts'
+import { elfSample } from '../../cli/submit/software/elf-sample.ts'
+import { requireThat } from '../require-that.ts'
+import type { Target } from '../target.ts'
 
 const needs = { needed: ['libc.so.6'], runpath: '$ORIGIN/../lib:/x', versions: ['GLIBC_2.17'] }
 
