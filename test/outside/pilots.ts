@@ -7,6 +7,7 @@ import { openCampus, type Campus, type SiteId } from '../campus/campus.ts'
 import { assert, suite } from '../harness.ts'
 import { programPath } from '../real/data/service.ts'
 import { copyInto, createPrefix } from './campus/conda.ts'
+import { recipe } from './campus/recipes.ts'
 
 const t = suite('pilot workers behind firewalls')
 const prefix = '/home/ada/pilots'
@@ -31,20 +32,15 @@ t.before(async (ctx) => {
 
 const parsl = {
   name: 'parsl',
-  options: "-R 24321 --name 'parsl.*'",
+  command: recipe('Parsl', 'gridnode forward'),
   program: `import time, parsl
-from parsl.executors import HighThroughputExecutor
-from parsl.providers import SlurmProvider
+${recipe('Parsl', 'SlurmProvider')}
 
 @parsl.python_app
 def square(n):
     import os
     return n * n, os.environ["GRIDNODE_SITE"]
 
-provider = SlurmProvider(init_blocks=3, max_blocks=3, exclusive=False, cores_per_node=1,
-                         mem_per_node=1, walltime="00:20:00", cmd_timeout=600)
-executor = HighThroughputExecutor(address="127.0.0.1", worker_port=24321, provider=provider,
-                                  max_workers_per_node=1)
 with parsl.load(parsl.Config(executors=[executor], strategy="none")):
     while len(executor.connected_managers()) < 3:
         assert not executor.bad_state_is_set, executor.executor_exception
@@ -56,28 +52,9 @@ with parsl.load(parsl.Config(executors=[executor], strategy="none")):
 
 const dask = {
   name: 'dask',
-  options: '-R 8786 --name dask-worker --worker-ports 9000-9099',
+  command: recipe('Dask', 'gridnode forward'),
   program: `import os, time
-from dask_jobqueue import SLURMCluster
-from distributed import Client, Security
-from distributed.comm.tcp import TLSBackend, TLSConnector
-from distributed.comm.registry import backends
-
-class Forwarded(TLSConnector):
-    def connect(self, address, **options):
-        return super().connect("127." + address.partition(".")[2], **options)
-backends["tls"] = TLSBackend()
-backends["tls"].get_connector = Forwarded
-
-os.system("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=dask -keyout dask.pem -out dask.pem")
-files = "ca_file client_cert scheduler_cert worker_cert worker_key".split()
-security = Security(require_encryption=True, **{"tls_" + name: "dask.pem" for name in files})
-cluster = SLURMCluster(
-    cores=1, memory="1GiB", walltime="00:20:00", security=security, death_timeout=300,
-    scheduler_options={"host": "127.0.0.1", "port": 8786, "dashboard_address": "127.0.0.1:0"},
-    job_script_prologue=["#GRID --in dask.pem", "export DASK_DISTRIBUTED__COMM__TIMEOUTS__CONNECT=300s"],
-    worker_extra_args=["--host $(hostname -I | cut -d' ' -f1)", "--no-dashboard",
-                       "--worker-port 9000:9049", "--nanny-port 9050:9099"])
+${recipe('Dask', 'SLURMCluster')}
 with cluster, Client(cluster) as client:
     cluster.scale(1)
     client.wait_for_workers(1)
@@ -101,13 +78,13 @@ with cluster, Client(cluster) as client:
 }
 
 async function runPilots(
-  { name, options, program }: typeof parsl,
+  { name, command, program }: typeof parsl,
   route: { readonly home: SiteId; readonly host: SiteId },
 ): Promise<void> {
   const [ada, host] = [campus.site(route.home).user('ada'), campus.site(route.host)]
   ada.write(`${name}/main.py`, program)
   const script = `export CONDA_PREFIX=${prefix} PATH=${prefix}/bin:$PATH
-    gridnode forward ${options} -- python main.py`
+    ${command}`
   const { code, out, err } = await ada.attempt(script, { cwd: name, compat: 'slurm', host })
   assert.equal([code, out], [0, `328350 ${host.name}\n`], err)
   assert.equal(err.match(/is forwarded/g)?.length, 3, err)

@@ -9,6 +9,7 @@ import { assert, eventually, suite } from '../harness.ts'
 import { busyboxRoot, startRegistry } from '../real/data/registry.ts'
 import { runProgram } from '../real/data/service.ts'
 import { installPrefix } from './campus/conda.ts'
+import { recipe } from './campus/recipes.ts'
 
 const t = suite('Cromwell through TES')
 const steps = 50
@@ -18,21 +19,7 @@ let image: string
 
 const ada = () => campus.site('embedded').user('ada')
 
-const config = `include required(classpath("application"))
-docker.hash-lookup.enabled = false
-backend.default = gridnode
-backend.providers.gridnode {
-  actor-factory = "cromwell.backend.impl.tes.TesBackendLifecycleActorFactory"
-  config {
-    endpoint = "${endpoint}"
-    bearer-token = \${TES_TOKEN}
-    root = "cromwell-executions"
-    dockerRoot = "/cromwell-executions"
-    use_tes_11_preview_backend_parameters = true
-    poll-backoff { min = 2s, max = 10s, multiplier = 1.1, randomization-factor = 0.2 }
-  }
-}
-`
+const config = recipe('TES', 'backend.providers')
 
 t.before(async (ctx) => {
   const registry = await startRegistry(ctx)
