@@ -275,7 +275,6 @@ const adviceByCode = new Map([
   ['ExpiredToken', 'AWS_SESSION_TOKEN has expired'],
   ['InvalidToken', 'AWS_SESSION_TOKEN is invalid'],
   ['RequestTimeTooSkewed', 'the clock of this machine is wrong'],
-  ['NoSuchBucket', 'the bucket does not exist'],
   ['PermanentRedirect', 'the bucket is in another region; set AWS_REGION'],
   ['AuthorizationQueryParametersError', 'check AWS_REGION and AWS_ACCESS_KEY_ID'],
 ])
@@ -293,6 +292,10 @@ function describeError(
   if ([301, 400].includes(status) && regionPattern.test(region) && region !== settings.region) {
     const { message } = withAdvice(`the bucket is in another region; set AWS_REGION=${region}`)
     return new WrongRegion(message, region)
+  }
+  if (elementOf(xml, 'Code') === 'NoSuchBucket') {
+    // The user may not expect that a profile has selected the server.
+    return withAdvice(`the bucket does not exist at ${settings.endpoint ?? 'Amazon S3'}`)
   }
   const payer = isRequesterPays ? '' : ', or add ,payer=requester if the bucket charges its users'
   const denial = key

@@ -39,6 +39,10 @@ For a profile with a role or single sign-on, submit runs 'aws configure export-c
 temporary key is not renewed, so it must outlast the job. Without a key, or if the key fails, inputs
 are read anonymously. Instance metadata is not used.
 
+An input without ,profile= uses a profile's key only if anonymous access to its first object fails.
+If that profile is unreadable, it is ignored with a warning. To reach Amazon S3 although the profile
+has an endpoint, set AWS_IGNORE_CONFIGURED_ENDPOINT_URLS=true.
+
 A registry login is used only if anonymous access is denied or limited. The first one found applies:
 
   $APPTAINER_DOCKER_USERNAME and $APPTAINER_DOCKER_PASSWORD, or the same with SINGULARITY

@@ -20,13 +20,15 @@ export interface Resolver extends Connection {
   /** Warnings about single URLs, of which only the first are printed. */
   readonly urlWarnings: Set<string>
   /** By the options of a URL, so that a profile's program runs once. */
-  readonly s3Logins: Map<string, Promise<S3Login>>
+  readonly s3Logins: Map<string, S3Login>
 }
 
 export interface S3Login {
   readonly settings: S3Settings
-  /** Why the profile's program provided no key. Public objects can still be read. */
-  readonly keyError?: Error
+  /** Returns the settings with their key. The first call may run a program. @throws DataError */
+  withKey(): Promise<S3Settings>
+  /** The buckets in which an input has needed the key. */
+  readonly privateBuckets: Set<string>
   /** The buckets that are in another region than the configured one. */
   readonly regions: Map<string, string>
 }

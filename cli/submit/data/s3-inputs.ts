@@ -17,6 +17,7 @@ import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import { s3SecretPrefix } from '../../../protocol/rules/jobs/data/source-variant.ts'
 import type { NamedImage } from '../../../protocol/scripts/data-names.ts'
 import type { UrlOption } from '../../../protocol/scripts/options/data-options.ts'
+import { printable } from '../../base/output.ts'
 import { checkCount, inTaskOrder, matchOfKey, splitPattern } from './each.ts'
 import {
   checkEntries,
@@ -36,6 +37,7 @@ export function resolveS3(resolver: Resolver, option: UrlOption): Promise<Placed
     const below = async (prefix: string, ifEmpty: DataError): Promise<PlacedSource[]> => {
       const sources: PlacedSource[] = []
       for await (const object of listing(access, { bucket, key: prefix })) {
+        if (sources.length === 0) await checkReadable(access, { bucket, key: object.key })
         const name = `${path}/${object.key.slice(prefix.length)}`
         checkEntries(sources.push({ ...sourceOf(access, object), path: name }))
       }
@@ -73,6 +75,7 @@ export function resolveS3Pattern(
       const path = object.key.slice(base.length)
       const match = matchOfKey(path, rest)
       if (match === undefined) continue
+      if (count === 0) await checkReadable(access, { bucket, key: object.key })
       if (!matches.has(match)) checkCount(matches.set(match, []).size, rest)
       matches.get(match)!.push({ ...sourceOf(access, object), path })
       checkEntries(++count)
@@ -94,44 +97,63 @@ export async function resolveS3OutTo(
   resolver: Resolver,
   option: UrlOption,
 ): Promise<NonNullable<JobData['out_to']>> {
-  const [login, location] = [await loginOf(resolver, option), s3.parseS3Url(option.url)]
-  return await inRegion(resolver, login, location.bucket, async (access) => {
+  const [{ withKey, regions }, location] = [loginOf(resolver, option), s3.parseS3Url(option.url)]
+  const { bucket } = location
+  return await inRegion(resolver, await withKey(), { bucket, regions }, async (access) => {
     await s3.checkS3Bucket(access, location)
     const url = s3.s3HttpUrl(access.settings, location)
     return { url, ...secretOf(access, url) }
   })
 }
 
-/** Falls back to anonymous access, because a server rejects a foreign key even for public objects. */
+/**
+ * Uses the key of a profile that the URL does not name only if anonymous access fails. A public
+ * input then needs no sign-in, and neither sends the key to the home nor expires with it.
+ */
 async function reading<T>(
   resolver: Resolver,
   option: UrlOption,
   read: (access: Bucket) => Promise<T>,
 ): Promise<T> {
-  const [login, { bucket }] = [await loginOf(resolver, option), s3.parseS3Url(option.url)]
-  const { settings, regions, keyError } = login
-  try {
-    return await inRegion(resolver, login, bucket, read)
-  } catch (error) {
-    if (!hasCode(error, 'denied') || !(settings.key || keyError) || option.payer) throw error
-    const anonymous = { settings: { ...settings, key: undefined }, regions }
-    const result = await inRegion(resolver, anonymous, bucket, read).catch((other: unknown) => {
-      throw hasCode(other, 'denied') || (keyError && other instanceof DataError) ? error : other
+  const [login, { bucket }] = [loginOf(resolver, option), s3.parseS3Url(option.url)]
+  const { settings, regions, privateBuckets } = login
+  const attempt = (using: S3Settings) => inRegion(resolver, using, { bucket, regions }, read)
+  const withKey = async () => attempt(await login.withKey())
+  const withoutKey = () => attempt({ ...settings, key: undefined })
+  if (option.payer || !(settings.key || settings.keyCommand || settings.skipped)) return withKey()
+  const isImplicit = settings.keyProfile !== undefined && option.profile === undefined
+  if (isImplicit && !privateBuckets.has(bucket)) {
+    return withoutKey().catch(async (error: unknown) => {
+      // Some servers hide a private bucket behind a 404.
+      if (!hasCode(error, 'denied') && !hasCode(error, 'gone')) throw error
+      const result = await withKey().catch((other: unknown) => {
+        if (error.code !== 'gone' || !hasCode(other, 'denied')) throw other
+        throw new DataError('denied', `${error.message}; with your profile: ${other.message}`)
+      })
+      privateBuckets.add(bucket)
+      return result
     })
-    const reason = keyError?.message ?? 'the server does not accept your key for it'
+  }
+  // A server rejects a foreign key even for public objects.
+  return withKey().catch(async (error: unknown) => {
+    if (!hasCode(error, 'denied')) throw error
+    const hasKey = await login.withKey().then(Boolean, () => false)
+    const result = await withoutKey().catch((other: unknown) => {
+      throw hasCode(other, 'denied') || (!hasKey && other instanceof DataError) ? error : other
+    })
+    const reason = hasKey ? 'the server does not accept your key for it' : error.message
     resolver.notes.add(`note: s3://${bucket} is read anonymously: ${reason}`)
     return result
-  }
+  })
 }
 
 /** Calls `use`, and again if the server reports that the bucket is in another region. */
 async function inRegion<T>(
   resolver: Resolver,
-  { settings, regions, keyError }: S3Login,
-  bucket: string,
+  settings: S3Settings,
+  { bucket, regions }: Pick<S3Login, 'regions'> & { readonly bucket: string },
   use: (access: Bucket) => Promise<T>,
 ): Promise<T> {
-  if (keyError) throw keyError
   const attempt = (region: string): Promise<T> =>
     use({ ...resolver, certificates: settings.certificates, settings: { ...settings, region } })
   try {
@@ -143,25 +165,31 @@ async function inRegion<T>(
   }
 }
 
-function loginOf(resolver: Resolver, option: UrlOption): Promise<S3Login> {
+function loginOf(resolver: Resolver, option: UrlOption): S3Login {
   const key = JSON.stringify([option.profile, option.payer])
   const login = resolver.s3Logins.get(key) ?? openLogin(resolver, option)
   resolver.s3Logins.set(key, login)
   return login
 }
 
-async function openLogin({ env, notes }: Resolver, option: UrlOption): Promise<S3Login> {
-  const [configured, regions] = [s3SettingsOf(env, option), new Map<string, string>()]
-  if (option.payer && !configured.key && !configured.keyCommand) {
+function openLogin({ env, notes, line }: Resolver, option: UrlOption): S3Login {
+  const settings = s3SettingsOf(env, option)
+  // Notes are not printed after a failure, which this may explain.
+  if (settings.skipped)
+    line.print(`warning: ignoring AWS settings: ${printable(settings.skipped.message)}`)
+  if (option.payer && !settings.key && !settings.keyCommand) {
     throw new DataError('denied', `${option.url}: payer=requester needs an access key`)
   }
-  try {
-    const settings = await withProgramKey(configured, env)
-    for (const note of notesOf(settings)) notes.add(note)
-    return { settings, regions }
-  } catch (error) {
-    if (!(error instanceof DataError)) throw error
-    return { settings: configured, regions, keyError: error }
+  const noted = (found: S3Settings): S3Settings => {
+    for (const note of notesOf(found)) notes.add(note)
+    return found
+  }
+  let keyed: Promise<S3Settings> | undefined
+  return {
+    settings: noted(settings),
+    withKey: () => (keyed ??= withProgramKey(settings, env).then(noted)),
+    privateBuckets: new Set(),
+    regions: new Map(),
   }
 }
 
@@ -196,6 +224,11 @@ async function* listing(access: Bucket, location: s3.S3Location): AsyncIterable<
     access.line.show(`listing s3://${location.bucket}/${location.key}  ${++count} objects`)
     yield object
   }
+}
+
+/** A bucket may have a public listing, but private objects. */
+async function checkReadable(access: Bucket, location: s3.S3Location): Promise<void> {
+  if (!access.settings.key) await s3.statS3(access, location)
 }
 
 function sourceOf(access: Bucket, { url, sizeBytes, etag }: s3.S3Object): Source {

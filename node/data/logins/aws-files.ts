@@ -16,6 +16,9 @@ export interface AwsProfile {
   readonly services: Section
 }
 
+const none: Section = new Map()
+export const emptyProfile: AwsProfile = { config: none, credentials: none, services: none }
+
 /**
  * Only the profile `default` may be missing.
  *
@@ -36,7 +39,6 @@ export function readAwsProfile(env: Environment, name: string): AwsProfile {
     const expected = `[profile ${name}] in ${path} or [${name}] in ${keys.path}`
     throw new DataError('denied', `AWS profile not found: expected ${expected}`)
   }
-  const none: Section = new Map()
   const servicesName = config?.get('services')
   const services = servicesName ? sections.get(`services ${servicesName}`) : none
   if (!services) throw new DataError('denied', `${path} has no section [services ${servicesName}]`)

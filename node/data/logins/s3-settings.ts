@@ -13,7 +13,7 @@ import { clock } from '../../system/clock.ts'
 import { parseJson } from '../../system/decoding.ts'
 import { DataError } from '../interface.ts'
 import type { Environment } from '../proxy.ts'
-import { expandHome, readAwsProfile, type AwsProfile } from './aws-files.ts'
+import { emptyProfile, expandHome, readAwsProfile, type AwsProfile } from './aws-files.ts'
 import { readLoginFile, runLoginProgram } from './login-sources.ts'
 
 export type S3Secret = Extract<Secret, { kind: 's3' }>
@@ -33,6 +33,8 @@ export interface S3Settings {
   /** The command that prints the key; `withProgramKey` runs it. */
   readonly keyCommand?: { readonly argv: readonly string[]; readonly advice?: string }
   readonly keyExpiresEpochMs?: number
+  /** Why the profile, its key or the CA bundle was skipped. */
+  readonly skipped?: DataError
 }
 
 export const regionPattern = /^[\w-]{1,64}$/
@@ -48,23 +50,35 @@ const printedKeySchema = v.object({
   Expiration: v.nullish(v.string()),
 })
 
-/** @throws DataError if a setting is invalid, or only one half of the key is set */
+/**
+ * An unusable profile is skipped unless the URL names it, because a public bucket or a key in the
+ * variables needs none.
+ *
+ * @throws DataError if a setting is invalid, or only one half of the key is set
+ */
 export function s3SettingsOf(
   env: Environment,
   option: Pick<UrlOption, 'profile' | 'payer'> = {},
 ): S3Settings {
   const name = option.profile ?? (env['AWS_PROFILE'] || env['AWS_DEFAULT_PROFILE'] || 'default')
-  const profile = readAwsProfile(env, name)
+  let skipped: DataError | undefined
+  const orSkipped = <T>(read: () => T): T | undefined => {
+    try {
+      return read()
+    } catch (error) {
+      if (option.profile !== undefined || !(error instanceof DataError)) throw error
+      skipped ??= error
+      return undefined
+    }
+  }
+  const profile = orSkipped(() => readAwsProfile(env, name)) ?? emptyProfile
   const variables = option.profile === undefined ? env : {}
   const variable = (key: string, from = variables) =>
     from[key] ? { value: from[key], source: key } : undefined
   const stored = (key: string, value = valueOf(profile, key)) =>
     value ? { value, source: `${key} in the AWS profile ${name}` } : undefined
 
-  const region = variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? stored('region')
-  if (region && !regionPattern.test(region.value)) {
-    throw new DataError('denied', `invalid ${region.source}: '${region.value}'`)
-  }
+  const region = variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION')
   const ignored =
     variable('AWS_IGNORE_CONFIGURED_ENDPOINT_URLS') ?? stored('ignore_configured_endpoint_urls')
   const endpoint =
@@ -78,16 +92,18 @@ export function s3SettingsOf(
     (one) => variables[one],
   )
   return {
-    region: region?.value ?? 'us-east-1',
+    region: regionOf(region) ?? orSkipped(() => regionOf(stored('region'))) ?? 'us-east-1',
     ...(endpoint && ignored?.value.toLowerCase() !== 'true' && { endpoint: endpointOf(endpoint) }),
-    ...(bundle && { certificates: certificatesOf(env, bundle) }),
+    ...(bundle && orSkipped(() => ({ certificates: certificatesOf(env, bundle) }))),
     ...(option.payer && { isRequesterPays: true }),
-    ...(key ? { key } : { keyProfile: name, ...profileKey(profile, name) }),
+    ...(key ? { key } : { keyProfile: name, ...orSkipped(() => profileKey(profile, name)) }),
+    ...(skipped && { skipped }),
   }
 }
 
 /** Adds the key of a profile that obtains it from a program. @throws DataError */
 export async function withProgramKey(settings: S3Settings, env: Environment): Promise<S3Settings> {
+  if (settings.skipped && !settings.key && !settings.keyCommand) throw settings.skipped
   if (!settings.keyCommand) return settings
   const { argv, advice } = settings.keyCommand
   const fail = (problem: string): DataError =>
@@ -115,6 +131,11 @@ interface Setting {
   readonly value: string
   /** The variable or key, for messages. */
   readonly source: string
+}
+
+function regionOf(setting: Setting | undefined): string | undefined {
+  if (!setting || regionPattern.test(setting.value)) return setting?.value
+  throw new DataError('denied', `invalid ${setting.source}: '${setting.value}'`)
 }
 
 function endpointOf({ value, source }: Setting): string {

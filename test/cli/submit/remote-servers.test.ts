@@ -1,6 +1,8 @@
 // Tests `submit` against servers with rate limits, generated responses and several S3 regions.
 
-import { assert, suite } from '../../harness.ts'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { assert, suite, type Context } from '../../harness.ts'
 import { startRange, startScriptedServer } from '../../node/data/scripted-server.ts'
 import { dataBench, writeFiles } from './data-bench.ts'
 
@@ -71,4 +73,46 @@ t('each bucket has its own region, payer and key, and a listing is retried', asy
   for (const option of ['--in=s3://paid/b', '--out-to=s3://public/']) {
     assert.match(await at.error('--out=x', `${option},profile=locked`), 'the program false failed')
   }
+})
+
+/** Anyone can list both buckets, but only `public` has public objects. */
+async function bucketBench(ctx: Context, config: string, variables = {}) {
+  const { origin } = await startScriptedServer(ctx, (request, response) => {
+    const object = '<Contents><Key>a</Key><Size>1</Size><ETag>e</ETag></Contents>'
+    if (request.url!.includes('list-type'))
+      return response.end(`<ListBucketResult>${object}</ListBucketResult>`)
+    if (!/^\/public|X-Amz-Credential/.test(request.url!)) return response.writeHead(403).end()
+    return response.end(startRange(request, response, content))
+  })
+  const at = await dataBench(ctx, { AWS_ENDPOINT_URL: origin, ...variables })
+  writeFiles(at.env.HOME, { '.aws/config': config })
+  return at
+}
+
+t('a broken profile prevents neither public inputs nor a key in the variables', async (ctx) => {
+  const key = { AWS_ACCESS_KEY_ID: 'id', AWS_SECRET_ACCESS_KEY: 'hidden' }
+  for (const [config, variables, reason] of [
+    ['[default]\nbroken', {}, 'line 2'],
+    ['[default]\naws_access_key_id = id', {}, 'set both'],
+    ['[default]\nregion = US East', {}, 'invalid region'],
+    ['', { AWS_PROFILE: 'removed' }, 'profile not found'],
+    ['', { AWS_CA_BUNDLE: '~/removed' }, 'invalid AWS_CA_BUNDLE'],
+  ] as const) {
+    const at = await bucketBench(ctx, config, variables)
+    assert.match((await at.submit('--in=s3://public/a')).err, new RegExp(`^warning: .*${reason}`))
+    assert.match(await at.error('--in=s3://lab/a'), new RegExp(`${reason}.*Nothing was submitted`))
+    Object.assign(at.env, key)
+    assert.equal((await at.submit('--in=s3://lab/a')).secrets.length, 1)
+  }
+})
+
+t("the default profile's key is used only for inputs that need it", async (ctx) => {
+  const at = await bucketBench(ctx, `[default]\n${keyLines}`)
+  for (const option of ['--in=s3://public/a', '--in=s3://public/', '--each=s3://public/*']) {
+    assert.equal((await at.submit(option)).secrets, [])
+    assert.equal((await at.submit(option.replace('public', 'lab'))).secrets.length, 1)
+  }
+  const ran = join(at.env.HOME, 'ran')
+  writeFiles(at.env.HOME, { '.aws/config': `[default]\ncredential_process = touch ${ran}` })
+  assert.equal([(await at.submit('--in=s3://public/a')).err, existsSync(ran)], ['', false])
 })
