@@ -8,7 +8,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { asChildOf } from '../../protocol/rules/jobs/users/task-token.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, hasCode } from '../base/failure.ts'
+import { CommandFailure, failure, hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 
 export interface Preflight {
@@ -72,6 +72,22 @@ export async function daemonInfo({ client }: Context): Promise<DaemonInfo | unde
     if (error instanceof CommandFailure) return undefined
     throw error
   }
+}
+
+/** An older daemon would reject the job as malformed, and possibly only after the upload. */
+export async function requireSupport(
+  context: Context,
+  flag: 'acceptsData' | 'acceptsImageUrls',
+  feature: string,
+): Promise<void> {
+  const info = await daemonInfo(context)
+  // Without a daemon, a submission fails at its next request.
+  if (!info || info[flag]) return
+  throw failure(
+    'unsupported',
+    `the daemon (version ${printable(info.version)}) does not support ${feature}; ` +
+      'ask the administrator to upgrade and restart it',
+  )
 }
 
 /** Returns notes about the comma-separated addresses to which this site does not send mail. */

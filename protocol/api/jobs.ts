@@ -49,6 +49,8 @@ export interface DaemonInfo {
   readonly tellsOwners?: true
   /** Present if the daemon accepts jobs with a `data` key. */
   readonly acceptsData?: true
+  /** Present if it also accepts image URLs, roots in images, Requester Pays and identity tokens. */
+  readonly acceptsImageUrls?: true
   /** Present if the daemon can book rentals for its users. */
   readonly acceptsRentals?: true
   /** Present if `failover.after` is set. */

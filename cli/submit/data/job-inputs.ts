@@ -6,12 +6,12 @@ import type { OptionLayers } from '../../../protocol/scripts/option-layers.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, failure } from '../../base/failure.ts'
+import { CommandFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
 import { statusOf } from '../local-paths.ts'
-import { daemonInfo } from '../preflight.ts'
+import { requireSupport } from '../preflight.ts'
 import type { ResolvedData } from './data-summary.ts'
 import type { DataRequest } from './resolve-data.ts'
 
@@ -62,10 +62,17 @@ export async function resolveInputs(
   if (inputs.length === 0 && each === undefined && image === undefined && !outTo) {
     return { options, local }
   }
-  await requireDataSupport(context)
-  const { resolveData } = await import('./resolve-data.ts')
+  await requireSupport(context, 'acceptsData', 'images, remote inputs or per-task inputs')
+  const { resolveData, newerFeatureOf } = await import('./resolve-data.ts')
   const architectures = () => offeredArchitectures(context)
   const data = await resolveData(terminal, { architectures, ...request, inputs })
+  const feature = newerFeatureOf(data)
+  try {
+    if (feature) await requireSupport(context, 'acceptsImageUrls', feature)
+  } catch (error) {
+    data.localImage?.close()
+    throw error
+  }
   for (const text of data.notes) await terminal.err.write(`${printable(text)}\n`)
   const array = data.list.each && { tasks: [[0, data.list.each.length - 1] as const], atOnce: 0 }
   return {
@@ -92,16 +99,4 @@ function withLiteralPath(input: InputOption, from: string): InputOption {
   const path = `${input.path}=${input.name}`
   const exists = (one: string): boolean => statusOf(resolve(from, one)) !== undefined
   return !exists(input.path) && exists(path) ? { path } : input
-}
-
-/** An older daemon would reject the job as malformed, and only after the upload. */
-async function requireDataSupport(context: Context): Promise<void> {
-  const info = await daemonInfo(context)
-  // Without a daemon, a submission fails at its next request.
-  if (!info || info.acceptsData) return
-  throw failure(
-    'unsupported',
-    `the daemon (version ${printable(info.version)}) does not support images, remote inputs or ` +
-      'per-task inputs; ask the administrator to upgrade and restart it',
-  )
 }

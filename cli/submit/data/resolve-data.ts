@@ -5,6 +5,7 @@ import { setMaxListeners } from 'node:events'
 import { isAbsolute, normalize, resolve } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { DataError } from '../../../node/data/interface.ts'
+import { identityTokenUser } from '../../../node/data/registry-token.ts'
 import { resolveImage, type DocumentCache } from '../../../node/data/registry.ts'
 import { openRetries, type Retries } from '../../../node/data/retries.ts'
 import { recordingOrigins } from '../../../node/data/small-response.ts'
@@ -129,6 +130,16 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
     client.close()
     state.line.clear()
   }
+}
+
+/** Names a feature of the job that a daemon of version 0.3.0 lacks. */
+export function newerFeatureOf({ list, secrets }: ResolvedData): string | undefined {
+  if (list.image?.kind === 'url') return 'image files on a server, only downloaded ones'
+  if (secrets.some((one) => one.kind === 's3' && one.requester_pays)) return 'payer=requester'
+  const hasToken = secrets.some(
+    (one) => one.kind === 'registry' && one.username === identityTokenUser,
+  )
+  return hasToken ? 'registry logins with an identity token' : undefined
 }
 
 function checkOptions({ each, array, outTo, outputs, image, chunks = [] }: JobOptions): void {

@@ -64,6 +64,7 @@ export const siteEndpoints = [
         ...(whole && { node: whole }),
         ...((viewerOf(caller) ?? logins).others === 'all' && { showsAllJobs: true }),
         acceptsData: true,
+        acceptsImageUrls: true,
         acceptsRentals: true,
         ...(self.notifiesOwners === true && { tellsOwners: true }),
         ...(held && { quarantine: alarmText(held.peer, held.detail) }),
