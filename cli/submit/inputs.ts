@@ -16,7 +16,7 @@ import {
   type Stats,
 } from 'node:fs'
 import { open, realpath, type FileHandle } from 'node:fs/promises'
-import { basename, isAbsolute, join, normalize, resolve } from 'node:path'
+import { basename, dirname, isAbsolute, join, normalize, resolve } from 'node:path'
 import { bundledBytesMax } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
@@ -40,6 +40,7 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
@@ -51,6 +52,8 @@ export interface PlacedInput extends InputOption {
   readonly from: string
   /** Another input may contain this one, as with `--in data --each 'data/*'`. */
   readonly mayRepeat?: true
+  /** A link that leaves the input is replaced by its target if that is below one of these real paths. */
+  readonly linkTargets?: readonly string[]
 }
 
 export interface Snapshot {
@@ -83,6 +86,13 @@ interface Found {
   readonly directoryModes: DirectoryMode[]
 }
 
+interface DirectoryInput {
+  readonly root: string
+  isWithheld(path: string, isLink: boolean): boolean
+  /** Adds the target of a link that leaves the directory, or throws. */
+  follow(link: string, path: string, real: string): Promise<void>
+}
+
 /** Decides by its real path whether to leave out a file of an input directory, and reports it. */
 export type Withholds = (real: string, source: string) => boolean
 
@@ -105,7 +115,11 @@ export async function findInputs(
     await findInput(input, found, withholds)
   }
   checkUnique(found)
-  return found
+  if (found.directories.length === 0) return found
+  // One input may be placed in an empty directory of another.
+  const paths = [...found.files, ...found.links].map(({ path }) => path)
+  const filled = withDirectoriesAbove([...paths, ...found.directories].map(dirname))
+  return { ...found, directories: found.directories.filter((path) => !filled.has(path)) }
 }
 
 /** Returns whether another input, given by name and source, already contains this one. */
@@ -188,7 +202,13 @@ export function nameOf(input: PlacedInput): string {
   return isAbsolute(plain) || plain.startsWith('..') ? basename(plain) : plain
 }
 
-async function findInput(input: PlacedInput, found: Found, withholds: Withholds): Promise<void> {
+/** @param outer the real paths of the directories whose links have led to this input */
+async function findInput(
+  input: PlacedInput,
+  found: Found,
+  withholds: Withholds,
+  outer: readonly string[] = [],
+): Promise<void> {
   const source = resolve(input.from, input.path)
   const status = statusOf(source, input.path)
   const name = nameOf(input)
@@ -205,7 +225,23 @@ async function findInput(input: PlacedInput, found: Found, withholds: Withholds)
   const root = await realpath(source)
   const isWithheld = (path: string, isSymbolicLink: boolean): boolean =>
     withholds(isSymbolicLink ? resolveLinks(path).real : root + path.slice(source.length), path)
-  return findInDirectory(source, name, { root, isWithheld }, found)
+  if (outer.some((one) => isInside(one, root))) {
+    throw failure('bad_inputs', `input ${source} is a symbolic link loop`)
+  }
+  const follow = (link: string, path: string, real: string): Promise<void> => {
+    const { linkTargets } = input
+    if (linkTargets?.some((one) => isInside(real, one))) {
+      return findInput({ ...input, path: link, name: path }, found, withholds, [...outer, root])
+    }
+    throw failure(
+      'bad_inputs',
+      `${link} is a symbolic link that points outside ` +
+        (linkTargets
+          ? `${linkTargets.join(' and ')}: ${real}`
+          : `the input: ${real}. Remove it, replace it with its target, or add the target with --in PATH=NAME.`),
+    )
+  }
+  return findInDirectory(source, name, { root, isWithheld, follow }, found)
 }
 
 /** Uses synchronous calls, which are many times faster than the thread pool for small files. */
@@ -232,7 +268,7 @@ function statusOf(source: string, shown: string): Stats {
 async function findInDirectory(
   directory: string,
   name: string,
-  input: { readonly root: string; isWithheld(path: string, isLink: boolean): boolean },
+  input: DirectoryInput,
   found: Found,
 ): Promise<void> {
   const entries = readdirSync(directory, { withFileTypes: true })
@@ -247,25 +283,24 @@ async function findInDirectory(
     if (input.isWithheld(source, entry.isSymbolicLink())) continue
     if (entry.isDirectory()) {
       await findInDirectory(source, path, input, found)
-    } else if (!entry.isSymbolicLink() || addLink(source, path, input.root, found)) {
+    } else if (!entry.isSymbolicLink() || (await addLink(source, path, input, found))) {
       addFile(source, path, statusOf(source, source), found)
     }
   }
 }
 
 /** Adds a link. Returns whether to also send a copy of its target, for hosts that ignore links. */
-function addLink(source: string, path: string, root: string, found: Found): boolean {
+async function addLink(
+  source: string,
+  path: string,
+  { root, follow }: DirectoryInput,
+  found: Found,
+): Promise<boolean> {
   // Throws a descriptive error for a broken link.
   statusOf(source, source)
   const { place, kind, target, real } = readLink(source, root)
-  if (place === 'outside') {
-    throw failure(
-      'bad_inputs',
-      `${source} is a symbolic link that points outside the input: ${real}. Remove it, replace ` +
-        'it with its target, or add the target with --in PATH=NAME.',
-    )
-  }
-  found.links.push({ path, target })
+  if (place === 'outside') await follow(source, path, real)
+  else found.links.push({ path, target })
   return place === 'inside' && kind !== 'directory'
 }
 

@@ -15,6 +15,7 @@ import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { postJob } from '../submit/constraints.ts'
+import type { PlacedInput } from '../submit/inputs.ts'
 import { orUsageFailure } from '../submit/job-request.ts'
 import { statusOf } from '../submit/local-paths.ts'
 import { printNotes, requireSupport } from '../submit/preflight.ts'
@@ -153,7 +154,11 @@ function writeInputs(
   const inputs = (task.inputs ?? []).map((input, index): InputOption => {
     const name = layout.inputs[index]!
     // The slash keeps a name that ends in `,readonly` literal.
-    const local = (path: string): InputOption => ({ path, name: `${name}/` })
+    const local = (path: string): Omit<PlacedInput, 'from'> => ({
+      path,
+      name: `${name}/`,
+      linkTargets: directories,
+    })
     if (isLiteral(input)) return local(written(String(index), input.content!))
     const location = locate(input.url!, directories)
     if (location.kind === 'local') return local(location.path)

@@ -3,7 +3,7 @@
 // Each top-level directory that the task uses is one root, because Cromwell writes beside the
 // directories that it declares, and creates hard links between them.
 
-import { dirname, normalize } from 'node:path/posix'
+import { dirname, extname, normalize } from 'node:path/posix'
 import { abbreviate } from '../../protocol/base/clip.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import {
@@ -110,7 +110,7 @@ function selectionOf({ path: given, path_prefix: prefix, type }: TesOutput): Out
   if (!(prefix === undefined ? /[*?]/ : /[*?[]/).test(given)) {
     const path = cleanPath(given)
     // A command may create its output directory with a plain mkdir, so only the parent exists.
-    const isRoot = dirname(path) === '/' && type !== 'FILE'
+    const isRoot = dirname(path) === '/' && (type ? type === 'DIRECTORY' : extname(path) === '')
     return { prefix: path, directory: isRoot ? path : dirname(path) }
   }
   // A backslash is valid only in a pattern.

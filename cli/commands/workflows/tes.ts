@@ -64,7 +64,8 @@ export const tes: Command = {
     'Executors: they run in order, and must all have the same image: a registry reference, the ' +
       'absolute path of an image file, or data:NAME/PATH. The image needs /bin/sh and the basic ' +
       'POSIX utilities. Its ENTRYPOINT, USER and WORKDIR are ignored; without workdir, a command ' +
-      'starts in an empty directory. The log of an executor has the last 8 KiB of each stream.',
+      'starts in an empty directory. The log of an executor has the last 8 KiB of each stream. ' +
+      'The streams are files, so a redirection to /dev/stdout needs >> to keep earlier output.',
     "Paths: the image's own files are read-only. Inputs, outputs and volumes can be in any " +
       'directory except / itself, /gridnode, and system directories such as /usr and /etc. The ' +
       "directory of an output exists at the start, unless it is below another output's. Sites " +
@@ -72,7 +73,8 @@ export const tes: Command = {
     'Inputs and outputs: a url is an absolute path, or a file, s3, https or http URL. Credentials ' +
       "are those of 'gridnode submit'. Hosts fetch remote inputs themselves, and such inputs are " +
       'read-only. Outputs are stored before a task ends, also after EXECUTOR_ERROR. Remote outputs ' +
-      'pass through the first DIRECTORY. Symbolic links are replaced by their targets. A missing ' +
+      'pass through the first DIRECTORY. Symbolic links in outputs, and those that leave an input ' +
+      'for a DIRECTORY, are replaced by their targets. A missing ' +
       'output is reported in system_logs, and is not an error. Wildcards are those of POSIX, ' +
       '{a,b}, and ** for up to 16 levels. A request, with all content, is limited to 16 MiB.',
     'Resources: cpu_cores, ram_gb (as GiB), preemptible and zones override --cores, --memory, ' +

@@ -11,6 +11,7 @@ import {
   readFileSync,
   statSync,
   symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -136,6 +137,7 @@ t('an invalid task is rejected with its reason, and is not stored', async () => 
     [input(''), 'neither a url nor content'],
     [{ outputs: [{ path: '/data/out', url: `${folder}/elsewhere/new` }] }, 'is outside'],
     [{ outputs: [{ path: '/data/*', url: folder }] }, 'path_prefix'],
+    [{ outputs: [{ path: '/out.txt', url: `${folder}/out.txt` }] }, 'read-only'],
     [{ volumes: ['data'] }, 'absolute path'],
     [{ volumes: ['/usr/data'] }, 'read-only'],
     [{ resources: { backend_parameters: { walltime: 'long' } } }, 'walltime'],
@@ -266,6 +268,30 @@ t(
     )
   },
 )
+
+t('an input directory can contain another input, and links to allowed files', async () => {
+  for (const name of ['index/empty', 'genome']) mkdirSync(join(folder, name), { recursive: true })
+  writeFileSync(join(folder, 'genome/a'), 'A')
+  symlinkSync('../genome', join(folder, 'index/all'))
+  symlinkSync(join(folder, 'genome/a'), join(folder, 'index/one'))
+  const task = {
+    inputs: [
+      { url: `${folder}/index`, path: '/data' },
+      { content: 'B', path: '/data/empty/b' },
+    ],
+    executors: [shell('cd /data; cat all/a one empty/b')],
+  }
+  assert.equal((await reaches(await create(task), 'COMPLETE')).logs[0].logs[0]!.stdout, 'AAB')
+  for (const [target, reason] of [
+    ['../index', 'symbolic link loop'],
+    [join(state, 'port'), `points outside ${folder}`],
+  ] as const) {
+    symlinkSync(target, join(folder, 'genome/link'))
+    const { logs } = await reaches(await create(task), 'SYSTEM_ERROR')
+    assert.match(logs[0].system_logs.join(), reason)
+    unlinkSync(join(folder, 'genome/link'))
+  }
+})
 
 t('a task reads from and writes to S3', async () => {
   await s3.request('PUT', 'lab/reads/a%20b', 'remote\n')
