@@ -112,7 +112,11 @@ export async function withProgramKey(settings: S3Settings, env: Environment): Pr
       `cannot get the key of the AWS profile ${settings.keyProfile}: ` +
         `the program ${argv[0]} ${problem}${advice ? `; ${advice}` : ''}`,
     )
-  const { stdout, problem } = await runLoginProgram(argv, env)
+  // With an incomplete profile, `aws` would fall back to the key of the machine.
+  const { stdout, problem } = await runLoginProgram(argv, {
+    AWS_EC2_METADATA_DISABLED: 'true',
+    ...env,
+  })
   if (problem !== undefined) throw fail(problem)
   const parsed = v.safeParse(printedKeySchema, parseJson(stdout.trim()))
   if (!parsed.success) throw fail('printed no JSON with Version 1, AccessKeyId and SecretAccessKey')

@@ -105,6 +105,8 @@ t('a key comes from credential_process, or from the aws program for a role or SS
     await assert.rejects(keyFrom(command, { 'bin/vault': script }), error)
   const role = await keyFrom(`role_arn = r\n${keyOf('source')}`, { 'bin/aws': printing() })
   assert.equal(role?.access_key_id, 'configure|--profile=default')
+  const reporting = { 'bin/aws': printing().replace('$1|$3', '$AWS_EC2_METADATA_DISABLED') }
+  assert.equal((await keyFrom('sso_session = s', reporting))?.access_key_id, 'true')
   await assert.rejects(keyFrom('sso_session = s'), /aws was not found; sign in with 'aws sso login/)
 })
 
