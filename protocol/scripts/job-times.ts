@@ -4,7 +4,7 @@
 import { isoTime, monthStart } from '../base/months.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
-import { nextTime, readTime, type LocalTime } from './options/begin-time.ts'
+import { delaySeconds, nextTime, readTime, type LocalTime } from './options/begin-time.ts'
 import type { BeginOption, JobOptions } from './options/job-options.ts'
 
 export interface TimeZone {
@@ -64,12 +64,15 @@ export function parsePastTime(text: string, clock: SubmitterClock): number | und
     .trim()
     .toLowerCase()
     .replace(/^today$/, 'midnight')
-  const mirrored = typed.replace(/^now ?-/, 'now+').replace('yesterday', 'tomorrow')
+  // Unlike a delay, this may exceed a year.
+  const agoSeconds = delaySeconds(/^now ?- ?(.+)$/.exec(typed)?.[1] ?? '')
+  if (agoSeconds !== undefined) return Math.max(0, clock.nowEpochMs - agoSeconds * 1_000)
+  const mirrored = typed.replace('yesterday', 'tomorrow')
   const direction = mirrored === typed ? 1 : -1
   const read = readTime(mirrored)
   if (!read.ok) return undefined
   const time = read.value.begin!
-  if (time.kind === 'in') return clock.nowEpochMs + direction * time.seconds * 1_000
+  if (time.kind === 'in') return clock.nowEpochMs + time.seconds * 1_000
   const zone = zoneOf(time, clock)
   const now = zone.localTimeOf(clock.nowEpochMs)
   const day =

@@ -30,6 +30,9 @@ const textLengthMax = 100
 const timeForm = "a time such as now+1hour, 16:00, 'fri 18:00' or 2030-01-20T12:34+01:00"
 const zonedPattern =
   /^(.*:\d\d(?:\.\d+)?|.*\d[ap]m) ?(?:z|utc|gmt|(?:utc|gmt)?([+-])(\d\d?)(?::?([0-5]\d))?)$/
+/** Without a date, `20:00-04:00` is more likely a period than a time with a zone. */
+const periodPattern = /^(?!\d{4}-).*[\dm] ?-\d\d?(?::\d\d)?$/
+const offsetHoursMax = { west: 12, east: 14 } as const
 
 /**
  * Parses the value of any option that takes a time: RFC 3339, the forms that gridnode prints
@@ -43,14 +46,16 @@ export function readTime(text: string): Read {
   // This comes first, because `16:00-0120` is a time and a date in Slurm.
   const local = readLocalTime(normalized, text)
   const [, rest, sign, hours = '0', minutes = '0'] = zonedPattern.exec(normalized) ?? []
-  if (local.ok || rest === undefined || Number(hours) > 23) return local
+  if (local.ok || rest === undefined || periodPattern.test(normalized)) return local
+  if (Number(hours) > offsetHoursMax[sign === '-' ? 'west' : 'east']) return local
   const read = readLocalTime(rest, text)
   if (!read.ok || read.value.begin?.kind !== 'at') return local
   const offset = Number(hours) * 60 + Number(minutes)
   return ok({ begin: { ...read.value.begin, utcOffsetMinutes: sign === '-' ? -offset : offset } })
 }
 
-function delaySeconds(text: string): number | undefined {
+/** Parses the text after `now+`. A number alone is in seconds. */
+export function delaySeconds(text: string): number | undefined {
   const [, count, unit = ''] = /^([0-9]{1,9}) ?([a-z]*)$/.exec(text) ?? []
   const factor = unitSeconds.find(([name]) => name.startsWith(unit))?.[1]
   return count && factor ? Number(count) * factor : parseDurationSeconds(text)
