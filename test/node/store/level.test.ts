@@ -12,7 +12,7 @@ import {
   storedTables,
 } from '../../../node/store/keyspace.ts'
 import { openStore } from '../../../node/store/level.ts'
-import { openRecord } from '../../../node/store/sealed-record.ts'
+import { openRecord, sealRecord } from '../../../node/store/sealed-record.ts'
 import { StoreError, storeError } from '../../../node/store/store-error.ts'
 import { applyWrites, type Tables, type Write } from '../../../protocol/base/tables.ts'
 import { volatileTables } from '../../../protocol/machine/model/tables.ts'
@@ -191,6 +191,30 @@ t('a lost commit is detected even if it wrote only disk-only tables', async (ctx
   const error = (await openStore(directory).catch((cause: unknown) => cause)) as StoreError
   assert.equal(error.code, 'CORRUPT')
   assert.match(error.message, 'commit 2 is missing')
+})
+
+t('the first commit deletes all the marks that a released version has retained', async (ctx) => {
+  const directory = join(ctx.tmp(), 'store')
+  await (await openStore(directory)).close()
+  const { Level } = await import('level')
+  const keyOf = (sequence: number): string =>
+    storedKey(ownNamespace, `commit/${String(sequence).padStart(16, '0')}`)
+  const raw = new Level(directory)
+  await raw.batch(
+    Array.from({ length: 16_384 }, (_, at) => {
+      const sequence = 20_000 - at
+      const key = keyOf(sequence)
+      return { type: 'put', key, value: sealRecord(key, { sequence, count: 0, sum: 0 }) } as const
+    }),
+  )
+  await raw.close()
+  for (const sequence of [20_001, 20_002]) {
+    const store = await openStore(directory)
+    await store.commit([put('jobs', 'a', sequence)])
+    await store.close()
+    await using reopened = new Level(directory)
+    assert.equal(await reopened.keys({ gte: keyOf(0), lt: keyOf(30_000) }).all(), [keyOf(sequence)])
+  }
 })
 
 t('every stored table has a unique number', () => {

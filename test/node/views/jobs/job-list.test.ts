@@ -3,10 +3,12 @@
 import { batchText } from '../../../../node/views/jobs/batch-view.ts'
 import { jobsPage, jobValues } from '../../../../node/views/jobs/console-views.ts'
 import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
-import { listJobs, type JobsQuery } from '../../../../node/views/jobs/job-list.ts'
+import { listJobs, matchingJobs, type JobsQuery } from '../../../../node/views/jobs/job-list.ts'
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
+import { archiveKey } from '../../../../protocol/base/archive.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { matchesSitePattern } from '../../../../protocol/base/name-pattern.ts'
+import { indexScopes, positionOf } from '../../../../protocol/machine/model/archive-records.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { assert, suite } from '../../../harness.ts'
 import { federation, submitJob, view, type Site } from '../../../protocol/machine/pair.ts'
@@ -76,6 +78,32 @@ t('all matching jobs are found, however many newer jobs exist', async () => {
   assert.equal([await names({ is: 'done' }), await names({ state: 'ended' })], [[], []])
   assert.equal([await names({ owner: '00'.repeat(32) }), await names({ queue: '' })], [[], []])
   assert.equal((await names({ queue: 'main', skip: 1_000 })).length, 501)
+})
+
+t('resident and archived jobs are merged in order, wherever a page ends', async () => {
+  const { tables } = crowded()
+  const jobs = tables.get('jobs') as Map<string, Job>
+  // Four jobs share each time, and runs of resident and archived jobs alternate.
+  const all = [...jobs.values()]
+    .slice(1, 61)
+    .map((job, at) => ({ ...job, submittedEpochMs: 1_000 - Math.floor(at / 4) }))
+  const archive = new Map<string, unknown>()
+  jobs.clear()
+  for (const [at, job] of all.entries()) {
+    const { id, name, user, submittedEpochMs } = job
+    const row = { id, name, user, submittedEpochMs, key: '', kind: 'done', endedEpochMs: 2_000 }
+    if (at % 7 < 3) jobs.set(id, job)
+    else archive.set(archiveKey('jobIndex', `${indexScopes.all}/${positionOf(job)}`), row)
+  }
+  tables.set('archive', archive).set('archivedTables', new Map([['jobIndex', true]]))
+  for (let size = 1; size <= 30; size++) {
+    const found: string[] = []
+    for await (const id of matchingJobs(tables, { state: 'all' }, size)) found.push(id)
+    assert.equal(
+      found,
+      all.map(({ id }) => id),
+    )
+  }
 })
 
 t('a page of jobs is stable while 1,500 newer jobs arrive', () => {
