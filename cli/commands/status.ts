@@ -153,12 +153,12 @@ function assignedRentals({ client }: Context, user: string): Promise<readonly Jo
 async function assignmentsText(context: Context, jobs: readonly JobSummary[]): Promise<string> {
   if (!jobs.some(({ rental }) => rental?.assignments)) return ''
   const { assignedMachines } = await import('../jobs/select-task.ts')
-  const { timeLeftText } = await import('../jobs/rental-text.ts')
+  const { withTimeLeft } = await import('../jobs/rental-text.ts')
   const lines = jobs.flatMap((job) =>
     assignedMachines(context.terminal, job).map((task) => {
-      const time = timeLeftText(job.rental, context.terminal.nowEpochMs())
+      const note = `${printable(job.user)} has assigned you a machine`
       const command = context.suggest('shell', job.job, '--task', `${task}`)
-      return `${printable(job.user)} has assigned you a machine${time}: ${command}\n`
+      return `${withTimeLeft(note, job.rental, context.terminal.nowEpochMs())}: ${command}\n`
     }),
   )
   return lines.join('')

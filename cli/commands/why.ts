@@ -15,7 +15,7 @@ import { failure, usageFailure } from '../base/failure.ts'
 import { age, clockText, credits, inLocalTime, printable, table } from '../base/output.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
-import { timeLeftText } from '../jobs/rental-text.ts'
+import { withTimeLeft } from '../jobs/rental-text.ts'
 import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
 
 export const why: Command = {
@@ -68,7 +68,7 @@ function whyText(context: Context, response: WhyResponse): string {
   const { style } = context
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
-  const note = printable(inLocalTime(response.note, now)) + timeLeftText(response.rental, now)
+  const note = withTimeLeft(printable(inLocalTime(response.note, now)), response.rental, now)
   const head = [
     ...wrap(`job ${response.job}: ${note}`, width),
     ...adviceLines(response.wait, width),

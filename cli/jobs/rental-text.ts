@@ -10,10 +10,16 @@ export function exactClockText(epochMs: number, nowEpochMs: number): string {
   return seconds === 0 ? clock : `${clock}:${String(seconds).padStart(2, '0')}`
 }
 
-/** Returns `; starts in 3h10m` or `; 25m left` to append to the note of a confirmed rental. */
-export function timeLeftText(rental: JobSummary['rental'], nowEpochMs: number): string {
-  if (!rental?.confirmed || rental.failure || nowEpochMs >= rental.endEpochMs) return ''
-  return nowEpochMs < rental.startEpochMs
-    ? `; starts in ${age(nowEpochMs, rental.startEpochMs)}`
-    : `; ${age(nowEpochMs, rental.endEpochMs)} left`
+/** Appends `starts in 3h10m` or `25m left` to the note of a confirmed rental, which may be empty. */
+export function withTimeLeft(
+  note: string,
+  rental: JobSummary['rental'],
+  nowEpochMs: number,
+): string {
+  if (!rental?.confirmed || rental.failure || nowEpochMs >= rental.endEpochMs) return note
+  const time =
+    nowEpochMs < rental.startEpochMs
+      ? `starts in ${age(nowEpochMs, rental.startEpochMs)}`
+      : `${age(nowEpochMs, rental.endEpochMs)} left`
+  return note === '' ? time : `${note}; ${time}`
 }

@@ -33,7 +33,7 @@ import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
 import { adviceLines, paintState, returnedTasksText, tasksText } from './job-text.ts'
-import { timeLeftText } from './rental-text.ts'
+import { withTimeLeft } from './rental-text.ts'
 import { silenceTexts } from './silence-text.ts'
 import { taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
@@ -91,9 +91,8 @@ function detailText(context: Context, detail: JobDetail): string {
       paintState(detail.state, style),
   ]
   if (!isCountsNote(detail)) {
-    const left = detail.endedEpochMs === undefined ? timeLeftText(detail.rental, now) : ''
-    // Another user's rental has no note.
-    const note = (printable(inLocalTime(detail.note, now)) + left).replace(/^; /, '')
+    const rental = detail.endedEpochMs === undefined ? detail.rental : undefined
+    const note = withTimeLeft(printable(inLocalTime(detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }
   lines.push(...adviceLines(detail.wait, width))

@@ -14,7 +14,7 @@ import { isOwnListener } from '../../base/bridge.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure, hasCode, messageOf, usageFailure } from '../../base/failure.ts'
 import { jsonText, printable } from '../../base/output.ts'
-import { freshNonce } from '../../base/user-key.ts'
+import { freshNonce, userName } from '../../base/user-key.ts'
 import { homeOf } from '../job-home.ts'
 import { assignedMachines } from '../select-task.ts'
 import { ignoreTemporary, openWhenRunning } from '../task-port.ts'
@@ -115,6 +115,10 @@ async function selectTasks(
   }
   const home = await homeOf(context, args.words[0])
   const assigned = formatRanges(rangesOf(assignedMachines(context.terminal, home.detail)))
+  // A session would be refused only once the task runs and the user's server listens.
+  if (home.detail.isOthers && home.detail.user !== userName(context.terminal) && assigned === '') {
+    throw failure('not_found', `job ${home.job} not found, or not accessible to you`)
+  }
   const find = tasksOfJob(home, task?.toString() ?? home.name.tasks ?? (assigned || undefined))
   return { find, selection: { job: home.job }, title: `job ${home.job}` }
 }
