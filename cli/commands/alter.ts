@@ -2,7 +2,7 @@
 
 import { limits } from '../../protocol/base/limits.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
-import { readTime } from '../../protocol/scripts/options/begin-time.ts'
+import { readDistantTime } from '../../protocol/scripts/options/begin-time.ts'
 import { readSlurmDependency } from '../../protocol/scripts/options/dependency-syntax.ts'
 import {
   entriesOf,
@@ -163,7 +163,7 @@ function parsedChange(
 
 function beginChange({ terminal }: Context, text: string): JobChange {
   // Released versions read a date without a time as UTC here.
-  const read = readTime(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text)
+  const read = readDistantTime(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text)
   if (!read.ok) throw usageFailure(`--begin: ${read.refusal.detail}`)
   return { begin_ms: beginEpochMs(read.value.begin, terminal.nowEpochMs())! }
 }

@@ -4,7 +4,7 @@
 import { isoTime, monthStart } from '../base/months.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
-import { delaySeconds, nextTime, readTime, type LocalTime } from './options/begin-time.ts'
+import { delaySeconds, nextTime, readDistantTime, type LocalTime } from './options/begin-time.ts'
 import type { BeginOption, JobOptions } from './options/job-options.ts'
 
 export interface TimeZone {
@@ -69,7 +69,7 @@ export function parsePastTime(text: string, clock: SubmitterClock): number | und
   if (agoSeconds !== undefined) return Math.max(0, clock.nowEpochMs - agoSeconds * 1_000)
   const mirrored = typed.replace('yesterday', 'tomorrow')
   const direction = mirrored === typed ? 1 : -1
-  const read = readTime(mirrored)
+  const read = readDistantTime(mirrored)
   if (!read.ok) return undefined
   const time = read.value.begin!
   if (time.kind === 'in') return clock.nowEpochMs + time.seconds * 1_000

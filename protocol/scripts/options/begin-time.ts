@@ -26,6 +26,8 @@ const unitSeconds: readonly (readonly [name: string, seconds: number])[] = [
 
 const weekdays = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'friday', 'saturday']
 const dayMs = 86_400_000
+/** Keeps the year within four digits. */
+const delaySecondsMax = 10 ** 11
 const textLengthMax = 100
 const timeForm = "a time such as now+1hour, 16:00, 'fri 18:00' or 2030-01-20T12:34+01:00"
 const zonedPattern =
@@ -40,6 +42,19 @@ const offsetHoursMax = { west: 12, east: 14 } as const
  * `01/20/30-12:34`, `0120`).
  */
 export function readTime(text: string): Read {
+  return bounded(readDistantTime(text), timeForm, text)
+}
+
+/** A new job's time that is this far ahead is a typing error. */
+function bounded(read: Read, form: string, text: string): Read {
+  if (!read.ok) return read
+  const time = read.value.begin!
+  const isTooLate = time.kind === 'in' ? time.seconds > secondsMax : (time.year ?? 0) >= 2_200
+  return isTooLate ? badValue(form, text) : read
+}
+
+/** Like `readTime`, for options in which a distant time such as `9999-12-31` means "never". */
+export function readDistantTime(text: string): Read {
   if (text.length > textLengthMax) return badValue(timeForm, text)
   const spaced = text.trim().toLowerCase().replaceAll(/\s+/g, ' ')
   const normalized = spaced.replace(/ ([ap]m)\b/, '$1')
@@ -65,8 +80,10 @@ function readLocalTime(normalized: string, text: string): Read {
   const form = timeForm
   const relative = /^now(?: ?\+ ?(.+))?$/.exec(normalized)
   if (relative) {
-    const seconds = delaySeconds(relative[1] ?? '0') ?? Infinity
-    return seconds > secondsMax ? badValue(form, text) : ok({ begin: { kind: 'in', seconds } })
+    const seconds = delaySeconds(relative[1] ?? '0')
+    return seconds === undefined || seconds > delaySecondsMax
+      ? badValue(form, text)
+      : ok({ begin: { kind: 'in', seconds } })
   }
   const iso = /^([0-9]{4})-([0-9]{1,2})-([0-9]{1,2})(?:[t ](.+))?$/.exec(normalized)
   if (iso) return dated(text, form, { date: [iso[1], iso[2], iso[3]], clock: iso[4] })
@@ -147,7 +164,7 @@ export function readPosixBegin(text: string): Read {
         ? (years > 68 ? 1_900 : 2_000) + years
         : century * 100 + years
   const second = Number(match[2] ?? '0')
-  return checked({ year, month, day }, { hour, minute, second }, text, form)
+  return bounded(checked({ year, month, day }, { hour, minute, second }, text, form), form, text)
 }
 
 /** Parses the Grid Engine form [[CC]YY]MMDDhhmm[.SS]. */
@@ -161,7 +178,7 @@ export function readLsfBegin(text: string): Read {
   const form = '[[month:]day:]hour:minute such as 20:30 or 6:12:20:30'
   if (!/^[0-9]{1,4}(:[0-9]{1,2}){1,4}$/.test(text.trim())) return badValue(form, text)
   const [minute = 0, hour = 0, day, month, year] = text.trim().split(':').map(Number).toReversed()
-  return checked({ year, month, day }, { hour, minute, second: 0 }, text, form)
+  return bounded(checked({ year, month, day }, { hour, minute, second: 0 }, text, form), form, text)
 }
 
 type PartialDate = Readonly<Record<'year' | 'month' | 'day', number | undefined>>
@@ -177,7 +194,6 @@ function checked(date: PartialDate, clock: Clock, text: string, form: string): R
   const { year = 2_000, month = 1, day = 1, hour, minute, second } = begin
   const isValid =
     year >= 1_970 &&
-    year < 2_200 &&
     month >= 1 &&
     month <= 12 &&
     day >= 1 &&
