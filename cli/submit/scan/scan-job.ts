@@ -43,7 +43,7 @@ export function scanJob(request: ScanRequest): Scan {
     origin: { file: '', line: 1 },
   })
   scanProgramText(start(), '', request.script)
-  const namesRecords = declaration && reportDeclaredFiles(start(), declaration)
+  const recordsDirectory = declaration && reportDeclaredFiles(start(), declaration)
   reportAssignments(start())
   // The script may use its arguments in a way that the scan cannot trace.
   const named = [...scanner.paths.values()].map(({ path }) => path)
@@ -58,7 +58,7 @@ export function scanJob(request: ScanRequest): Scan {
     variables: scanner.variables,
     scripts: [...scanner.scripts].map(([file, lines]) => ({ file, lines })),
     declaresInputs: scanner.isWorkflowStep,
-    ...(namesRecords && { namesRecords }),
+    ...(recordsDirectory && { recordsDirectory }),
     ...(scanner.siteModules.size > 0 && { siteModules: [...scanner.siteModules] }),
     ...(incomplete !== undefined && { incomplete }),
   }

@@ -62,8 +62,8 @@ export interface Scan {
   readonly scripts: readonly { readonly file: string; readonly lines: readonly ScriptLine[] }[]
   /** A workflow manager has listed all inputs of this step, as Snakemake does. */
   readonly declaresInputs: boolean
-  /** The paths include those of Snakemake's records that this step needs. */
-  readonly namesRecords?: true
+  /** The directory of a Snakemake workflow, if the paths include all records that this step needs. */
+  readonly recordsDirectory?: string
   /** The modules that a script loads from the site after it has added its own directory of modules. */
   readonly siteModules?: readonly string[]
   /** Set if the scan reached a limit, so that the job may use other paths. Names that limit. */

@@ -53,12 +53,12 @@ function recordOf(output: string): string {
 /**
  * Call this after the script is interpreted, which determines the directory of the step.
  *
- * @returns whether the step needs no records other than those of its outputs
+ * @returns that directory, if the step needs no records other than those of its outputs
  */
 export function reportDeclaredFiles(
   start: Shell,
   { line, inputs, outputs, logs, rule }: Declaration,
-): boolean {
+): string | undefined {
   const { request, commands } = start.scanner
   const step = [...commands.values()].find(({ words }) => words.includes('snakemake'))
   const directory = [step?.directory ?? request.directory]
@@ -69,7 +69,9 @@ export function reportDeclaredFiles(
   // A step repeats earlier steps of its own rule, unless their records show that they are current.
   const isOfSameRule = (path: string): boolean =>
     textOf(`${directory[0]}/${recordOf(path)}`).includes(`"rule": ${JSON.stringify(rule)}`)
-  return rule !== undefined && inputs.length <= recordsReadMax && !inputs.some(isOfSameRule)
+  const needsOthers =
+    rule === undefined || inputs.length > recordsReadMax || inputs.some(isOfSameRule)
+  return needsOthers ? undefined : directory[0]
 }
 
 /** Reports the arguments that have a special meaning, and returns the others. */

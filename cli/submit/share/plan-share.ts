@@ -54,7 +54,7 @@ const moduleSetup = /\/(init\/(ba|z|k|t?c)?sh|(lmod|modules?)\.c?sh)$/
 
 /** @throws CommandFailure `share_too_large`, `no_input` */
 export function planShare(request: PlanRequest): Draft {
-  const rules = request.scan.namesRecords ? withStepRecords(request.rules) : request.rules
+  const rules = withStepRecords(request.rules, request.scan.recordsDirectory)
   const draft = openDraft({ ...request, rules })
   const { scan, software, top, sends, listed } = draft
   const queue = usedPaths([
@@ -399,7 +399,8 @@ function queueSiblings({ draft, queue, siblingsOf }: Planner, used: UsedPath): v
 
 /** Adds a part, and queues what its links lead to. Returns false if it does not fit. */
 function addTo({ draft, queue, whole }: Planner, part: Part): boolean {
-  const added = add(draft, draft.scan.namesRecords ? { ...part, omitsRecords: true } : part)
+  const { recordsDirectory } = draft.scan
+  const added = add(draft, recordsDirectory ? { ...part, recordsDirectory } : part)
   if (!added) return false
   if (part.extent === 'whole' && !added.files.has(part.path)) whole.push(part.path)
   for (const [path, { place }] of added.links) {

@@ -26,7 +26,7 @@ export interface Part {
   readonly path: string
   readonly extent: 'whole' | 'small' | 'empty'
   /** See step-records.ts. */
-  readonly omitsRecords?: true
+  readonly recordsDirectory?: string
 }
 
 /** A path that is not sent, and the reason. */
@@ -92,10 +92,10 @@ export function emptySelection(): Selection {
  */
 export function addPart(
   selector: Selector,
-  { path, extent, omitsRecords }: Part,
+  { path, extent, recordsDirectory }: Part,
 ): Selection | undefined {
   const { selection, bytesMax } = selector
-  const rules = omitsRecords ? withStepRecords(selector.rules) : selector.rules
+  const rules = withStepRecords(selector.rules, recordsDirectory)
   const entries = limits.filesPerManifest - selection.files.size - selection.directories.size
   const walk: Walk = {
     ...selector,

@@ -3,12 +3,19 @@
 
 import type { PathRules } from './path-rules.ts'
 
-const records = /\/(\.snakemake\/(metadata|log)(\/|$)|(slurm-\d+\.out|snakejob\.[^/]+\.[oe]\d+)$)/
+const records = /^\/(\.snakemake\/(metadata|log)(\/|$)|(slurm-\d+\.out|snakejob\.[^/]+\.[oe]\d+)$)/
 
-/** Treats them as if `.gridnoderesults` listed them: a step gets only those that it names. */
-export function withStepRecords(rules: PathRules): PathRules {
+/**
+ * Treats them as if `.gridnoderesults` listed them: a step gets only those that it names.
+ *
+ * @param directory the workflow's directory; files with such names elsewhere are the user's data
+ */
+export function withStepRecords(rules: PathRules, directory: string | undefined): PathRules {
+  if (directory === undefined) return rules
+  const isRecord = (path: string): boolean =>
+    path.startsWith(directory) && records.test(path.slice(directory.length))
   return {
     ...rules,
-    isResult: (path, isDirectory) => records.test(path) || rules.isResult(path, isDirectory),
+    isResult: (path, isDirectory) => isRecord(path) || rules.isResult(path, isDirectory),
   }
 }

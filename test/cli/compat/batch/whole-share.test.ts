@@ -98,6 +98,8 @@ t(
       `.snakemake/metadata/@${longName.slice(0, 254)}/${longName.slice(254)}`,
       'slurm-1.out',
       'undeclared.txt',
+      'runs/slurm-7.out',
+      'runs/.snakemake/log/1.log',
     ]
     const others = [
       '.snakemake/metadata/Yg==',
@@ -112,7 +114,11 @@ t(
       ['first', [...own, ...others]],
       [undefined, [...own, ...others]],
     ] as const) {
-      const properties = { rule, input: ['b', 'slurm-1.out'], output: ['aa~a', 'x'.repeat(210)] }
+      const properties = {
+        rule,
+        input: ['b', 'slurm-1.out', 'runs'],
+        output: ['aa~a', 'x'.repeat(210)],
+      }
       put(rig, { 'job.sh': `#!/bin/sh\n# properties = ${JSON.stringify(properties)}\ntrue\n` })
       await rig.call('slurm/sbatch', 'job.sh')
       put(rig, { 'undeclared.txt': String(rule) })
