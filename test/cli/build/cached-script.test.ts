@@ -1,8 +1,8 @@
 // Tests the code cache of the batch commands, with a process for each run.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('the code cache of a script')
@@ -49,4 +49,16 @@ t('does not fail a command if it cannot be written', (ctx) => {
 t('is not written by a command that fails', (ctx) => {
   const { cache, run } = openScript(ctx)
   assert.equal([run('(process.exitCode = 3)'), existsSync(cache)], ['3 3', false])
+})
+
+t('is in a private directory whatever the umask', (ctx) => {
+  const home = ctx.tmp()
+  cpSync(new URL('../../../cli/gridnode', import.meta.url), join(home, 'cli/gridnode'))
+  mkdirSync(join(home, 'lib'))
+  writeFileSync(join(home, 'lib/main.js'), 'console.log(process.umask())')
+  const { stdout } = spawnSync('sh', ['-c', 'umask 002; sh ~/cli/gridnode'], {
+    env: { HOME: home, PATH: `${dirname(process.execPath)}:/usr/bin:/bin` },
+    encoding: 'utf8',
+  })
+  assert.equal([stdout, statSync(join(home, '.cache/gridnode')).mode & 0o777], ['2\n', 0o700])
 })
