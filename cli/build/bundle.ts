@@ -93,8 +93,10 @@ export async function bundleProgram(
 /** Compiles `gridnode compat` a second time, as the one function that compat-entry.ts calls. */
 async function bundleCompat(root: string, lib: string): Promise<void> {
   const options = { ...common, absWorkingDir: root, format: 'cjs' } as const
+  // Like a top-level await, a command that never settles must not exit with 0.
   const contents = `import { processTerminal } from './base/terminal.ts'
     import { runGridnode } from './main.ts'
+    process.exitCode = 13
     runGridnode(process.argv.slice(2), processTerminal()).then((code) => (process.exitCode = code))`
   await build({
     ...options,
