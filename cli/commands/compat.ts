@@ -52,6 +52,7 @@ export const compat: Command = {
       'gridnode compat --drmaa ~/grid-bin && export DRMAA_LIBRARY_PATH=~/grid-bin/libdrmaa.so',
       'submit through DRMAA; native specifications are sbatch options',
     ],
+    ['snakemake --cluster "sbatch --parsable" --jobs 50', 'run a workflow on the federation'],
   ],
   notes: compatNotes,
   run: runCompat,
