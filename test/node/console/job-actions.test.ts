@@ -105,7 +105,12 @@ t('the console supports the same changes and signals as the command line', async
   const options = Object.keys(alter.options ?? {}).filter(
     (name) => !(name in controlOptions) && !(name in filterOptions),
   )
-  assert.equal(changes.map(({ option }) => option).toSorted(), options.toSorted())
+  // These grant entry to tasks, which a browser's key has only for some of its user's jobs [TOKEN-5].
+  const commandLineOnly = ['assign', 'shared-account']
+  assert.equal(
+    [...changes.map(({ option }) => option), ...commandLineOnly].toSorted(),
+    options.toSorted(),
+  )
 
   const none = await readChange(
     Object.fromEntries(
