@@ -69,6 +69,26 @@ export const commandTable: CommandTable = {
     summary: "explain a job's placement: bids, refusals and awards",
     load: async () => (await import('./commands/why.ts')).why,
   },
+  job: {
+    role: 'user',
+    summary: 'change, control or inspect a submitted job',
+    subcommands: members(
+      'hold',
+      'release',
+      'alter',
+      'signal',
+      'suspend',
+      'resume',
+      'requeue',
+      'move',
+      'purge',
+      'peek',
+      'exec',
+      'shell',
+      'forward',
+    ),
+    load: async () => (await import('./commands/groups.ts')).job,
+  },
   peek: {
     role: 'user',
     summary: 'list or print the files of a running task',
@@ -136,7 +156,8 @@ export const commandTable: CommandTable = {
   },
   account: {
     role: 'user',
-    summary: 'show your user name, allowance and keys',
+    summary: 'show your user name, allocation and keys',
+    subcommands: members('token', 'certificate'),
     load: async () => (await import('./commands/account.ts')).account,
   },
   token: {
@@ -251,6 +272,21 @@ export const commandTable: CommandTable = {
     summary: 'check the site and suggest fixes',
     load: async () => (await import('./commands/health.ts')).health,
   },
+  admin: {
+    role: 'administrator',
+    summary: 'maintain a running site',
+    subcommands: members(
+      'invite',
+      'reload',
+      'drain',
+      'undrain',
+      'backup',
+      'restore',
+      'metrics',
+      'guests',
+    ),
+    load: async () => (await import('./commands/groups.ts')).admin,
+  },
   invite: {
     role: 'administrator',
     summary: 'create an invitation token for a new site',
@@ -312,7 +348,7 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'show and manage costs, balances and invoices',
     subcommands: members('balance', 'invoice', 'report', 'project', 'refund', 'topup', 'ledger'),
-    load: async () => (await import('./commands/billing.ts')).billing,
+    load: async () => (await import('./commands/groups.ts')).billing,
   },
   balance: {
     role: 'administrator',
@@ -331,17 +367,17 @@ export const commandTable: CommandTable = {
   },
   project: {
     role: 'administrator',
-    summary: 'show the allowance and spending of projects',
+    summary: 'show the allocation and spending of projects',
     load: async () => (await import('./commands/project.ts')).project,
   },
   refund: {
     role: 'administrator',
-    summary: 'refund the cost of a job to its allowance',
+    summary: 'refund the cost of a job to its allocation',
     load: async () => (await import('./commands/ledger/refund.ts')).refund,
   },
   topup: {
     role: 'administrator',
-    summary: 'add credits to an allowance once',
+    summary: 'add credits to an allocation once',
     load: async () => (await import('./commands/ledger/refund.ts')).topup,
   },
   ledger: {

@@ -174,7 +174,7 @@ The data directory contains the following. Some entries exist only when they are
   join.pending               the state of an incomplete 'gridnode join'
   erasure-pending            marks an incomplete 'gridnode users erase'
   .unfinished/, .restoring/  temporary files while a site is being created or restored
-  replaced-TIME/             the data that 'gridnode restore' replaced
+  replaced-TIME/             the data that 'gridnode admin restore' replaced
 
 The configuration, the keys and the daemon's small state files have mode 0600. The mode of
 node.sock is set by api.socket_mode, and that of console.sock by console.socket_mode.
@@ -209,7 +209,7 @@ A shell script can use jq. The program must flush its output after each line: jq
 #!/bin/sh
 exec jq -c --unbuffered '{id, factor: (if .waiting > 0 then 1.5 else 0.8 end)}'
 
-Make the program executable and set its path in gridnode.toml. 'gridnode reload' starts it, and
+Make the program executable and set its path in gridnode.toml. 'gridnode admin reload' starts it, and
 restarts it even if only the program has changed:
 
   [market]

@@ -124,7 +124,7 @@ function fullList({ style, commands }: Context): readonly string[] {
       'Help topics',
       Object.entries(topics).map(([name, { summary }]) => [name, summary]),
     ),
-    "The subcommands above also work on their own, as in 'gridnode balance'.\n" +
+    "The subcommands above also work on their own, as in 'gridnode billing balance'.\n" +
       "'gridnode help NAME' shows the help for a command or a topic.\n" +
       "'gridnode demo' runs a federation of three sites on this machine.",
   ]

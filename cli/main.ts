@@ -133,7 +133,7 @@ function withTypedNames(message: string, options: OptionTable, args: readonly st
 /** Adds --dir to the commands suggested in a message, so that they act on the same site. */
 function forSite(message: string, chosen: string): string {
   const ofSites =
-    /gridnode (?:join|start|status|offers|peers|evidence|ledger(?: [a-z]+)?)\b(?![a-z ]* --dir)/g
+    /gridnode (?:join|start|status|sites(?: (?:peers|prices|federation|reputation))?|audit evidence|billing ledger(?: [a-z]+)?)\b(?![a-z ]* --dir)/g
   return message.replace(ofSites, (command) => `${command} --dir ${shellWord(chosen)}`)
 }
 

@@ -24,7 +24,7 @@ export function selfOf(config: Config, keys: Keys<'statement' | 'witness'>, tabl
   if (!head) {
     throw new Problem(
       'config',
-      'this site is not in a federation yet; get a token from a member (gridnode invite) and ' +
+      'this site is not in a federation yet; get a token from a member (gridnode admin invite) and ' +
         "run 'gridnode join TOKEN' here. To found a federation instead, run 'gridnode init " +
         "--found NAME SITE' in another directory",
     )

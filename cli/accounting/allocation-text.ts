@@ -1,4 +1,4 @@
-// Formats the section of `gridnode balance` that lists what authorities owe for work charged to
+// Formats the section of `gridnode billing balance` that lists what authorities owe for work charged to
 // their allocations.
 
 import type { AllocationBalance } from '../../protocol/accounting/allocation-account.ts'
@@ -13,6 +13,7 @@ export function allocationText(context: Context, rows: readonly AllocationBalanc
       { title: 'WORK', align: 'right', cell: (row) => credits(row.accepted) },
       { title: 'PAID', align: 'right', cell: (row) => credits(row.paid) },
       { title: 'OWED TO US', align: 'right', cell: (row) => credits(row.net) },
-    ]) + "\nuse --allocations with 'gridnode invoice' and 'gridnode ledger settle' for these\n"
+    ]) +
+    "\nuse --allocations with 'gridnode billing invoice' and 'gridnode billing ledger settle' for these\n"
   )
 }

@@ -1,4 +1,4 @@
-// Computes the age, due date and value of the debts that `gridnode balance` lists.
+// Computes the age, due date and value of the debts that `gridnode billing balance` lists.
 
 import { ageOfDebt, type DebtAge } from '../../protocol/accounting/debt-age.ts'
 import type { HistoryEvent } from '../../protocol/accounting/history.ts'

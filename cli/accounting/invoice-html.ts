@@ -50,7 +50,7 @@ export function invoiceHtml(
         `${plural(provenance.entries, 'entry', 'entries')} of the ledger of ${us} ` +
         `(${provenance.ledger}). Each line shows the ledger entry of the signed statement that ` +
         'accepted the amount, and the hash of the usage statement. Both can be checked against ' +
-        'an export of either ledger with gridnode verify and gridnode invoice.',
+        'an export of either ledger with gridnode audit verify and gridnode billing invoice.',
     ),
   )
 }

@@ -153,7 +153,7 @@ function unverified(report: VerifyReport, directories: readonly string[]): Comma
       : 'no ledger found'
   return failure(
     'unverified',
-    `ledger verification failed: ${what}. Run 'gridnode verify ` +
+    `ledger verification failed: ${what}. Run 'gridnode audit verify ` +
       `${directories.map(shellWord).join(' ')}' for the full report.`,
   )
 }

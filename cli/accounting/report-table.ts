@@ -1,4 +1,4 @@
-// Builds the table of `gridnode report`, for the terminal and for the printable page.
+// Builds the table of `gridnode billing report`, for the terminal and for the printable page.
 
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../protocol/accounting/report-values.ts'

@@ -62,7 +62,7 @@ function sinkOf(stream: NodeJS.WriteStream): Sink {
 }
 
 // Creates the stream on first use. Creating it at startup would make a synchronous read from a pipe
-// fail until data arrives (`gridnode invite | gridnode join -`).
+// fail until data arrives (`gridnode admin invite | gridnode join -`).
 function keyboardOf(standardInput: () => NodeJS.ReadStream): Keyboard {
   return {
     get tty() {

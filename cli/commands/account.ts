@@ -28,7 +28,7 @@ export const account: Command = {
     'claim @SITE --ssh FILE',
   ],
   about:
-    'Shows your user name, remaining allowance and registered keys at a site, and your share ' +
+    'Shows your user name, remaining allocation and registered keys at a site, and your share ' +
     'of its open jobs and stored results. No sign-up is ' +
     'required: your first command generates a key, which is verified through your login on ' +
     'this machine. All keys of a user control the same jobs. An SSH key added to your account ' +

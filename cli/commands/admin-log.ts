@@ -1,4 +1,4 @@
-// `gridnode admin-log`: lists administrative actions with their time and user.
+// `gridnode audit admin-log`: lists administrative actions with their time and user.
 
 import { numberOption, rejectWords } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
@@ -19,7 +19,7 @@ export const adminLog: Command = {
       help: 'maximum number of entries (default: 20)',
     },
   },
-  examples: [['gridnode admin-log', 'list the most recent admin actions']],
+  examples: [['gridnode audit admin-log', 'list the most recent admin actions']],
   run: runAdminLog,
 }
 

@@ -1,4 +1,4 @@
-// `gridnode alter`: changes the options of a submitted job.
+// `gridnode job alter`: changes the options of a submitted job.
 
 import { limits } from '../../protocol/base/limits.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
@@ -82,7 +82,7 @@ export const alter: Command = {
   about:
     'Changes the options of a submitted job. Changes to the walltime, requirements, sites, ' +
     'dependencies and begin time apply only to tasks that have not been awarded to a site; use ' +
-    "'gridnode requeue' to apply them to other tasks. If any change is rejected, the job is " +
+    "'gridnode job requeue' to apply them to other tasks. If any change is rejected, the job is " +
     'left unchanged.',
   options: {
     ...Object.fromEntries(alterable.map(({ key, spec }) => [key, spec])),
@@ -111,11 +111,11 @@ export const alter: Command = {
     ]),
   ),
   examples: [
-    ['gridnode alter 3f2a --walltime 4h --budget 20', 'change the walltime and the budget'],
-    ['gridnode alter 3f2a --after none', 'remove all dependencies'],
-    ['gridnode alter 41cb --assign ada,bob', 'give machine 0 of a rental to ada, and 1 to bob'],
+    ['gridnode job alter 3f2a --walltime 4h --budget 20', 'change the walltime and the budget'],
+    ['gridnode job alter 3f2a --after none', 'remove all dependencies'],
+    ['gridnode job alter 41cb --assign ada,bob', 'give machine 0 of a rental to ada, and 1 to bob'],
     [
-      "gridnode alter '41cb[1]' --assign none",
+      "gridnode job alter '41cb[1]' --assign none",
       'revoke machine 1, and end the sessions of its user',
     ],
   ],

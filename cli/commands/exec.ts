@@ -1,4 +1,4 @@
-// `gridnode exec` and `gridnode shell`: start a process in the environment of a running task.
+// `gridnode job exec` and `gridnode job shell`: start a process in the environment of a running task.
 
 import type { Readable } from 'node:stream'
 import type { ExecResponse } from '../../protocol/api/requests.ts'
@@ -27,9 +27,9 @@ export const exec: Command = {
     input: { kind: 'flag', short: 'i', shownAs: 'stdin', help: 'forward standard input' },
   },
   examples: [
-    ['gridnode exec 3f2a -- ps ax', "list the task's processes"],
-    ['gridnode exec 3f2a --task 7 -- kill -USR1 42', 'signal a process of task 7'],
-    ['gridnode exec 3f2a -- tar cf - out | tar xf -', 'copy a directory from the task'],
+    ['gridnode job exec 3f2a -- ps ax', "list the task's processes"],
+    ['gridnode job exec 3f2a --task 7 -- kill -USR1 42', 'signal a process of task 7'],
+    ['gridnode job exec 3f2a -- tar cf - out | tar xf -', 'copy a directory from the task'],
   ],
   notes:
     'The command is terminated when the task finishes, when you press Ctrl-C, or when the ' +
@@ -48,8 +48,8 @@ export const shell: Command = {
     'shell. As with ssh, the shell runs COMMAND instead if one is given, without a terminal.',
   options: task,
   examples: [
-    ['gridnode shell 3f2a', "open a shell in the job's running task"],
-    ["rsync -a -e 'gridnode shell' 3f2a:out .", 'update a copy of a directory of the task'],
+    ['gridnode job shell 3f2a', "open a shell in the job's running task"],
+    ["rsync -a -e 'gridnode job shell' 3f2a:out .", 'update a copy of a directory of the task'],
   ],
   stopAtWord: 2,
   run: runShell,

@@ -1,4 +1,4 @@
-// `gridnode federation`: shows the federation's policy, its allocations and the witnesses of the
+// `gridnode sites federation`: shows the federation's policy, its allocations and the witnesses of the
 // local ledger. The founder can set the policy, and an authority named in the policy can grant
 // allocations.
 
@@ -49,16 +49,16 @@ export const federation: Command = {
     undo: { kind: 'flag', help: 'retire: reinstate the site' },
   },
   examples: [
-    ['gridnode federation', 'show the current policy and allocations'],
+    ['gridnode sites federation', 'show the current policy and allocations'],
     [
-      'gridnode federation policy --witness a --witness b --witness c --witness d --authority a',
+      'gridnode sites federation policy --witness a --witness b --witness c --witness d --authority a',
       'set four witnesses with a quorum of three',
     ],
     [
-      'gridnode federation grant b.example physics 5000 --for 90d',
+      'gridnode sites federation grant b.example physics 5000 --for 90d',
       'grant an allocation for 90 days',
     ],
-    ['gridnode federation retire d.example', 'retire a member that has left permanently'],
+    ['gridnode sites federation retire d.example', 'retire a member that has left permanently'],
   ],
   run: runFederation,
 }
@@ -125,7 +125,7 @@ function federationText(context: Context, response: FederationResponse): string 
           `  quorum       ${policy.quorum} of ` +
           `${policy.witnesses.length}${toleranceText(policy)}\n` +
           `  authorities  ${policy.authorities.join(', ') || 'none'}\n`
-      : `no policy: ${response.founder} can set one with 'gridnode federation policy --witness ` +
+      : `no policy: ${response.founder} can set one with 'gridnode sites federation policy --witness ` +
           "SITE'\n",
   )
   if (response.grants.length > 0) {
@@ -170,7 +170,7 @@ async function setPolicy(context: Context, positionals: readonly string[]): Prom
   if (witnesses.length === 0 && args.value('quorum') !== '0') {
     throw usageFailure(
       '--witness SITE is required, preferably four times; use --quorum 0 for a policy without ' +
-        "witnesses, or 'gridnode federation' to show the current policy",
+        "witnesses, or 'gridnode sites federation' to show the current policy",
     )
   }
   const minimum = witnesses.length === 0 ? 0 : Math.floor((2 * witnesses.length) / 3) + 1

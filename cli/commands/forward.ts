@@ -1,4 +1,4 @@
-// `gridnode forward`: forwards local TCP ports to ports of a running task [PORT-3], or a port of
+// `gridnode job forward`: forwards local TCP ports to ports of a running task [PORT-3], or a port of
 // running tasks to this machine (jobs/reverse/).
 
 import { once } from 'node:events'
@@ -59,12 +59,12 @@ export const forward: Command = {
   },
   examples: [
     [
-      'gridnode forward $(gridnode submit -q -- jupyter lab --port 8888) 8888',
+      'gridnode job forward $(gridnode submit -q -- jupyter lab --port 8888) 8888',
       'start a notebook and connect to it',
     ],
-    ['gridnode forward 3f2a 16006:6006', 'forward local port 16006 to port 6006'],
+    ['gridnode job forward 3f2a 16006:6006', 'forward local port 16006 to port 6006'],
     [
-      "gridnode forward -R 24321 --name 'parsl.*' -- python run.py",
+      "gridnode job forward -R 24321 --name 'parsl.*' -- python run.py",
       'let the workers that a program submits connect to it',
     ],
   ],

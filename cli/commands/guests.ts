@@ -1,4 +1,4 @@
-// `gridnode guests`: lists the guest jobs at this site, and lets the administrator cancel or block
+// `gridnode admin guests`: lists the guest jobs at this site, and lets the administrator cancel or block
 // them.
 
 import type { GuestRow, GuestsResponse } from '../../protocol/api/guests.ts'
@@ -54,11 +54,14 @@ export const guests: Command = {
     },
   },
   examples: [
-    ['gridnode guests', 'list the guest jobs on this cluster'],
-    ['gridnode guests cancel 48213 --reason "it fills /scratch"', 'cancel by local job id'],
-    ['gridnode guests block eve@b.example --reason "mining"', 'refuse all jobs of one user'],
-    ['gridnode guests who gridjob1 --at 2026-03-14T09:30', 'who had this account at that time'],
-    ['gridnode guests who 48213', 'whose scheduler job this was'],
+    ['gridnode admin guests', 'list the guest jobs on this cluster'],
+    ['gridnode admin guests cancel 48213 --reason "it fills /scratch"', 'cancel by local job id'],
+    ['gridnode admin guests block eve@b.example --reason "mining"', 'refuse all jobs of one user'],
+    [
+      'gridnode admin guests who gridjob1 --at 2026-03-14T09:30',
+      'who had this account at that time',
+    ],
+    ['gridnode admin guests who 48213', 'whose scheduler job this was'],
   ],
   run: runGuests,
 }
@@ -73,7 +76,9 @@ async function runGuests(context: Context): Promise<number> {
   if (action === 'blocked' && id === undefined && reason === undefined) return listBlocks(context)
   if (action !== undefined) {
     if (action !== 'end' || id === undefined || more.length > 0) {
-      throw usageFailure('expected: gridnode guests, or gridnode guests cancel ID --reason TEXT')
+      throw usageFailure(
+        'expected: gridnode admin guests, or gridnode admin guests cancel ID --reason TEXT',
+      )
     }
     if (reason === undefined || reason.trim() === '') {
       throw usageFailure('--reason is required; it is shown to the owner of the job')

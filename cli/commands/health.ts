@@ -179,9 +179,9 @@ export const metrics: Command = {
     'process_* metrics are omitted, because node_exporter exports metrics with the same names.',
   options: {},
   examples: [
-    ['gridnode metrics | grep problems', 'show the problem counts'],
+    ['gridnode admin metrics | grep problems', 'show the problem counts'],
     [
-      'gridnode metrics > /var/lib/node_exporter/gridnode.prom.new && ' +
+      'gridnode admin metrics > /var/lib/node_exporter/gridnode.prom.new && ' +
         'mv /var/lib/node_exporter/gridnode.prom.new /var/lib/node_exporter/gridnode.prom',
       'run every minute for the textfile collector of node_exporter',
     ],

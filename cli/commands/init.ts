@@ -82,7 +82,7 @@ async function runInit(context: Context): Promise<number> {
   const created = await enroll.init({ directory, site, ...configOptions(args) })
   const next =
     created.federation === undefined
-      ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode invite)`]
+      ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode admin invite)`]
       : []
   next.push(context.suggest('start'))
   if (created.federation !== undefined) {

@@ -1,4 +1,4 @@
-// `gridnode hold`, `release`, `suspend`, `resume`, `requeue`, `signal` and `move`: control a job
+// `gridnode job hold`, `release`, `suspend`, `resume`, `requeue`, `signal` and `move`: control a job
 // with requests signed by its owner. They work at any site of the federation.
 
 import { parseSiteName } from '../../protocol/base/ids.ts'
@@ -32,16 +32,16 @@ export const hold = controlCommand(
   'Prevents pending tasks from starting. Tasks that have not been placed stay at the home, and ' +
     'tasks queued at a site are held there. Running tasks are not affected.',
   [
-    ['gridnode hold 3f2a', 'hold an entire job'],
-    ['gridnode hold 3f2a[10-19]', 'hold some tasks of an array'],
+    ['gridnode job hold 3f2a', 'hold an entire job'],
+    ['gridnode job hold 3f2a[10-19]', 'hold some tasks of an array'],
   ],
 )
 
 export const release: Command = {
   ...controlCommand(
     'release',
-    "Releases a job hold set by 'gridnode hold' or 'gridnode submit --hold'.",
-    [['gridnode release 3f2a', 'release all held tasks of a job']],
+    "Releases a job hold set by 'gridnode job hold' or 'gridnode submit --hold'.",
+    [['gridnode job release 3f2a', 'release all held tasks of a job']],
   ),
   run: (context) =>
     runControl(context, 'release', context.args.words, {}, async ({ site, job, detail }) => {
@@ -55,19 +55,19 @@ export const suspend = controlCommand(
   'Suspends running tasks until they are resumed. Suspended tasks keep their slots and are ' +
     'still charged. Depending on the scheduler, their walltime may continue to elapse. They are ' +
     'placed again after the sum of --start-within, the walltime and one hour.',
-  [['gridnode suspend 3f2a[7]', 'suspend one task']],
+  [['gridnode job suspend 3f2a[7]', 'suspend one task']],
 )
 
 export const resume = controlCommand('resume', 'Resumes suspended tasks.', [
-  ['gridnode resume 3f2a[7]', 'resume one task'],
+  ['gridnode job resume 3f2a[7]', 'resume one task'],
 ])
 
 export const requeue = controlCommand(
   'requeue',
   'Terminates tasks and places them again. The time already used is charged, and their output ' +
     'is discarded. This does not count as a failed attempt. The tasks may be placed at the same ' +
-    "sites; to avoid that, use 'gridnode move'.",
-  [['gridnode requeue 3f2a[7]', 'restart one task']],
+    "sites; to avoid that, use 'gridnode job move'.",
+  [['gridnode job requeue 3f2a[7]', 'restart one task']],
 )
 
 export const signal: Command = {
@@ -77,8 +77,8 @@ export const signal: Command = {
     'prefix is optional. If a site fails during delivery, the outcome is reported as unknown.',
   options: { ...filterOptions, ...controlOptions },
   examples: [
-    ['gridnode signal USR1 3f2a', 'signal all running tasks'],
-    ['gridnode signal TERM 3f2a[7]', 'signal one task'],
+    ['gridnode job signal USR1 3f2a', 'signal all running tasks'],
+    ['gridnode job signal TERM 3f2a[7]', 'signal one task'],
   ],
   notes: jobNotes,
   run(context) {
@@ -108,8 +108,8 @@ export const move: Command = {
     ...controlOptions,
   },
   examples: [
-    ['gridnode move 3f2a', 'move a job to any other site'],
-    ['gridnode move 3f2a[7] --to b.example', 'move one task to a specific site'],
+    ['gridnode job move 3f2a', 'move a job to any other site'],
+    ['gridnode job move 3f2a[7] --to b.example', 'move one task to a specific site'],
   ],
   notes: jobNotes,
   run(context) {

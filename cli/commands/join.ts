@@ -1,4 +1,4 @@
-// `gridnode invite` and `gridnode join`: add a site to the federation. A member creates a token,
+// `gridnode admin invite` and `gridnode join`: add a site to the federation. A member creates a token,
 // and the new site redeems it.
 
 import type { InvitesResponse } from '../../protocol/api/site.ts'
@@ -24,9 +24,9 @@ export const invite: Command = {
     note: { kind: 'value', value: 'TEXT', help: "label for 'list', such as the recipient" },
   },
   examples: [
-    ['gridnode invite', 'create a token that is valid for one day'],
-    ['gridnode invite --expires-in 1h > token', 'write a one-hour token to a file'],
-    ['gridnode invite revoke 3f2a9c01d4e7', 'revoke an open invitation'],
+    ['gridnode admin invite', 'create a token that is valid for one day'],
+    ['gridnode admin invite --expires-in 1h > token', 'write a one-hour token to a file'],
+    ['gridnode admin invite revoke 3f2a9c01d4e7', 'revoke an open invitation'],
   ],
   run: runInvite,
 }
@@ -64,7 +64,7 @@ async function manageInvites(context: Context): Promise<number> {
   const { args } = context
   const [action, id = ''] = args.words
   if (args.words.length !== (action === 'list' ? 1 : action === 'revoke' ? 2 : 0)) {
-    throw usageFailure('expected: gridnode invite, invite list, or invite revoke ID')
+    throw usageFailure('expected: gridnode admin invite, invite list, or invite revoke ID')
   }
   if (args.value('valid') !== undefined || args.value('note') !== undefined) {
     throw usageFailure('--expires-in and --note apply only to a new invitation')
@@ -75,7 +75,7 @@ async function manageInvites(context: Context): Promise<number> {
   }
   // The argument may be the token itself, which must not be printed.
   if (!/^[0-9a-f]{12}$/.test(id)) {
-    throw usageFailure("expected an id of 12 hexadecimal digits from 'gridnode invite list'")
+    throw usageFailure("expected an id of 12 hexadecimal digits from 'gridnode admin invite list'")
   }
   const done = await context.client().call('POST /v1/invites/revoke', { body: { id } })
   return printResult(context, done, () => `${done.detail}\n`)
@@ -95,7 +95,7 @@ function invitesText(context: Context, { invites, total }: InvitesResponse): str
 export const join: Command = {
   usage: ['[options] TOKEN', '[options] -'],
   about:
-    "Joins a federation with a token that a member created with 'gridnode invite'. The " +
+    "Joins a federation with a token that a member created with 'gridnode admin invite'. The " +
     "member's daemon must be running, and the local daemon must not be. The member's response " +
     "is verified, starting from the federation's first statement. '-' reads the token from " +
     'standard input, which hides it from other users of the machine.',
@@ -118,7 +118,7 @@ async function runJoin(context: Context): Promise<number> {
   const { args, directory, terminal } = context
   const [tokenArg, ...more] = args.words
   if (tokenArg === undefined || more.length > 0) {
-    throw usageFailure("expected one token; a member creates it with 'gridnode invite'")
+    throw usageFailure("expected one token; a member creates it with 'gridnode admin invite'")
   }
   const via = tunnelUrl(args.value('via'))
   const token = tokenArg === '-' ? readToken() : tokenArg
@@ -161,6 +161,6 @@ function readToken(): string {
   if ('bytes' in read) return read.bytes.toString()
   throw usageFailure(
     `standard input is too large for a token (${read.tooLarge}); a member creates a token with ` +
-      "'gridnode invite'",
+      "'gridnode admin invite'",
   )
 }

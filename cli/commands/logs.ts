@@ -1,4 +1,4 @@
-// `gridnode logs` and `gridnode peek`: show the output and files of tasks, including running ones.
+// `gridnode logs` and `gridnode job peek`: show the output and files of tasks, including running ones.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { PeekResponse } from '../../protocol/api/requests.ts'
@@ -130,8 +130,8 @@ export const peek: Command = {
     follow: { kind: 'flag', short: 'f', help: 'print new data until the task finishes' },
   },
   examples: [
-    ['gridnode peek 3f2a', "list the task's working directory"],
-    ['gridnode peek 3f2a result/part-1.csv >part-1.csv', 'download one file'],
+    ['gridnode job peek 3f2a', "list the task's working directory"],
+    ['gridnode job peek 3f2a result/part-1.csv >part-1.csv', 'download one file'],
   ],
   run: runPeek,
 }

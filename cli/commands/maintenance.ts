@@ -1,4 +1,4 @@
-// `gridnode reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
+// `gridnode admin reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
 import type { BackupResponse } from '../../protocol/api/site.ts'
@@ -18,7 +18,7 @@ export const reload: Command = {
     'draining take effect immediately. Other changed keys are listed and take effect after a ' +
     'restart.',
   options: {},
-  examples: [['gridnode reload', 'apply changes to the configuration']],
+  examples: [['gridnode admin reload', 'apply changes to the configuration']],
   run: runReload,
 }
 
@@ -41,7 +41,7 @@ export const backup: Command = {
     'consistent snapshot of the database, the configuration and the keys. It does not contain ' +
     'input and result files over 4 KiB, or the root key, which must be stored separately.',
   options: {},
-  examples: [['gridnode backup /backup/$(date +%F)', 'create a nightly backup from cron']],
+  examples: [['gridnode admin backup /backup/$(date +%F)', 'create a nightly backup from cron']],
   notes:
     "The daemon writes the backup, and only its account can read it. Restore it with 'gridnode " +
     "restore'. A plain copy does not start, because the site has signed further statements " +
@@ -84,7 +84,7 @@ export const drain: Command = {
     'Drains the site, for example before maintenance. The site stops bidding and accepts no ' +
     'new tasks, including those of local users. Tasks that it has already accepted run to ' +
     'completion, and booked rentals still take place. ' +
-    "The site remains drained across restarts, until 'gridnode undrain'. " +
+    "The site remains drained across restarts, until 'gridnode admin undrain'. " +
     'With --until, the homes of running guest tasks wait for the site until then, even if its ' +
     'daemon is stopped.',
   options: {
@@ -96,8 +96,11 @@ export const drain: Command = {
     },
   },
   examples: [
-    ['gridnode drain --reason "new disks on Monday"', 'stop accepting new tasks'],
-    ['gridnode drain --until now+4hours', 'announce that the daemon may be down for four hours'],
+    ['gridnode admin drain --reason "new disks on Monday"', 'stop accepting new tasks'],
+    [
+      'gridnode admin drain --until now+4hours',
+      'announce that the daemon may be down for four hours',
+    ],
   ],
   run: (context) => setDrained(context, 1),
 }
@@ -106,7 +109,7 @@ export const undrain: Command = {
   usage: ['[options]'],
   about: 'Returns a drained site to service.',
   options: {},
-  examples: [['gridnode undrain', 'resume bidding and accepting tasks']],
+  examples: [['gridnode admin undrain', 'resume bidding and accepting tasks']],
   run: (context) => setDrained(context, 0),
 }
 

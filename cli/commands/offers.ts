@@ -1,4 +1,4 @@
-// `gridnode offers`: lists the capacity and prices of each site, according to the offers that the
+// `gridnode sites`: lists the capacity and prices of each site, according to the offers that the
 // daemon has received.
 
 import { formatMultiplier, rentalsText } from '../../protocol/accounting/price-list.ts'
@@ -29,13 +29,13 @@ export const offers: Command = {
     attributes: { kind: 'flag', help: 'list the attributes available to expressions' },
   },
   examples: [
-    ['gridnode offers', 'list all sites'],
+    ['gridnode sites', 'list all sites'],
     [
-      "gridnode offers --where 'cores_free >= 8 && speed_permille > 1000'",
+      "gridnode sites --where 'cores_free >= 8 && speed_permille > 1000'",
       'list the fast sites with at least 8 free cores',
     ],
-    ['gridnode offers --where \'"gcc" in software\'', 'list the sites that provide gcc'],
-    ['gridnode offers site-b.example', 'show the full offer of one site'],
+    ['gridnode sites --where \'"gcc" in software\'', 'list the sites that provide gcc'],
+    ['gridnode sites site-b.example', 'show the full offer of one site'],
   ],
   run: runOffers,
 }
@@ -71,7 +71,7 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
   const { terminal } = context
   if (rows.length === 0) {
     return where === undefined
-      ? "no offers received yet. Run 'gridnode peers' to see which sites are connected.\n"
+      ? "no offers received yet. Run 'gridnode sites peers' to see which sites are connected.\n"
       : 'no offer matches the expression.\n'
   }
   const marked = rows.toSorted(
@@ -149,7 +149,7 @@ function offerText(context: Context, row: OfferRow): string {
       'prices',
       `${currentPrice(row, row.rateTask)} cr per task, ${currentPrice(row, row.rateCoreHour)} cr ` +
         `per core-hour, ${currentPrice(row, row.rateGibHour)} cr per ` +
-        `GiB-hour${(row.prices?.length ?? 0) > 1 ? `; full list: gridnode prices ${row.site}` : ''}`,
+        `GiB-hour${(row.prices?.length ?? 0) > 1 ? `; full list: gridnode sites prices ${row.site}` : ''}`,
     ],
     ...(row.rentals ? [['rentals', rentalsText(row.rentals)] as const] : []),
     ...dataFacts(row),

@@ -1,4 +1,4 @@
-// `gridnode peers`: lists the other members of the federation, as seen by the daemon.
+// `gridnode sites peers`: lists the other members of the federation, as seen by the daemon.
 
 import type { PeerRow, PeerTransfer } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
@@ -23,8 +23,8 @@ export const peers: Command = {
     addresses: { kind: 'flag', short: 'a', help: "also show each site's addresses and sponsor" },
   },
   examples: [
-    ['gridnode peers', 'list the peers'],
-    ['gridnode peers --addresses', 'list the peers with their addresses'],
+    ['gridnode sites peers', 'list the peers'],
+    ['gridnode sites peers --addresses', 'list the peers with their addresses'],
   ],
   run: runPeers,
 }
@@ -47,7 +47,7 @@ async function runPeers(context: Context): Promise<number> {
 function peersText(context: Context, rows: readonly PeerRow[], addresses: boolean): string {
   const { style } = context
   if (rows.length === 0) {
-    return "no other sites yet. Run 'gridnode invite' to create a token for a new site.\n"
+    return "no other sites yet. Run 'gridnode admin invite' to create a token for a new site.\n"
   }
   let text = itemTable(context, rows, [
     { title: 'SITE', shrinkTo: 10, cell: (row) => row.site },
@@ -91,5 +91,5 @@ function transferText({ transport, connections, bytesPerSecond }: PeerTransfer):
 }
 
 function frozenText(site: string): string {
-  return `proven misbehavior ('gridnode evidence ${site}'); no new credit is granted`
+  return `proven misbehavior ('gridnode audit evidence ${site}'); no new credit is granted`
 }

@@ -1,4 +1,4 @@
-// `gridnode prices`: shows the price list of the local site or another site.
+// `gridnode sites prices`: shows the price list of the local site or another site.
 
 import {
   describePriceTerms,
@@ -21,8 +21,8 @@ export const prices: Command = {
     'an older version has one row, with - for values that it does not report.',
   options: {},
   examples: [
-    ['gridnode prices', 'show the prices that other sites pay here'],
-    ['gridnode prices b.example', 'show the prices that this site pays at b.example'],
+    ['gridnode sites prices', 'show the prices that other sites pay here'],
+    ['gridnode sites prices b.example', 'show the prices that this site pays at b.example'],
   ],
   run: runPrices,
 }
@@ -30,7 +30,8 @@ export const prices: Command = {
 async function runPrices(context: Context): Promise<number> {
   const { args } = context
   const [site, ...more] = args.words
-  if (more.length > 0) throw usageFailure('expected: gridnode prices, or gridnode prices SITE')
+  if (more.length > 0)
+    throw usageFailure('expected: gridnode sites prices, or gridnode sites prices SITE')
   const response = await context.client().call('GET /v1/prices', { query: { site } })
   return printResult(context, response, () => pricesText(context, response))
 }

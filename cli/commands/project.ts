@@ -1,4 +1,4 @@
-// `gridnode project`: shows the remaining allowance of the site's projects and their spending per
+// `gridnode billing project`: shows the remaining allowance of the site's projects and their spending per
 // user.
 
 import type { ProjectHomesResponse } from '../../protocol/api/relations.ts'
@@ -11,11 +11,11 @@ import { allowanceTable } from '../jobs/allowance-table.ts'
 export const project: Command = {
   usage: ['[options] [NAME]'],
   about:
-    'Shows the allowance, spending and remaining credits of the configured projects. With ' +
-    'NAME, it also shows the spending per user: for the current allowance period or, if ' +
-    "another site manages the allowance, for the current month. At the project's authority, it " +
+    'Shows the allocation, spending and remaining credits of the configured projects. With ' +
+    'NAME, it also shows the spending per user: for the current allocation period or, if ' +
+    "another site manages the allocation, for the current month. At the project's authority, it " +
     'also shows the amount granted to each home and the spending that it reported. Users can ' +
-    "view their own allowances with 'gridnode account'.",
+    "view their own allocations with 'gridnode account'.",
   options: {
     month: {
       kind: 'value',
@@ -24,9 +24,12 @@ export const project: Command = {
     },
   },
   examples: [
-    ['gridnode project', 'list all projects'],
-    ['gridnode project physics', 'show one project and its spending per user'],
-    ['gridnode project climate --month 2026-03', "show one month's spending across all homes"],
+    ['gridnode billing project', 'list all projects'],
+    ['gridnode billing project physics', 'show one project and its spending per user'],
+    [
+      'gridnode billing project climate --month 2026-03',
+      "show one month's spending across all homes",
+    ],
   ],
   run: runProject,
 }

@@ -1,4 +1,4 @@
-// `gridnode purge`: deletes the stored results of finished jobs.
+// `gridnode job purge`: deletes the stored results of finished jobs.
 
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
@@ -20,8 +20,8 @@ export const purge: Command = {
     operator: controlOptions['operator']!,
   },
   examples: [
-    ['gridnode purge 3f2a', 'delete the results of a job'],
-    ['gridnode purge --name test', 'delete the results of your finished jobs with this name'],
+    ['gridnode job purge 3f2a', 'delete the results of a job'],
+    ['gridnode job purge --name test', 'delete the results of your finished jobs with this name'],
   ],
   run: runPurge,
 }

@@ -77,7 +77,7 @@ export const rent: Command = {
     'Rents machines for a fixed time, at one site or at several that start together. It shows a ' +
     'table of possible starts with their prices, prompts for a line, and waits until the sites ' +
     'have confirmed it. A rental is a job, and each machine is one of its tasks. The machines run ' +
-    "SCRIPT or COMMAND, or sleep so that you can use 'gridnode shell' and 'gridnode exec'.",
+    "SCRIPT or COMMAND, or sleep so that you can use 'gridnode job shell' and 'gridnode job exec'.",
   options,
   rejectedOptions,
   stopAtWord: true,
@@ -90,7 +90,7 @@ export const rent: Command = {
       'gridnode rent --at b.example=2 --at c.example=2 --take 1 coupled.sh',
       'run a script at two sites, from their first common start',
     ],
-    ['gridnode shell 41cb --task 2', 'open a shell on a machine once the rental has begun'],
+    ['gridnode job shell 41cb --task 2', 'open a shell on a machine once the rental has begun'],
   ],
   notes:
     'AT MOST is the amount that is held; the charge cannot exceed it. A machine is charged from ' +

@@ -1,4 +1,4 @@
-// `gridnode report`: reports usage and cost by month, site, home, user, project, queue or job.
+// `gridnode billing report`: reports usage and cost by month, site, home, user, project, queue or job.
 
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
@@ -19,7 +19,7 @@ export const report: Command = {
     'Reports the usage and cost of jobs by month (UTC). A task that ran is counted in the ' +
     'month in which it finished, and a job is counted once, with its first such task. Credits ' +
     'are counted in the month in which they were accepted, so the amounts for a month and site ' +
-    "match 'gridnode invoice'. With people.own_work, credits also include charges to users for " +
+    "match 'gridnode billing invoice'. With people.own_work, credits also include charges to users for " +
     'jobs run at the home site.',
   options: {
     period: {
@@ -61,24 +61,36 @@ export const report: Command = {
     },
   },
   examples: [
-    ['gridnode report --by month,project', 'show the monthly usage of each project'],
-    ['gridnode report -p last-month --by user,site -f csv', "export last month's usage as CSV"],
-    ['gridnode report --by month,user --spreadsheet > used.csv', 'create a file for a spreadsheet'],
+    ['gridnode billing report --by month,project', 'show the monthly usage of each project'],
     [
-      'gridnode report -p 2026-12 --by job --user ada',
+      'gridnode billing report -p last-month --by user,site -f csv',
+      "export last month's usage as CSV",
+    ],
+    [
+      'gridnode billing report --by month,user --spreadsheet > used.csv',
+      'create a file for a spreadsheet',
+    ],
+    [
+      'gridnode billing report -p 2026-12 --by job --user ada',
       "list ada's jobs in December, most expensive first",
     ],
-    ['gridnode report -p 2026 --by month,project -f html > 2026.html', 'create a printable report'],
     [
-      'gridnode report -p last-month -f ur',
+      'gridnode billing report -p 2026 --by month,project -f html > 2026.html',
+      'create a printable report',
+    ],
+    [
+      'gridnode billing report -p last-month -f ur',
       'export usage records with users and projects for an accounting system',
     ],
-    ['gridnode report --for others --by month,home', 'show the usage of guest jobs by home site'],
+    [
+      'gridnode billing report --for others --by month,home',
+      'show the usage of guest jobs by home site',
+    ],
   ],
   notes:
     'USED is the CPU efficiency of the tasks, where the host reports it. WAIT is the mean time ' +
     'from the submission of a job to the start of a task. REFUNDED is the part of COST that ' +
-    "was returned to users with 'gridnode refund'.\n\nUsers and projects are reported only for " +
+    "was returned to users with 'gridnode billing refund'.\n\nUsers and projects are reported only for " +
     'jobs of local users. With --by job, there is one row per job and site, most expensive ' +
     'first. The 50,000 most recent rows are retained, even after the jobs have been purged. ' +
     'CSV output has no total row, and text that a spreadsheet would interpret as a formula is ' +
@@ -121,7 +133,7 @@ async function runReport(context: Context): Promise<number> {
   )
   if (isRecords && scope !== 'own') {
     throw usageFailure(
-      `--format ${format} requires --for own; for guest jobs, use gridnode invoice SITE ` +
+      `--format ${format} requires --for own; for guest jobs, use gridnode billing invoice SITE ` +
         `--format ${format}`,
     )
   }

@@ -28,7 +28,7 @@ export const start: Command = {
     ['gridnode start', 'start the site in ~/.gridnode'],
     ['gridnode start --dir /srv/grid 2>> /var/log/gridnode.log', 'write the log to a file'],
     [
-      'gridnode start --wait 2>> daemon.log && gridnode invite > token',
+      'gridnode start --wait 2>> daemon.log && gridnode admin invite > token',
       'start the daemon from a script',
     ],
   ],

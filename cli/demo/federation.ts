@@ -111,7 +111,7 @@ function initArguments({ site, cores, memory, set }: SiteSpec): string[] {
 async function joinSite(demo: Demo, site: string): Promise<void> {
   const { screen, user } = demo
   await screen.detail.line(
-    screen.style.cyan(`$ gridnode invite --dir ${home} | gridnode join --dir ${site} -`),
+    screen.style.cyan(`$ gridnode admin invite --dir ${home} | gridnode join --dir ${site} -`),
   )
   const { token } = await user.json<InviteResponse>(home, ['invite'])
   const output = await runInSubprocess(demo, ['join', '--dir', site, '-'], token)

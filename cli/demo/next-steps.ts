@@ -46,9 +46,12 @@ export async function showKeptSites(demo: Demo, invocation: Invocation): Promise
     ['gridnode status', 'list jobs; gridnode status JOB shows one'],
     ['gridnode submit --fetch hello -- echo hello', 'run a job; its output is in hello/stdout'],
     ['gridnode submit --wait --place remote -- date', 'run a job at another site'],
-    ["gridnode offers --where 'speed_permille > 1000'", 'list the fast sites'],
-    ['gridnode ledger entries', `list the statements that ${home} has signed or received`],
-    [`gridnode peers --dir ${quotedWord(join(directory, 'birch'))}`, 'list the peers of birch'],
+    ["gridnode sites --where 'speed_permille > 1000'", 'list the fast sites'],
+    ['gridnode billing ledger entries', `list the statements that ${home} has signed or received`],
+    [
+      `gridnode sites peers --dir ${quotedWord(join(directory, 'birch'))}`,
+      'list the peers of birch',
+    ],
     [`tail -f ${quotedWord(join(directory, `${home}.log`))}`, "follow the daemon's log"],
   ])
   const where = invocation.demo.startsWith('npm') ? ' (run in this checkout)' : ''

@@ -7,7 +7,7 @@ import { credits } from '../base/output.ts'
 import { home, siteNames, type Demo } from './federation.ts'
 import { forge } from './tamper.ts'
 
-/** The fields of `gridnode verify --json` that the demo reads. */
+/** The fields of `gridnode audit verify --json` that the demo reads. */
 interface VerifyOutput {
   readonly findings: readonly { readonly site: string; readonly index?: number }[]
 }
@@ -50,7 +50,7 @@ export async function showVerification(demo: Demo, keep: boolean): Promise<void>
   await screen.detail.line()
   const { findings } = await user.json<VerifyOutput>(home, verifyForged, exitCodes.failed)
   if (!findings.some(({ site, index }) => site === home && index === entry)) {
-    throw new Error(`gridnode verify did not report entry ${entry} of ${home}`)
+    throw new Error(`gridnode audit verify did not report entry ${entry} of ${home}`)
   }
   await screen.check(`Verification fails and identifies the forgery: entry ${entry} of ${home}.`)
 }

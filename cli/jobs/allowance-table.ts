@@ -8,7 +8,7 @@ import { exhaustedText, lastDay } from './allowance-text.ts'
 export function allowanceTable(context: Context, allowances: readonly AllowanceRow[]): string {
   const isShared = allowances.some(({ granted }) => granted !== undefined)
   return itemTable(context, allowances, [
-    { title: 'ALLOWANCE', shrinkTo: 9, cell: (row) => row.project ?? 'personal' },
+    { title: 'ALLOCATION', shrinkTo: 9, cell: (row) => row.project ?? 'personal' },
     { title: 'LIMIT', align: 'right', cell: limitText },
     { title: isShared ? 'SPENT HERE' : 'SPENT', align: 'right', cell: (row) => credits(row.spent) },
     { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },

@@ -1,4 +1,4 @@
-// `gridnode alter --assign`: lets other users enter the machines of a rental [ASSIGN-1].
+// `gridnode job alter --assign`: lets other users enter the machines of a rental [ASSIGN-1].
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'

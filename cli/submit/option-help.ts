@@ -89,7 +89,7 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
       value: 'N',
       help: 'priority among your jobs: 1 to 2047, highest first (default: 1024)',
     },
-    hold: { help: "hold the job until 'gridnode release'" },
+    hold: { help: "hold the job until 'gridnode job release'" },
     after: {
       value: 'LIST',
       help: 'dependencies: afterok:3f2a:41bb,afterany:77c0 (separate with ? if any one suffices)',

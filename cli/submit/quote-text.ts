@@ -185,7 +185,7 @@ export function noPlan({ document, constraints }: QuotedJob, response: QuoteResp
     return failure(
       'no_plan',
       budget < document.budget
-        ? `${least}, but only ${formatCredits(budget)} of the allowance is left`
+        ? `${least}, but only ${formatCredits(budget)} of the allocation is left`
         : `${least}, but the budget is ${formatCredits(budget)}; increase it with --budget`,
     )
   }

@@ -79,7 +79,7 @@ function requireSpace({ totalBytes, bytesFree }: { totalBytes: number; bytesFree
   throw failure(
     'spool_full',
     `the job needs an upload of ${formatBytes(totalBytes)}, but the site accepts only ` +
-      `${formatBytes(bytesFree)} from you now. Free some of its spool with 'gridnode purge', ` +
+      `${formatBytes(bytesFree)} from you now. Free some of its spool with 'gridnode job purge', ` +
       'or pass large inputs by URL. Uploads from another machine that no job uses yet may fill ' +
       'only a tenth of staging.spool_max, and count for an hour.',
   )

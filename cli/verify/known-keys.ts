@@ -84,7 +84,9 @@ async function keysOfLog(files: LogFiles, signal: AbortSignal | undefined) {
     checkpoint.origin === name &&
     verifyNote(note, { name, publicKey: fromHex(summary.logKey) ?? new Uint8Array() })
   if (!isSigned || !sameBytes(replay.head().root, checkpoint.rootHash)) {
-    throw new Error(`${files.name} does not match its checkpoint; run gridnode verify for details`)
+    throw new Error(
+      `${files.name} does not match its checkpoint; run gridnode audit verify for details`,
+    )
   }
   return { site, federation, founder, members }
 }

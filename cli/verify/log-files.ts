@@ -68,7 +68,7 @@ async function absenceOf(path: string): Promise<{ readonly absence?: string }> {
     if ((await stat(path)).isDirectory()) return {}
     return {
       absence:
-        'it is a file; expected a directory written by `gridnode ledger export DIR` (unpack ' +
+        'it is a file; expected a directory written by `gridnode billing ledger export DIR` (unpack ' +
         'it first if it is an archive)',
     }
   } catch (error) {

@@ -21,7 +21,7 @@ export function bearerOf(caller: Caller): Outcome<Bearer, ApiRefusal> {
     return ok({ viewer: caller.viewer, signer: caller.signer })
   return refused(
     'not_allowed',
-    "an unsigned request requires a token from 'gridnode token add', sent in the header " +
+    "an unsigned request requires a token from 'gridnode account token add', sent in the header " +
       "Authorization: Bearer to the site's HTTPS address",
   )
 }

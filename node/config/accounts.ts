@@ -76,7 +76,7 @@ export const accountsSchema = v.object({
     [],
   ),
   history: key(
-    "Time for which 'gridnode guests who' can name the user of an account or a scheduler job.",
+    "Time for which 'gridnode admin guests who' can name the user of an account or a scheduler job.",
     fields.seconds({ min: 86_400, max: 10 * yearSeconds }),
     '400d',
   ),

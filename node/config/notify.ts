@@ -57,7 +57,7 @@ export const notifySchema = v.object({
   backup_age: key(
     'Maximum age of the last backup before the health check warns. It also warns if a site ' +
       'with peers is older than this and has no backup. Set to "off" if the site is not backed ' +
-      "up with 'gridnode backup'.",
+      "up with 'gridnode admin backup'.",
     fields.textAs('a duration with a unit, such as "2d", or "off"', (text) =>
       text === 'off' ? text : parseDurationSeconds(text) || undefined,
     ),

@@ -23,7 +23,7 @@ export interface ConfigKey extends KeyNotes {
   readonly byDefault: string | undefined
   /** Schedulers that support this key; absent if all do. */
   readonly kinds?: readonly SchedulerKind[]
-  /** Whether `gridnode reload` applies a change without a restart. */
+  /** Whether `gridnode admin reload` applies a change without a restart. */
   readonly live: boolean
 }
 
@@ -89,9 +89,9 @@ function keyOf(section: string, name: string, schema: v.GenericSchema): ConfigKe
 export function reloadText(keys: readonly ConfigKey[]): string {
   const live = keys.filter((key) => key.live).map(({ name }) => name)
   if (live.length === 0) return 'Changes take effect after a restart.'
-  if (live.length === keys.length) return "Changes take effect on 'gridnode reload'."
+  if (live.length === keys.length) return "Changes take effect on 'gridnode admin reload'."
   const names = live.join(' and ')
-  return `Changes to ${names} take effect on 'gridnode reload', others after a restart.`
+  return `Changes to ${names} take effect on 'gridnode admin reload', others after a restart.`
 }
 
 /** Formats all keys by section for a terminal. */

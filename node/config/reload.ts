@@ -1,4 +1,4 @@
-// Implements `gridnode reload`, which rereads the config of a running daemon. An invalid config is
+// Implements `gridnode admin reload`, which rereads the config of a running daemon. An invalid config is
 // reported and changes nothing. Otherwise reloadable keys are applied, and keys that require a
 // restart are listed.
 

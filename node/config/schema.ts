@@ -280,7 +280,7 @@ export const sections = {
       'off',
     ),
     retention: key(
-      "Minimum age of the entries that 'gridnode ledger prune' may remove.",
+      "Minimum age of the entries that 'gridnode billing ledger prune' may remove.",
       fields.seconds({ min: 0, max: 100 * yearSeconds }),
       '3650d',
     ),
@@ -315,7 +315,7 @@ export const sections = {
     'Attributes that this site advertises, for use in requirements such as arch == "x86_64". ' +
       'Expressions recognize os, os_version, arch, cpu_model, interconnect and software_NAME. ' +
       'Set sandbox and connectivity_out if the scheduler isolates tasks in ways that the daemon ' +
-      "cannot detect. 'gridnode offers SITE' lists all attributes.",
+      "cannot detect. 'gridnode sites SITE' lists all attributes.",
     fields.tableOf(
       'attributes',
       {

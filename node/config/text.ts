@@ -61,7 +61,7 @@ export function configText(initial: InitialConfig, machine: Machine): string {
 }
 
 const head = `# ${configFileName}: the configuration of one site. It is read when the daemon starts and
-# on 'gridnode reload'.
+# on 'gridnode admin reload'.
 #
 # Lines that start with # are comments. A commented-out key shows its default, or an example if it
 # has no default. 'gridnode help config' lists all keys with their valid ranges.

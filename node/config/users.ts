@@ -20,23 +20,23 @@ const memberPattern = /^([A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?|%(?! )[^\p{Cc
 
 const allowance = {
   gets: optionalKey(
-    'Allowance per period, such as "100 cr a month"; the period may also be "a quarter" or "a ' +
+    'Allocation per period, such as "100 cr a month"; the period may also be "a quarter" or "a ' +
       'year". Jobs that run at this site are free, unless `people.own_work` is set.',
     fields.textAs('an amount and a period, such as "100 cr a month"', parseAllowanceAmount),
     { otherwise: 'no limit', example: '"100 cr a month"' },
   ),
   beyond: key(
-    'Action to take when the allowance is exhausted. "stop": jobs wait for the next period. ' +
+    'Action to take when the allocation is exhausted. "stop": jobs wait for the next period. ' +
       '"slow": jobs get the lowest priority and may spend up to `over` more. "warn": jobs ' +
       'continue.',
     fields.word('stop', 'slow', 'warn'),
     'stop',
   ),
   over: optionalKey(
-    'Amount by which the allowance may be exceeded with beyond = "slow".',
+    'Amount by which the allocation may be exceeded with beyond = "slow".',
     fields.credits(microcreditsMax),
     {
-      otherwise: 'one tenth of the allowance',
+      otherwise: 'one tenth of the allocation',
       example: '"10 cr"',
     },
   ),
@@ -45,7 +45,7 @@ const allowance = {
 const ownWork = key(
   "Fraction of this site's prices, excluding the load factor, that its own users pay for jobs " +
     'run here: 0 is free, 1 is the guest price. The charge counts against budgets and ' +
-    'allowances, but creates no debt between sites.',
+    'allocations, but creates no debt between sites.',
   fields.permille({ min: 0, max: 1_000 }),
   0,
 )
@@ -54,7 +54,7 @@ export const userSchema = v.strictObject(allowance)
 export const projectSchema = v.strictObject({
   of: optionalKey(
     "Authority that owns the project. It defines the project's members and grants this site " +
-      'slices of the allowance.',
+      'slices of the allocation.',
     fields.siteName(),
     { otherwise: 'this site', example: '"council.example"' },
   ),
@@ -82,7 +82,7 @@ export const projectSchema = v.strictObject({
 export const usersSections = {
   people: v.object({ ...allowance, own_work: ownWork }),
   person: requiredKey(
-    'Allowances of individual users, each defined in a [person.NAME] section. They override ' +
+    'Allocations of individual users, each defined in a [person.NAME] section. They override ' +
       '[people].',
     fields.tableOf(
       'users',

@@ -134,7 +134,7 @@ function allocationsBy(view: View<CoreTables>, here: SiteName): Map<SiteName, Al
 }
 
 /**
- * Returns the totals that `gridnode report` shows at this site. Users beyond the limit are summed
+ * Returns the totals that `gridnode billing report` shows at this site. Users beyond the limit are summed
  * as `*`.
  */
 function monthsOf(

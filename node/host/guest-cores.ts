@@ -391,7 +391,7 @@ class GuestCores {
   }
 }
 
-/** The first part uses the tranche's tag, which administrators see in `gridnode guests`. */
+/** The first part uses the tranche's tag, which administrators see in `gridnode admin guests`. */
 function partTag(tag: string, number: number): string {
   return number === 0 ? tag : sha256Hex('gridnode/v1/part\n', `${tag} ${number}`).slice(0, 16)
 }

@@ -169,7 +169,7 @@ async function textFile(
   throw new Failure(
     'too-large',
     `${path} exceeds the ${textBytesMax / 2 ** 20} MiB that a daemon serves; ask the site for an ` +
-      'export (gridnode ledger export), and check it with gridnode verify',
+      'export (gridnode billing ledger export), and check it with gridnode audit verify',
   )
 }
 

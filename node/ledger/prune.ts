@@ -106,7 +106,7 @@ async function snapshotAbove(
     if (issued && path && (await stateOfFile(path)) === issued.state) return size
   }
   throw problem(
-    `there is no snapshot at or above entry ${below}; create one with: gridnode ledger snapshot`,
+    `there is no snapshot at or above entry ${below}; create one with: gridnode billing ledger snapshot`,
   )
 }
 
@@ -134,7 +134,7 @@ function mirrorPaths(directories: readonly string[]): string[] {
   if (paths.size >= mirrorsMin) return [...paths]
   throw problem(
     `expected ${mirrorsMin} mirrors in different directories, got ${paths.size}; create them ` +
-      'with: gridnode ledger export DIR',
+      'with: gridnode billing ledger export DIR',
   )
 }
 

@@ -44,7 +44,7 @@ export function readExport(view: Draft<CoreTables>, self: SiteName, directory: s
   const site = origin.split('/')[0] as SiteName
   const entries = readEntries(directory, size, invalid)
   if (!sameBytes(root(entries.frontier), rootHash)) {
-    throw invalid('its entries do not match its checkpoint; run gridnode verify on it')
+    throw invalid('its entries do not match its checkpoint; run gridnode audit verify on it')
   }
   const taken =
     site === self

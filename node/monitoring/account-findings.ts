@@ -47,7 +47,7 @@ export function checkStrayJobs({ strayJobs = [] }: HealthFacts): Found | undefin
     text:
       `${user === '' ? 'an unknown user' : `${user}@${home}`} submitted scheduler job ${localId} ` +
       `as ${account}, bypassing the daemon; it ${outcome[state]}`,
-    todo: 'gridnode guests',
+    todo: 'gridnode admin guests',
     count: strayJobs.length,
     sinceEpochMs: strayJobs[0]!.epochMs,
   }

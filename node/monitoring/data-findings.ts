@@ -12,7 +12,7 @@ export function checkData({ tables }: HealthFacts): Found | undefined {
   if (problems.length === 0) return undefined
   return {
     text: problems.slice(0, 3).join('; '),
-    todo: 'provide the path or program, or fix gridnode.toml; then run: gridnode reload',
+    todo: 'provide the path or program, or fix gridnode.toml; then run: gridnode admin reload',
     count: problems.length,
   }
 }
@@ -21,5 +21,9 @@ export function checkData({ tables }: HealthFacts): Found | undefined {
 export function checkImages({ tables }: HealthFacts): Found | undefined {
   const text = get(tables, 'capacity', 'own')?.data?.imageNote
   if (text === undefined) return undefined
-  return { text, todo: 'fix that or set data.images = "none", then run: gridnode reload', count: 1 }
+  return {
+    text,
+    todo: 'fix that or set data.images = "none", then run: gridnode admin reload',
+    count: 1,
+  }
 }

@@ -30,6 +30,6 @@ export function checkSpool({
   const part = Math.floor((100 * bytes) / bytesMax)
   return {
     text: `inputs and results use ${part}% of staging.spool_max (${formatBytes(bytesMax)})`,
-    todo: "raise staging.spool_max, lower staging.keep_results, or run 'gridnode purge'",
+    todo: "raise staging.spool_max, lower staging.keep_results, or run 'gridnode job purge'",
   }
 }

@@ -76,7 +76,7 @@ const checks: Readonly<Checks> = {
     return (
       held && {
         text: alarmText(held.peer, held.detail),
-        todo: 'gridnode ledger recover',
+        todo: 'gridnode billing ledger recover',
         sinceEpochMs: held.epochMs,
       }
     )
@@ -109,7 +109,7 @@ const checks: Readonly<Checks> = {
     if (!found) return undefined
     return {
       text: `the site accepts no work: ${found.reason}`,
-      todo: 'fix the error that the scheduler reports, then run: gridnode reload',
+      todo: 'fix the error that the scheduler reports, then run: gridnode admin reload',
       sinceEpochMs: found.sinceEpochMs,
     }
   },
@@ -145,7 +145,7 @@ const checks: Readonly<Checks> = {
       ? undefined
       : {
           text: `the daemon cannot reload or restart with its config file: ${configError}`,
-          todo: 'fix gridnode.toml, then run: gridnode reload',
+          todo: 'fix gridnode.toml, then run: gridnode admin reload',
         }
   },
 
@@ -181,7 +181,7 @@ const checks: Readonly<Checks> = {
     }
     return {
       text: `none of the ${peers.length} other sites is reachable`,
-      todo: 'gridnode peers --addresses',
+      todo: 'gridnode sites peers --addresses',
     }
   },
 
@@ -206,7 +206,7 @@ const checks: Readonly<Checks> = {
         text:
           `${first.site} is down: no connection for ${formatElapsed(first.downMs)}` +
           andMore(down.length),
-        todo: 'gridnode peers --addresses',
+        todo: 'gridnode sites peers --addresses',
         count: down.length,
         sinceEpochMs: Math.round(now - first.downMs),
       }
@@ -260,7 +260,7 @@ const checks: Readonly<Checks> = {
         text:
           `${due.length === 1 ? 'a claim or payment is' : `${due.length} claims or payments are`} ` +
           `past due and awaiting action by this site, first with ${first.site}: ${first.detail}`,
-        todo: 'gridnode ledger open',
+        todo: 'gridnode billing ledger open',
         count: due.length,
         sinceEpochMs: first.dueEpochMs ?? first.sinceEpochMs,
       }
@@ -279,7 +279,7 @@ const checks: Readonly<Checks> = {
       text:
         `${who} ${formatCredits(first.microcredits)}, overdue since ` +
         `${formatTime(first.dueEpochMs).slice(0, 10)}${andMore(debts.length)}`,
-      todo: `gridnode balance ${first.site}`,
+      todo: `gridnode billing balance ${first.site}`,
       count: debts.length,
       sinceEpochMs: first.dueEpochMs,
     }
@@ -293,7 +293,7 @@ const checks: Readonly<Checks> = {
     const { reason, text } = first.problem!
     return {
       text: `${first.site}: ${text}${andMore(troubled.length)}`,
-      todo: reason === 'claim' ? claimCommand : 'gridnode peers',
+      todo: reason === 'claim' ? claimCommand : 'gridnode sites peers',
       count: troubled.length,
     }
   },
@@ -307,7 +307,7 @@ const checks: Readonly<Checks> = {
     if (here >= quorum || now - startedEpochMs < 2 * minuteMs) return undefined
     return {
       text: `${here} of ${witnesses.length} witnesses are reachable, but allocations require ${quorum}`,
-      todo: 'gridnode federation',
+      todo: 'gridnode sites federation',
       count: quorum - here,
     }
   },
@@ -330,7 +330,7 @@ const checks: Readonly<Checks> = {
           `results for ${first.home} have been undelivered for ` +
           `${formatElapsed(now - first.endedEpochMs)} and are deleted after ` +
           `${formatElapsed(self.keepResultsSeconds * 1000)}${andMore(waiting.length)}`,
-        todo: 'gridnode peers --addresses',
+        todo: 'gridnode sites peers --addresses',
         count: waiting.length,
         sinceEpochMs: first.endedEpochMs,
       }
@@ -351,7 +351,7 @@ const checks: Readonly<Checks> = {
               ? 'no backup of this site is recorded'
               : `the last backup is ${formatElapsed(now - lastEpochMs)} old`
           }; notify.backup_age is ${formatDuration(ageSecondsMax)}`,
-          todo: 'gridnode backup DIR',
+          todo: 'gridnode admin backup DIR',
           sinceEpochMs: dueEpochMs,
         }
   },
@@ -375,14 +375,14 @@ const checks: Readonly<Checks> = {
       const downtime = until === undefined ? '' : ` (downtime announced until ${timeText(until)})`
       return {
         text: `the site accepts no new work${why}${downtime}`,
-        todo: 'gridnode undrain',
+        todo: 'gridnode admin undrain',
         sinceEpochMs: found.sinceEpochMs,
       }
     }
     return self.draining
       ? {
           text: 'the site accepts no new work: scheduler.draining is true',
-          todo: 'remove it from gridnode.toml, then run: gridnode reload',
+          todo: 'remove it from gridnode.toml, then run: gridnode admin reload',
         }
       : undefined
   },
@@ -424,7 +424,7 @@ function checkEvidence({ tables, self }: CheckInput, isOwn: boolean): Found | un
         ? `there is evidence that this site contradicted itself: ${first.what}`
         : `there is evidence that ${first.accused} misbehaved: ` +
           `${first.what}${andMore(unresolved.length)}`,
-      todo: `gridnode evidence ${first.accused}`,
+      todo: `gridnode audit evidence ${first.accused}`,
       count: unresolved.length,
       sinceEpochMs: first.epochMs,
     }
@@ -461,14 +461,14 @@ function checkCredit(input: CheckInput, direction: 'received' | 'given'): Found 
         text:
           `the credit limit of ${first.site} at this site is ${part}${andMore(near.length)}; ` +
           'at the limit its jobs are refused until it pays or the limit is raised',
-        todo: `gridnode ledger credit ${first.site} AMOUNT`,
+        todo: `gridnode billing ledger credit ${first.site} AMOUNT`,
         count: near.length,
       }
     : {
         text:
           `this site's credit limit at ${first.site} is ${part}${andMore(near.length)}; at the ` +
           'limit no jobs are placed there',
-        todo: `gridnode balance ${first.site}`,
+        todo: `gridnode billing balance ${first.site}`,
         count: near.length,
       }
 }

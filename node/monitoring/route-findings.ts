@@ -24,7 +24,7 @@ export function checkRoutes(
   const others = found.length > 1 ? ` (+${found.length - 1})` : ''
   return {
     text: `no route to ${first.site}${others}: ${first.why.text}`,
-    todo: 'gridnode peers --addresses',
+    todo: 'gridnode sites peers --addresses',
     count: found.length,
     sinceEpochMs: Math.round(facts.now - first.downMs),
   }

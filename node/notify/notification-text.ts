@@ -194,7 +194,7 @@ function subjectOf(notice: AnyNotice): string {
     return notice.isOver ? `resolved: ${check}` : `${severity}: ${check}`
   }
   const { name, job, done, total, allowance } = notice
-  if (allowance) return `the allowance of ${printable(allowance.name)} is nearly exhausted`
+  if (allowance) return `the allocation of ${printable(allowance.name)} is nearly exhausted`
   const what = eventOf(notice)[0]
   return `${printable(name)} ${job.slice(0, 4)}: ${what}, ${done} of ${total} tasks done`
 }
@@ -206,7 +206,7 @@ function sentence(notice: JobNotice): string {
   if (notice.allowance) {
     const { name, until, spent: used, gets } = notice.allowance
     return (
-      `${printable(name)} has spent ${formatCredits(used)} of an allowance of ` +
+      `${printable(name)} has spent ${formatCredits(used)} of an allocation of ` +
       `${formatCredits(gets)} for the period ending ${until}. This job: ${tasks}; ${cost}.`
     )
   }

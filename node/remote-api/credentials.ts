@@ -123,7 +123,7 @@ function byToken(
   if (!found.ok) return found
   const viewer = found.value
   // The daemon never signs with the key of a login.
-  if (!viewer.token) return refused('no_login', 'expected a token from gridnode token add')
+  if (!viewer.token) return refused('no_login', 'expected a token from gridnode account token add')
   return ok({ via: 'remote', viewer, signer: { name: userSignerName(viewer.user), key } })
 }
 

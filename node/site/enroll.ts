@@ -265,7 +265,7 @@ function readToken({ token: text, via }: JoinOptions): JoinToken {
     throw new Problem(
       'token',
       `the token expired at ${isoTime(token.value.expires)}; ask ` +
-        `${token.value.sponsor} for a new one (gridnode invite)`,
+        `${token.value.sponsor} for a new one (gridnode admin invite)`,
     )
   }
   return token.value

@@ -134,7 +134,7 @@ export function readNamedKeys(
       'key',
       `the ledger lists the ${use} key ${named[use].slice(0, 16)}…, but ${paths.join(', ')} ` +
         `${paths.length === 1 ? 'does not match' : 'do not match'}; restore keys/ from the ` +
-        'latest backup, or start a new epoch: gridnode ledger recover',
+        'latest backup, or start a new epoch: gridnode billing ledger recover',
     )
   }
   return {

@@ -77,7 +77,7 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
       throw new Problem(
         'config',
         `no database found in ${database}; restore the latest backup there, or start from an ` +
-          'exported ledger of this site or a peer: gridnode ledger recover --from DIR',
+          'exported ledger of this site or a peer: gridnode billing ledger recover --from DIR',
       )
     }
     // The export is read first, so that a failure leaves no database behind.
@@ -262,7 +262,7 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
     throw new Problem(
       'config',
       `this site is in quarantine: ${quarantine.detail}; a new epoch also replaces the keys: ` +
-        'gridnode ledger recover',
+        'gridnode billing ledger recover',
     )
   }
   const { site, epoch } = openHead(view)
@@ -287,7 +287,7 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
       throw new Problem(
         'config',
         'this site has issued statements to more sites than a key rotation can list; a new ' +
-          'epoch also replaces the keys: gridnode ledger recover',
+          'epoch also replaces the keys: gridnode billing ledger recover',
       )
     }
     const { note } = unwrap(sealed)

@@ -119,7 +119,7 @@ async function requireBackup(backup: string, directory: string): Promise<string>
     throw new Problem(
       'config',
       `${backup} is the data directory itself. To start a new epoch with its current database, ` +
-        'run gridnode ledger recover',
+        'run gridnode billing ledger recover',
     )
   }
   const token = readLeader(backup)
@@ -189,7 +189,7 @@ async function requireOlder(directory: string, held: HeldSite, backup: LedgerHea
     'exists',
     `the database in ${directory} (${position(head)}) is not older than ` +
       `the backup (${position(backup)}); nothing was changed. Start the site. If it reports ` +
-      'QUARANTINE, run gridnode ledger recover. To discard that database, add --replace',
+      'QUARANTINE, run gridnode billing ledger recover. To discard that database, add --replace',
   )
 }
 

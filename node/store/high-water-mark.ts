@@ -114,7 +114,7 @@ export async function checkMark(
       `${what}. The database was restored from a backup or has lost writes. Continuing would ` +
         'contradict what peers have seen, so the ledger stays closed. Keep an unmodified copy of ' +
         'the directory. Restore the newest copy of db/ if it is available; otherwise start a new ' +
-        'epoch from the remaining data: gridnode ledger recover',
+        'epoch from the remaining data: gridnode billing ledger recover',
     )
   const shown =
     `the high-water mark ${path} records that ${mark.size} entries of ${mark.origin} were ` +

@@ -133,7 +133,7 @@ function requireCommits(directory: string, found: number, counted: number): void
       `${found}. It was restored from a backup or has lost writes. Continuing would contradict ` +
       'what peers have seen, so it stays closed. Keep an unmodified copy of the directory. ' +
       'Restore the newest copy of db/ if it is available; otherwise start a new epoch from the ' +
-      'remaining data: gridnode ledger recover',
+      'remaining data: gridnode billing ledger recover',
   )
 }
 

@@ -81,7 +81,7 @@ export function withNearlySpent(
 
 /**
  * [SLICE-4] Returns this month's totals for a project funded by another site. Slices do not end on
- * month boundaries, so `spent` comes from the sums that `gridnode report` shows.
+ * month boundaries, so `spent` comes from the sums that `gridnode billing report` shows.
  */
 function slicesRow(
   { self, view, now }: AccountingContext,

@@ -150,7 +150,7 @@ function checkBrowser(viewer: Viewer, { user, action }: KeyRequest): ApiRefused 
     ? undefined
     : refused(
         'not_allowed',
-        'a token created in a browser is valid for at most 30 days; use gridnode token',
+        'a token created in a browser is valid for at most 30 days; use gridnode account token',
       )
 }
 
@@ -324,7 +324,7 @@ async function alterToken(
 }
 
 function noToken(user: string, name: string): ApiRefused {
-  return refused('not_found', `${user} has no token named ${name}; run gridnode token`)
+  return refused('not_found', `${user} has no token named ${name}; run gridnode account token`)
 }
 
 function onlyReads(name: string): ApiRefused {

@@ -127,6 +127,6 @@ export function entryVouches(
     'not_owner',
     `job ${job} was submitted with key ${owner.slice(0, 8)}${about ? ` (${about})` : ''}, which ` +
       'has not vouched for this key; only that key, and the logins and tokens connected with it, ' +
-      `can enter this task; use 'gridnode peek' or 'gridnode logs' to inspect it`,
+      `can enter this task; use 'gridnode job peek' or 'gridnode logs' to inspect it`,
   )
 }

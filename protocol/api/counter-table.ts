@@ -79,7 +79,7 @@ export const counterGroups: readonly CounterGroup[] = [
     counters: {
       report_foreign_task: 'reports of tasks that are not part of their contract',
       ack_malformed: 'malformed acknowledgments of reports',
-      claims_beyond_reports: "claims that exceed the reported usage; run 'gridnode peers'",
+      claims_beyond_reports: "claims that exceed the reported usage; run 'gridnode sites peers'",
       interim_claims: 'interim claims, issued for running tasks',
       interim_accepted: 'interim claims accepted by this site',
       interim_claims_waiting: 'interim claims deferred because too many await acceptance',

@@ -65,7 +65,7 @@ export interface OpenRow {
   readonly pastDue: boolean
   readonly detail: string
   readonly payment?: { readonly debtor: string; readonly reference: string }
-  /** Suggested actions, each as the arguments of a `gridnode ledger` command. */
+  /** Suggested actions, each as the arguments of a `gridnode billing ledger` command. */
   readonly todo: readonly string[]
 }
 

@@ -38,7 +38,7 @@ export function schedulingFacts(
     parts ? pointsText(scheduling) : 'in order of submission',
     ...(isUrgent ? ['urgent, so it precedes all jobs that are not'] : []),
     ...(urgentEpochMs === undefined ? [] : [`urgent from ${clockText(urgentEpochMs)}`]),
-    ...(scheduling.isOverAllowance ? ['served last, because its allowance is exhausted'] : []),
+    ...(scheduling.isOverAllowance ? ['served last, because its allocation is exhausted'] : []),
   ]
   return [
     ['position', `${grouped(position)} of ${jobs}`],

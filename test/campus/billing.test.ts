@@ -33,18 +33,18 @@ t(
     const [home, host] = [campus.site('embedded'), campus.site('slurm')]
     const [ada, admin, hostAdmin] = [home.user('ada'), home.user('gridnode'), host.user('gridnode')]
     const submit = 'gridnode submit -w --place remote -t 1m -- true'
-    await eventually(async () => /slurm\.example/.test(await ada.run('gridnode offers')))
+    await eventually(async () => /slurm\.example/.test(await ada.run('gridnode sites')))
     const refused = await ada.attempt(submit)
     assert.match(refused.err, 'needs up to 2.00 cr for one task; ada is allowed 1.00 cr per month')
-    await admin.run('gridnode topup 4 --user ada --reason thesis')
+    await admin.run('gridnode billing topup 4 --user ada --reason thesis')
     await ada.run(submit)
     assert.match(await host.user('root').run('squeue -h -t all -o %a'), 'grid_embedded.example')
 
     const report = async () =>
-      JSON.parse(await admin.run('gridnode report --by month --json')) as ReportResponse
+      JSON.parse(await admin.run('gridnode billing report --by month --json')) as ReportResponse
     await eventually(async () => (await report()).total.amount === '2000000')
     const month = (await report()).rows.find(({ amount }) => amount !== '0')!.of[0]!
-    const invoice = () => hostAdmin.run(`gridnode invoice ${home.name} -p ${month}`)
+    const invoice = () => hostAdmin.run(`gridnode billing invoice ${home.name} -p ${month}`)
     await eventually(async () => (await invoice()).includes('0.50 EUR (2.000000 cr at 0.25 EUR)'))
     assert.match(await invoice(), /To +embedded\.example\n +Institute of Embedding\n/)
     const [{ job }] = JSON.parse(await ada.run('gridnode status --all --json')) as [JobSummary]
@@ -54,9 +54,12 @@ t(
       ),
     )
 
-    assert.ok((await ada.attempt(`gridnode refund ${job} --reason mine`)).code !== 0)
-    await admin.run(`gridnode refund ${job} 0.5 --reason slow`)
-    assert.match(await admin.run(`gridnode refund ${job} --reason broken`), 'refunded 1.50 cr')
+    assert.ok((await ada.attempt(`gridnode billing refund ${job} --reason mine`)).code !== 0)
+    await admin.run(`gridnode billing refund ${job} 0.5 --reason slow`)
+    assert.match(
+      await admin.run(`gridnode billing refund ${job} --reason broken`),
+      'refunded 1.50 cr',
+    )
     assert.match(await ada.run(`gridnode status ${job}`), /refund +2\.00 cr/)
     const { allowances } = JSON.parse(await ada.run('gridnode account --json')) as {
       allowances: { left: string }[]

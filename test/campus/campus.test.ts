@@ -78,7 +78,7 @@ t('env and bwrap reject options that RHEL 8 lacks, and accept the others', async
 t("an ordinary user cannot read the site's keys or drain the site", async () => {
   const ada = campus.site('embedded').user('ada')
   assert.match((await ada.attempt('ls /srv/gridnode/keys')).err, /Permission denied/)
-  assert.ok((await ada.attempt('gridnode drain')).code !== 0)
+  assert.ok((await ada.attempt('gridnode admin drain')).code !== 0)
 })
 
 t(
@@ -119,7 +119,9 @@ t(
     // Only the home's lease applies.
     await home
       .user('gridnode')
-      .run(`sed -i '/^\\[market\\]/a lease = "10s"' $GRIDNODE_DIR/gridnode.toml && gridnode reload`)
+      .run(
+        `sed -i '/^\\[market\\]/a lease = "10s"' $GRIDNODE_DIR/gridnode.toml && gridnode admin reload`,
+      )
     const script = 'echo $SLURM_JOB_ID; until [ -e /shared/gate ]; do sleep 0.2; done'
     const job = (
       await ada.run(`gridnode submit -q --sites ${host.name} -- sh -c '${script}'`)

@@ -61,9 +61,9 @@ t.before(async (ctx) => {
   host.user('root').write('/db/genomes/hg38/hg38.idx', 'index of hg38\n')
   const dataset = '\n[dataset.genomes]\npath = "/db/genomes"\nversion = "2026.09"\n'
   appendFileSync(host.user('gridnode').path('/srv/gridnode/gridnode.toml'), dataset)
-  await host.user('gridnode').run('gridnode reload')
+  await host.user('gridnode').run('gridnode admin reload')
   const ada = campus.site('embedded').user('ada')
-  await eventually(async () => (await ada.run('gridnode offers slurm.example')).includes('genomes'))
+  await eventually(async () => (await ada.run('gridnode sites slurm.example')).includes('genomes'))
   ada.write('work/align.sh', script)
 })
 

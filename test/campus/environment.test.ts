@@ -140,7 +140,7 @@ t(
     }
     for (const id of ['slurm', 'sge'] as const) {
       assert.equal(await matches(id, 'base2019'), false)
-      await campus.site(id).user('gridnode').run('gridnode reload')
+      await campus.site(id).user('gridnode').run('gridnode admin reload')
     }
     await eventually(
       async () => (await matches('slurm', 'intel fftw')) && matches('sge', 'base2019'),

@@ -117,7 +117,7 @@ with drmaa.Session() as session:
       'sbatch -J poor -t 60 --wrap true',
     slurm,
   )
-  const [, fix] = /raise the budget \((gridnode alter \w+ --budget \d+)\)/.exec(poor.err) ?? []
+  const [, fix] = /raise the budget \((gridnode job alter \w+ --budget \d+)\)/.exec(poor.err) ?? []
   await eventually(
     async () =>
       (await ada().run('squeue -h -n poor -o %r', slurm)) === 'AssocMaxBillingMinutesPerJob\n',
@@ -134,7 +134,7 @@ t('the Slurm commands show projects, GPUs, eligible times and expected starts', 
     .user('gridnode')
     .run(
       `printf '[project.Climate]\\npeople = ["ada"]\\n' \\
-    >>/srv/gridnode/gridnode.toml; gridnode reload`,
+    >>/srv/gridnode/gridnode.toml; gridnode admin reload`,
     )
   assert.equal(await ada().run('sshare -U -nP -o Account,User', slurm), 'climate|ada\n')
   assert.equal(

@@ -63,20 +63,20 @@ t(
     const work = project('large')
     const admin = campus.site('slurm').user('gridnode')
     const configure = (edit: string) =>
-      admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode reload`)
+      admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode admin reload`)
     await configure('/^\\[network\\]/a bandwidth = "16MiB"')
     await work.run(`head -c 20M /dev/urandom >in
     gridnode submit --sites sge.example --in in --out out --fetch got -- sh -c 'tr a b <in >out'
     tr a b <in | cmp - got/out`)
     await configure('/^bandwidth/d')
-    const peers = JSON.parse(await work.run('gridnode peers --json')) as PeerRow[]
+    const peers = JSON.parse(await work.run('gridnode sites peers --json')) as PeerRow[]
     const { sent, received } = peers.find(({ site }) => site === 'sge.example')!
     for (const transfer of [sent, received]) {
       assert.equal(transfer?.transport, 'striped')
       assert.ok(transfer!.bytesPerSecond < 18 * 2 ** 20, `${transfer!.bytesPerSecond} bytes/s`)
     }
     assert.match(
-      await work.run('gridnode peers'),
+      await work.run('gridnode sites peers'),
       /sge.example: last sent at .*iB\/s, striped over/,
     )
   },
@@ -147,7 +147,7 @@ for (const host of ['embedded', 'sge'] as const) {
     `oversized results fail the task without a retry; the error gives size and limit: ${host}`,
     async () => {
       const work = project(`large-${host}`)
-      assert.match(await work.run(`gridnode offers ${host}.example`), /results +at most 100 MiB/)
+      assert.match(await work.run(`gridnode sites ${host}.example`), /results +at most 100 MiB/)
       const { code, out, err } = await work.attempt(`gridnode submit --sites ${host}.example -q \\
       --out '*.dat' --fetch got -- sh -c 'echo hello; echo 1 >small.dat; truncate -s 11G big.dat'`)
       assert.equal(code, 1)
@@ -284,7 +284,9 @@ t(
       id=$(sbatch --parsable -H -t 1 -o out --wrap '${script}'); echo $id >id
       until [ ! -e ~/.local/state/gridnode/batch/late/$(printf %012x $id) ]; do sleep 0.1; done`)
       const release =
-        host === 'sge' ? 'scontrol release $(cat id)' : 'gridnode release $(printf %012x $(cat id))'
+        host === 'sge'
+          ? 'scontrol release $(cat id)'
+          : 'gridnode job release $(printf %012x $(cat id))'
       await work.run(`echo released >late; ${release}`)
       await eventually(async () => (await work.run('squeue -h')) === '')
       assert.equal(work.read('out'), '0007\nunlimited\n777\nreleased\n')

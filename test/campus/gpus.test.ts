@@ -27,7 +27,7 @@ t.before(async (ctx) => {
 
 t('a job runs on the requested GPU model at a Slurm site that has several', async () => {
   const ada = campus.site('sge').user('ada')
-  assert.match(await ada.run('gridnode offers slurm.example'), /GPUs +3 free of 3: a100, v100\n/)
+  assert.match(await ada.run('gridnode sites slurm.example'), /GPUs +3 free of 3: a100, v100\n/)
   ada.write('work/job.sh', '#!/bin/sh\nhostname\n')
   for (const [model, node] of [
     ['V100', 'n2'],
@@ -46,7 +46,7 @@ t('Grid Engine offers the GPUs that local users leave idle, and runs a job on th
   const ada = campus.site('slurm').user('ada')
   await eventually(
     async () => {
-      const offer = await ada.run('gridnode offers sge.example')
+      const offer = await ada.run('gridnode sites sge.example')
       const isShown = /GPUs +2 free of 4\n/.test(offer)
       assert.ok(
         isShown,

@@ -23,7 +23,7 @@ async function startSleeper(user: User, host: SiteId): Promise<{ job: string; pa
   const script = 'umask 077; echo private >secret; echo "at $PWD" >where; exec sleep 280'
   const job = /[0-9a-f]{12}/.exec(await user.run(`${submit(host)} -- sh -c '${script}'`))![0]
   const path = await eventually(
-    async () => /^at (.*)$/m.exec((await user.attempt(`gridnode peek ${job} where`)).out)?.[1],
+    async () => /^at (.*)$/m.exec((await user.attempt(`gridnode job peek ${job} where`)).out)?.[1],
   )
   return { job, path }
 }
@@ -37,7 +37,7 @@ for (const [host, home] of [
     const site = campus.site(host)
     const admin = site.user('gridnode')
     await site.user('root').run(`install -d -o ${admin.name} -m 755 /backup`)
-    await admin.run('gridnode backup /backup/today && cp -a /backup/today /backup/copy.d')
+    await admin.run('gridnode admin backup /backup/today && cp -a /backup/today /backup/copy.d')
     const [ada, bob] = [campus.site(home).user('ada'), site.user('bob')]
     const other = await startSleeper(bob, host)
     const paths = [
@@ -70,12 +70,12 @@ for (const [host, home] of [
     assert.equal(await got('copy'), 'data\n')
     assert.equal(await got('link'), '')
 
-    assert.equal(await bob.run(`gridnode exec ${other.job} -- cat secret`), 'private\n')
-    assert.equal(await bob.run(`gridnode peek ${other.job} secret`), 'private\n')
+    assert.equal(await bob.run(`gridnode job exec ${other.job} -- cat secret`), 'private\n')
+    assert.equal(await bob.run(`gridnode job peek ${other.job} secret`), 'private\n')
     const sleeps = async (): Promise<boolean> =>
       (await site.user('root').attempt('pgrep -fx "sleep 279"')).code === 0
     const client = await bob.run(
-      `gridnode exec ${other.job} -- sleep 279 </dev/null >/dev/null 2>&1 & echo $!`,
+      `gridnode job exec ${other.job} -- sleep 279 </dev/null >/dev/null 2>&1 & echo $!`,
     )
     await eventually(sleeps, { what: 'the process starts' })
     await bob.run(`kill ${client}`)
@@ -111,7 +111,7 @@ for (const [host, home] of [
 
 async function reconfigure(id: SiteId, edit: string): Promise<void> {
   const admin = campus.site(id).user('gridnode')
-  await admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode reload`)
+  await admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode admin reload`)
 }
 
 /** Runs a script as a job and returns the job's id and output. */
@@ -146,22 +146,25 @@ for (const [host, home, stray, list] of [
       )
       const owner = `ada@${home}.example`
       const row = new RegExp(`^${id} +${account} +${owner} `, 'm')
-      assert.match(await admin.run('gridnode guests'), row)
-      assert.match(await admin.run(`gridnode guests who ${id}`), row)
+      assert.match(await admin.run('gridnode admin guests'), row)
+      assert.match(await admin.run(`gridnode admin guests who ${id}`), row)
       const finding = `${owner} submitted scheduler job ${id} as ${account}`
       await eventually(async () => (await admin.attempt('gridnode health')).out.includes(finding))
 
       const { jobs } = JSON.parse(
-        await admin.run(`gridnode guests who ${owner} --json`),
+        await admin.run(`gridnode admin guests who ${owner} --json`),
       ) as AccountHistory
       const own = jobs.find((one) => one.job?.startsWith(job))!
-      assert.match(await admin.run(`gridnode guests who ${own.localId}_0`), `${account}  ${owner}`)
-      assert.match(await admin.run('gridnode guests who ada'), 'or USER@SITE')
+      assert.match(
+        await admin.run(`gridnode admin guests who ${own.localId}_0`),
+        `${account}  ${owner}`,
+      )
+      assert.match(await admin.run('gridnode admin guests who ada'), 'or USER@SITE')
       // The guest's earlier jobs had the same account.
       assert.equal([...new Set(jobs.map((one) => one.account))], [account])
       assert.match(site.log(), new RegExp(`submitted a scheduler job.*${account}.*ada.*${job}`))
       assert.match(site.log(), new RegExp(`did not submit.*${id}.*${account}.*ada`))
-      const denied = await site.user('bob').attempt(`gridnode guests who ${id}`)
+      const denied = await site.user('bob').attempt(`gridnode admin guests who ${id}`)
       assert.equal([denied.code === 0, denied.out], [false, ''])
     },
   )
@@ -214,7 +217,7 @@ t(
       "touch /tmp/of-$name; setsid sleep 600 </dev/null >/dev/null 2>&1 &"
   done`)
     await eventually(async () =>
-      new RegExp(`^${id} .* active$`, 'm').test(await admin.run('gridnode guests')),
+      new RegExp(`^${id} .* active$`, 'm').test(await admin.run('gridnode admin guests')),
     )
     // A node removes only files that are a few seconds old.
     await eventually(async () => (await root.run('find /local/*/left -prune -cmin +0.12')) !== '')
@@ -234,7 +237,7 @@ t(
 
     await site.restart()
     const who = async (options: string): Promise<string[]> => {
-      const text = await admin.run(`gridnode guests who gridjob4 --json ${options}`)
+      const text = await admin.run(`gridnode admin guests who gridjob4 --json ${options}`)
       return (JSON.parse(text) as AccountHistory).assignments.map(
         (one) => `${one.user}@${one.home}`,
       )

@@ -28,7 +28,7 @@ t.before(async (ctx) => {
     },
   })
   home = campus.site('embedded')
-  await home.user('gridnode').run('cat >>/srv/gridnode/gridnode.toml && gridnode reload', {
+  await home.user('gridnode').run('cat >>/srv/gridnode/gridnode.toml && gridnode admin reload', {
     input: '[project.TG-ABC123]\npeople = ["ada"]\ngets = "500 cr a month"\n',
   })
   ada = home.user('ada')
@@ -53,14 +53,14 @@ t('a project is charged regardless of letter case, and only its members can use 
     ada.run('gridnode submit -w --place remote -t 1m --project Tg-Abc123 work/job.sh'),
   ])
   const admin = home.user('gridnode')
-  const report = JSON.parse(await admin.run('gridnode report --by project --json')) as {
+  const report = JSON.parse(await admin.run('gridnode billing report --by project --json')) as {
     rows: { of: string[]; tasks: number }[]
   }
   assert.equal(
     report.rows.map(({ of, tasks }) => [of, tasks]),
     [[['TG-ABC123'], 2]],
   )
-  assert.match(await admin.run('gridnode project tg-abc123'), /^ada /m)
+  assert.match(await admin.run('gridnode billing project tg-abc123'), /^ada /m)
   assert.match(await ada.run('gridnode status --project TG-ABC123'), /job\.sh[^]*job\.sh/)
   const refused = await home.user('bob').attempt('gridnode submit --project tg-Abc123 -- true')
   assert.equal(refused.code, 1)
@@ -81,7 +81,7 @@ t(
       err,
       /no mail is sent to ada@cs\.uni\.example: .* only to addresses in uni\.example/,
     )
-    const altered = await ada.attempt('gridnode alter --name held --notify-to ada@home.example')
+    const altered = await ada.attempt('gridnode job alter --name held --notify-to ada@home.example')
     assert.equal(altered.code, 0)
     assert.match(altered.err, 'no mail is sent to ada@home.example')
   },

@@ -32,7 +32,7 @@ t.before(async (ctx) => {
       echo "$login:x:$uid:$(id -g gridnode)::/home/$uid:/bin/bash" >>/etc/passwd
       install -d -o $uid /home/$uid
     done`)
-  await admin.run('cat >>/srv/gridnode/gridnode.toml && gridnode reload', {
+  await admin.run('cat >>/srv/gridnode/gridnode.toml && gridnode admin reload', {
     input:
       '[project.physics]\npeople = ["%physics"]\n' +
       '[project.lab]\npeople = ["%lab staff@uni.example"]\ngets = "50 cr a month"\n',
@@ -101,7 +101,7 @@ t(
     await eventually(async () => (await detailOf(job)).tasks.running === 1)
     await root.run('sed -i s/:bob,cy@/:cy@/ /etc/group')
     await bob.run('head -c 1M /dev/zero >/srv/gridnode/people/large')
-    await admin.run('gridnode reload')
+    await admin.run('gridnode admin reload')
     assert.equal((await detailOf(job)).heldTasks, '1-12')
     await eventually(() => !root.exists('/srv/gridnode/people/large'))
     for (const command of ['submit --project lab -- true', `release ${job}`]) {
@@ -127,7 +127,7 @@ t(
         (await detailOf(job)).contracts.every(({ state }) => state === 'settled') &&
         (await detailOf(job)).state === 'cancelled',
     )
-    const report = () => admin.run('gridnode report --by user,project,job --json')
+    const report = () => admin.run('gridnode billing report --by user,project,job --json')
     const totalOf = (text: string) => (JSON.parse(text) as { total: { amount: string } }).total
     const before = await report()
     assert.match(before, '"bob"')
@@ -136,7 +136,7 @@ t(
     const after = await report()
     assert.equal(totalOf(after), totalOf(before))
     const shown =
-      after + (await admin.run('gridnode status -A; gridnode people; gridnode project lab'))
+      after + (await admin.run('gridnode status -A; gridnode people; gridnode billing project lab'))
     assert.ok(!/bob|list\.sh/.test(shown), shown)
     const hashes = [sha256Hex('bob-output\n')]
     const missing = async () =>

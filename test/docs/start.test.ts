@@ -23,10 +23,10 @@ t('the steps lead from an empty folder to a job at a second site and a verified 
       price = /done: 6 of 6 tasks done at b\.example, (\d\.\d\d)/.exec(output)?.[1] ?? output
       assert.ok(Number(price) >= 0.6 && Number(price) <= 1.1, price)
       // The last statement may still be in transit. A reader would not type this fast.
-      await eventually(async () => (await shell('gridnode ledger')).includes(`-${price}`))
+      await eventually(async () => (await shell('gridnode billing ledger')).includes(`-${price}`))
     }
     if (commands.includes('verify')) assert.match(output, 'all holds: 2 ledgers')
-    if (commands.startsWith('gridnode invoice')) {
+    if (commands.startsWith('gridnode billing invoice')) {
       assert.match(output, new RegExp(`closing balance +-${price}`))
     }
   }

@@ -180,7 +180,7 @@ t.slow('stops all processes on Ctrl-C, including running tasks', async (ctx) => 
 
 t.slow('reports the failed step and the logs when a daemon dies', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
-  await waitForOutput(demo, /\$ gridnode offers/)
+  await waitForOutput(demo, /\$ gridnode sites/)
   const birch = processesOf(demo.temporary).find((pid) =>
     readFileSync(`/proc/${pid}/cmdline`, 'utf8').endsWith('\0start\0--dir\0birch\0'),
   )
@@ -225,7 +225,7 @@ t.slow('keeps the sites and the web console running with --keep, until --stop', 
   const page = await fetch(link)
   assert.equal(page.status, 200)
   assert.match(await page.text(), /<!doctype html>/i)
-  const script = '. "$0/env" && gridnode status && gridnode peers --dir "$0/birch"'
+  const script = '. "$0/env" && gridnode status && gridnode sites peers --dir "$0/birch"'
   const shell = spawn('sh', ['-c', script, await directory], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })

@@ -143,7 +143,7 @@ t(
     cpSync(backup, join(host().directory, 'db'), { recursive: true })
     const refused = host().launch()
     assert.ok((await refused.ended) !== 0, 'the daemon does not start')
-    assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
+    assert.match(refused.output(), /restored from a backup[^]*gridnode billing ledger recover/)
     const recovered = await gridnode('ledger', 'recover', '--dir', host().directory)
     assert.equal(recovered.code, 0, recovered.err)
     assert.match(recovered.out, /b\.example is now in epoch 2/)
@@ -222,7 +222,7 @@ t.slow(
     const site = siteAt(ctx, 'b.example', moved)
     const early = site.launch()
     assert.ok((await early.ended) !== 0, 'the daemon does not start without recovery')
-    assert.match(early.output(), /gridnode ledger recover/)
+    assert.match(early.output(), /gridnode billing ledger recover/)
     assert.ok(
       !existsSync(join(moved, 'keys', 'root.key')),
       'the copy does not contain the root key',

@@ -178,7 +178,7 @@ function readKeyOf(path: string, key: string): boolean {
 }
 
 t(
-  'gridnode account shows the remaining spending allowance; non-members cannot submit to a project',
+  'gridnode account shows the remaining spending allocation; non-members cannot submit to a project',
   () => {
     const [, other] = accounts as [Account, Account]
     const own = {

@@ -62,7 +62,7 @@ export async function loseAndRestore(site: Terminal, member: Member): Promise<vo
   await eventually(async () => (await pairOf(site))?.balance === owed, {
     what: 'the balance is back',
   })
-  await site.run('gridnode', 'gridnode ledger')
+  await site.run('gridnode', 'gridnode billing ledger')
   await linked(site)
 }
 
@@ -153,9 +153,9 @@ export async function followTheRest(site: Terminal): Promise<void> {
   await site.run('root', 'install -d -m 755 /db /db/genomes')
   await site.follow("Users' software and files")
   await site.follow('Images and remote data')
-  await site.run('gridnode', 'gridnode reload')
+  await site.run('gridnode', 'gridnode admin reload')
   await eventually(
-    async () => /genomes.*2026\.09/.test(await site.quietly('ada', 'gridnode offers b.example')),
+    async () => /genomes.*2026\.09/.test(await site.quietly('ada', 'gridnode sites b.example')),
     { what: 'b.example offers its data set' },
   )
   const exporting = 'gridnode submit --sites a.example -- cat /proj/patients/list'
@@ -174,14 +174,14 @@ function asJob(script: string): string {
 }
 
 async function pairOf(site: Terminal): Promise<LedgerSummary['pairs'][number] | undefined> {
-  const text = await site.quietly('gridnode', 'gridnode ledger --json')
+  const text = await site.quietly('gridnode', 'gridnode billing ledger --json')
   return (JSON.parse(text) as LedgerSummary).pairs[0]
 }
 
 async function linked(site: Terminal): Promise<void> {
   await eventually(
     async () => {
-      const text = await site.quietly('gridnode', 'gridnode peers --json')
+      const text = await site.quietly('gridnode', 'gridnode sites peers --json')
       return (JSON.parse(text) as PeerRow[]).some(
         ({ state, trouble }) => state === 'up' && trouble === undefined,
       )

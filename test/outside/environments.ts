@@ -156,7 +156,7 @@ for (const host of hosts) {
 t('a host with an older C library does not bid, and `why` gives the reason', async () => {
   const config = { input: '\n[platform]\nlibc = "2.12"\n' }
   const admin = campus.site('sge').user('gridnode')
-  await admin.run('cat >>/srv/gridnode/gridnode.toml && gridnode reload', config)
+  await admin.run('cat >>/srv/gridnode/gridnode.toml && gridnode admin reload', config)
   const project = openProject(campus, job('libc', `${activate}\necho $GRIDNODE_SITE`))
   await eventually(async () =>
     (await project.run(`gridnode sites --where 'libc < "2.17"'`)).includes('sge.example'),

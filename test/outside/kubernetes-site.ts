@@ -148,7 +148,7 @@ echo "task $SLURM_ARRAY_TASK_ID ran at $SLURM_CLUSTER_NAME on $(hostname)"
     assert.equal((await gridnodeAs(site, words, { user: 'ada', folder })).code, 0)
   }
   const { out } = await run(program, ['verify', 'ledgers'], { cwd: folder })
-  transcribe(`$ gridnode verify ledgers\n${out}`)
+  transcribe(`$ gridnode audit verify ledgers\n${out}`)
   assert.match(out, /all holds: 3 ledgers/)
 })
 

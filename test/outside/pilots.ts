@@ -1,5 +1,5 @@
 // Runs Parsl and dask-jobqueue from conda-forge, which submit their own workers with gridnode's
-// sbatch. The workers run at another site, and reach their client through `gridnode forward -R`.
+// sbatch. The workers run at another site, and reach their client through `gridnode job forward -R`.
 // takes 300 s
 
 import { join } from 'node:path'
@@ -32,7 +32,7 @@ t.before(async (ctx) => {
 
 const parsl = {
   name: 'parsl',
-  command: recipe('Parsl', 'gridnode forward'),
+  command: recipe('Parsl', 'gridnode job forward'),
   program: `import time, parsl
 ${recipe('Parsl', 'SlurmProvider')}
 
@@ -52,7 +52,7 @@ with parsl.load(parsl.Config(executors=[executor], strategy="none")):
 
 const dask = {
   name: 'dask',
-  command: recipe('Dask', 'gridnode forward'),
+  command: recipe('Dask', 'gridnode job forward'),
   program: `import os, time
 ${recipe('Dask', 'SLURMCluster')}
 with cluster, Client(cluster) as client:

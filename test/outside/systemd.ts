@@ -159,7 +159,7 @@ manual.before(async (ctx) => {
       '--listen /ip4/127.0.0.1/tcp/7701 --set market.window=15s a.example && gridnode start --wait',
   )
   member = {
-    invite: async () => (await site.quietly('other', `${other} gridnode invite`)).trim(),
+    invite: async () => (await site.quietly('other', `${other} gridnode admin invite`)).trim(),
     asUser: (command) => site.run('other', other + command),
   }
 })

@@ -91,7 +91,7 @@ t(
   },
 )
 
-t("[ALLOW-2] [ALLOW-3] users' spending stays within allowances and matches the ledger", () => {
+t("[ALLOW-2] [ALLOW-3] users' spending stays within allocations and matches the ledger", () => {
   runAll(sampled([19, 6, 31, 498], 4).map((seed) => profileOf(seed, { kind: 'allowances' })))
 })
 

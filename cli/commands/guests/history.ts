@@ -1,5 +1,5 @@
-// `gridnode guests who`: names the users of an account or of a scheduler job. Also formats the stray
-// jobs that `gridnode guests` lists.
+// `gridnode admin guests who`: names the users of an account or of a scheduler job. Also formats the stray
+// jobs that `gridnode admin guests` lists.
 
 import type { StrayJobRow } from '../../../protocol/api/guests.ts'
 import { parsePastTime } from '../../../protocol/scripts/job-times.ts'
@@ -12,7 +12,7 @@ export async function showHistory(context: Context): Promise<number> {
   const { args } = context
   const [, who, ...more] = args.words
   if (who === undefined || more.length > 0) {
-    throw usageFailure('expected: gridnode guests who ACCOUNT|ID|USER@SITE [--at TIME]')
+    throw usageFailure('expected: gridnode admin guests who ACCOUNT|ID|USER@SITE [--at TIME]')
   }
   const at = args.value('at')
   const query = {

@@ -1,5 +1,5 @@
 // `gridnode audit`: reads another site's ledger through the local daemon and verifies it in the
-// same way as `gridnode verify`. The local daemon is not trusted either.
+// same way as `gridnode audit verify`. The local daemon is not trusted either.
 //
 // The two ledger heads are read at different times, the local one first. Every statement received
 // from the other site by then must be in that site's ledger. Statements that the other site
@@ -18,7 +18,7 @@ import { checkLogs } from './verify.ts'
 export const audit: Command = {
   usage: ['[options] SITE'],
   about:
-    "Downloads the current ledger of SITE and verifies it like 'gridnode verify', together " +
+    "Downloads the current ledger of SITE and verifies it like 'gridnode audit verify', together " +
     'with the local ledger. Every statement exchanged between the two sites must appear in ' +
     'both ledgers.',
   options: {

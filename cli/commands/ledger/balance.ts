@@ -1,4 +1,4 @@
-// `gridnode balance`: shows the amounts that this site owes and is owed. Given the ledgers of
+// `gridnode billing balance`: shows the amounts that this site owes and is owed. Given the ledgers of
 // several sites, it can also find cycles of debt that they could net.
 
 import {
@@ -40,9 +40,12 @@ export const balance: Command = {
     billing: billingOption,
   },
   examples: [
-    ['gridnode balance', 'show the balances with all sites'],
-    ['gridnode balance b.example', 'show the balance with one site'],
-    ['gridnode balance --netting --from ledgers', 'find cycles of debt in exported ledgers'],
+    ['gridnode billing balance', 'show the balances with all sites'],
+    ['gridnode billing balance b.example', 'show the balance with one site'],
+    [
+      'gridnode billing balance --netting --from ledgers',
+      'find cycles of debt in exported ledgers',
+    ],
   ],
   notes:
     'A positive amount is owed to this site; a negative amount is owed by it. Payments are ' +

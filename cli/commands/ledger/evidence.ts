@@ -1,4 +1,4 @@
-// `gridnode evidence`: lists the daemon's stored evidence that a site has misbehaved. `check`
+// `gridnode audit evidence`: lists the daemon's stored evidence that a site has misbehaved. `check`
 // verifies an evidence document offline, using the keys in exported ledgers.
 
 import { open, writeFile } from 'node:fs/promises'
@@ -34,10 +34,13 @@ export const evidence: Command = {
     },
   },
   examples: [
-    ['gridnode evidence', 'list all known evidence'],
-    ['gridnode evidence b.example --export evidence.json', 'export a document for an auditor'],
-    ['gridnode evidence check evidence.json --ledger ledgers', 'verify a document offline'],
-    ['gridnode ledger credit b.example 100', 'grant the site credit again'],
+    ['gridnode audit evidence', 'list all known evidence'],
+    [
+      'gridnode audit evidence b.example --export evidence.json',
+      'export a document for an auditor',
+    ],
+    ['gridnode audit evidence check evidence.json --ledger ledgers', 'verify a document offline'],
+    ['gridnode billing ledger credit b.example 100', 'grant the site credit again'],
   ],
   notes: 'Exit codes of check: 0 the evidence is valid, 1 it is not.',
   run: runEvidence,
@@ -49,7 +52,9 @@ async function runEvidence(context: Context): Promise<number> {
   if (arg === 'check') return check(context, more)
   if (more.length > 0) throw usageFailure(`expected one site or id, got ${args.words.join(' ')}`)
   if (args.list('ledger').length > 0) {
-    throw usageFailure('--ledger is valid only with: gridnode evidence check FILE --ledger DIR...')
+    throw usageFailure(
+      '--ledger is valid only with: gridnode audit evidence check FILE --ledger DIR...',
+    )
   }
   return list(context, arg)
 }
@@ -67,7 +72,7 @@ async function list(context: Context, arg: string | undefined): Promise<number> 
   if (arg !== undefined && rows.length === 0) {
     throw failure(
       'not_found',
-      `no evidence found for '${arg}'; run 'gridnode evidence' to list all of it`,
+      `no evidence found for '${arg}'; run 'gridnode audit evidence' to list all of it`,
     )
   }
   const file = args.value('export')
@@ -113,7 +118,8 @@ async function exportDocument(
   return printResult(
     { terminal, json },
     { id: row.id, file: path },
-    () => `${path}\nverify it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`,
+    () =>
+      `${path}\nverify it with: gridnode audit evidence check ${shellWord(file)} --ledger DIR\n`,
   )
 }
 
@@ -122,7 +128,7 @@ async function check(context: Context, positionals: readonly string[]): Promise<
   const directories = args.list('ledger')
   const [file, ...more] = positionals
   if (file === undefined || more.length > 0 || directories.length === 0) {
-    throw usageFailure('expected: gridnode evidence check FILE --ledger DIR...')
+    throw usageFailure('expected: gridnode audit evidence check FILE --ledger DIR...')
   }
   const document = await readDocument(resolve(terminal.cwd, file))
   const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))

@@ -1,4 +1,4 @@
-// `gridnode invoice`: lists the amounts that two sites accepted and settled in a period, with the
+// `gridnode billing invoice`: lists the amounts that two sites accepted and settled in a period, with the
 // corresponding statements.
 
 import { chargedToAuthority } from '../../../protocol/accounting/allocation-account.ts'
@@ -55,10 +55,19 @@ export const invoice: Command = {
     },
   },
   examples: [
-    ['gridnode invoice b.example --period 2026-03', 'print the invoice for March'],
-    ['gridnode invoice b.example -p 2026-03 -f html > march.html', 'create a printable invoice'],
-    ['gridnode invoice a.example -p 2026-03 --allocations', 'invoice the authority of a project'],
-    ['gridnode invoice b.example --from a-ledger', 'read an exported ledger, without the daemon'],
+    ['gridnode billing invoice b.example --period 2026-03', 'print the invoice for March'],
+    [
+      'gridnode billing invoice b.example -p 2026-03 -f html > march.html',
+      'create a printable invoice',
+    ],
+    [
+      'gridnode billing invoice a.example -p 2026-03 --allocations',
+      'invoice the authority of a project',
+    ],
+    [
+      'gridnode billing invoice b.example --from a-ledger',
+      'read an exported ledger, without the daemon',
+    ],
   ],
   notes:
     "A statement is assigned to a period by its author's timestamp. With --period, the " +

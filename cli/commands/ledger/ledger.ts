@@ -1,4 +1,4 @@
-// `gridnode ledger`: shows balances and entries, exports the ledger for auditors, and sets the
+// `gridnode billing ledger`: shows balances and entries, exports the ledger for auditors, and sets the
 // credit limits of other sites.
 
 import { resolve } from 'node:path'
@@ -23,13 +23,13 @@ import {
 
 const ledgerNotes = [
   "'entries' lists the signed statements in ledger order. 'export' writes the ledger to DIR " +
-    "for 'gridnode verify'; DIR must be new or contain an older export. 'credit' issues a signed " +
+    "for 'gridnode audit verify'; DIR must be new or contain an older export. 'credit' issues a signed " +
     'statement that sets how much SITE may owe this site.',
   "'receipt' prints the proof that a statement of this site is in the recipient's ledger, and " +
     "'receipt check' verifies such a proof offline. " +
     "'digest' lists the local tasks of one day, or " +
     "with --json prints them as documents. 'documents' prints the locally stored private " +
-    "documents of a job, for 'gridnode verify --documents'.",
+    "documents of a job, for 'gridnode audit verify --documents'.",
   "'snapshot' records the current accounting state in the ledger. 'prune' deletes the oldest " +
     'entries.',
   "'recover' and 'rotate' require the root key, and the daemon must be stopped. 'recover' " +
@@ -93,23 +93,35 @@ export const ledger: Command = {
     ...statementOptions,
   },
   examples: [
-    ['gridnode ledger', 'show the balances'],
-    ['gridnode ledger entries --limit 5 --full', 'show the last five statements'],
+    ['gridnode billing ledger', 'show the balances'],
+    ['gridnode billing ledger entries --limit 5 --full', 'show the last five statements'],
     [
-      'gridnode ledger export /tmp/a-ledger',
-      'export for an auditor, who runs gridnode verify /tmp/a-ledger',
+      'gridnode billing ledger export /tmp/a-ledger',
+      'export for an auditor, who runs gridnode audit verify /tmp/a-ledger',
     ],
-    ['gridnode ledger credit b.example 100', 'allow b.example to owe this site up to 100 credits'],
-    ['gridnode ledger credit b.example default', 'revert to the configured credit limit'],
-    ['gridnode ledger receipt 41 --out hold.proof', 'save a receipt, for example for an arbiter'],
-    ['gridnode ledger receipt check hold.proof --ledger ledgers', 'verify a receipt offline'],
-    ['gridnode ledger open', 'list pending claims, disputes and payments, with suggested commands'],
     [
-      'gridnode ledger settle b.example 20 --paid-by us --reference "bank 17"',
+      'gridnode billing ledger credit b.example 100',
+      'allow b.example to owe this site up to 100 credits',
+    ],
+    ['gridnode billing ledger credit b.example default', 'revert to the configured credit limit'],
+    [
+      'gridnode billing ledger receipt 41 --out hold.proof',
+      'save a receipt, for example for an arbiter',
+    ],
+    [
+      'gridnode billing ledger receipt check hold.proof --ledger ledgers',
+      'verify a receipt offline',
+    ],
+    [
+      'gridnode billing ledger open',
+      'list pending claims, disputes and payments, with suggested commands',
+    ],
+    [
+      'gridnode billing ledger settle b.example 20 --paid-by us --reference "bank 17"',
       'record a payment of 20 credits to b.example',
     ],
-    ['gridnode ledger recover', 'recover after db/ was restored from a backup'],
-    ['gridnode ledger recover --from /backup/a-ledger', 'recover after db/ was lost'],
+    ['gridnode billing ledger recover', 'recover after db/ was restored from a backup'],
+    ['gridnode billing ledger recover --from /backup/a-ledger', 'recover after db/ was lost'],
   ],
   notes: ledgerNotes,
   run: runLedger,
@@ -172,7 +184,7 @@ async function summary(context: Context): Promise<number> {
           { title: 'THEY RESERVE', align: 'right', cell: (pair) => credits(pair.heldByThem) },
           { title: 'WE CLAIM', align: 'right', cell: (pair) => credits(pair.claimedByUs) },
           { title: 'THEY CLAIM', align: 'right', cell: (pair) => credits(pair.claimedByThem) },
-        ])}\na positive balance is owed to this site; 'gridnode peers' shows the limits\n`,
+        ])}\na positive balance is owed to this site; 'gridnode sites peers' shows the limits\n`,
   )
 }
 
@@ -236,7 +248,7 @@ async function exportLedger(context: Context, [named]: readonly string[]): Promi
     response,
     () =>
       `${plural(response.entries, 'entry', 'entries')} written to ${response.directory}, root ` +
-      `hash\n  ${response.rootHash}\nverify the export with: gridnode verify ${shellWord(named!)}\n`,
+      `hash\n  ${response.rootHash}\nverify the export with: gridnode audit verify ${shellWord(named!)}\n`,
   )
 }
 

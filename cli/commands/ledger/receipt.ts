@@ -1,4 +1,4 @@
-// `gridnode ledger receipt`: retrieves the proof that a statement of this site is in its
+// `gridnode billing ledger receipt`: retrieves the proof that a statement of this site is in its
 // recipient's ledger, or verifies such a proof offline.
 
 import { writeFile } from 'node:fs/promises'
@@ -159,7 +159,7 @@ function readSmall(path: string, bytesMax: number): string {
     throw failure(
       'not_found',
       `cannot read ${path}: ${why}; a receipt consists of FILE and FILE${entrySuffix}, as ` +
-        "written by 'gridnode ledger receipt --out FILE'",
+        "written by 'gridnode billing ledger receipt --out FILE'",
     )
   }
   if ('tooLarge' in read) throw failure('too_large', `${path} is too large for a receipt`)

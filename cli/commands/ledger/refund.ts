@@ -1,4 +1,4 @@
-// `gridnode refund` and `gridnode topup`: refund a job's cost to its allowance, or add credits to
+// `gridnode billing refund` and `gridnode billing topup`: refund a job's cost to its allowance, or add credits to
 // an allowance once.
 
 import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
@@ -16,17 +16,17 @@ const reason = {
 export const refund: Command = {
   usage: ['[options] JOB [CREDITS] --reason TEXT'],
   about:
-    'Refunds the cost of a job, or CREDITS of it, to the allowance that paid for it. The ' +
-    "refund appears in the job's status, in 'gridnode report' and in 'gridnode admin-log'. " +
+    'Refunds the cost of a job, or CREDITS of it, to the allocation that paid for it. The ' +
+    "refund appears in the job's status, in 'gridnode billing report' and in 'gridnode audit admin-log'. " +
     'Administrators only.',
   options: { reason },
   examples: [
-    ['gridnode refund 3fa9 --reason "node failure"', 'refund the entire cost'],
-    ['gridnode refund 3fa9 2.5 --reason "slow file system"', 'refund part of the cost'],
+    ['gridnode billing refund 3fa9 --reason "node failure"', 'refund the entire cost'],
+    ['gridnode billing refund 3fa9 2.5 --reason "slow file system"', 'refund part of the cost'],
   ],
   notes:
     'A refund is booked in the month of the charge. It does not change what this site owes the ' +
-    "host; only the host can reduce that debt, with 'gridnode ledger forgive'.",
+    "host; only the host can reduce that debt, with 'gridnode billing ledger forgive'.",
   async run(context) {
     const [job = '', credits, ...more] = context.args.words
     if (!/^[0-9a-f]{4,12}$/.test(job) || more.length > 0) {
@@ -47,16 +47,16 @@ export const topup: Command = {
     '[options] CREDITS --project PROJECT --reason TEXT',
   ],
   about:
-    'Adds CREDITS to the allowance of a user or a project, once. Unspent credits expire at the ' +
+    'Adds CREDITS to the allocation of a user or a project, once. Unspent credits expire at the ' +
     'end of the current period. Administrators only.',
   options: {
-    user: { kind: 'value', value: 'USER', help: "add to this user's allowance" },
-    project: { kind: 'value', value: 'PROJECT', help: "add to this project's allowance" },
+    user: { kind: 'value', value: 'USER', help: "add to this user's allocation" },
+    project: { kind: 'value', value: 'PROJECT', help: "add to this project's allocation" },
     reason,
   },
   examples: [
     [
-      'gridnode topup 50 --user ada --reason "thesis deadline"',
+      'gridnode billing topup 50 --user ada --reason "thesis deadline"',
       'add 50 credits for the current period',
     ],
   ],

@@ -1,4 +1,4 @@
-// `gridnode restore`, `ledger recover` and `ledger rotate`: repair a stopped site.
+// `gridnode admin restore`, `ledger recover` and `ledger rotate`: repair a stopped site.
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -27,7 +27,7 @@ export const rootKeyOption = {
 export const restore: Command = {
   usage: ['[options] BACKUP'],
   about:
-    "Restores a backup created by 'gridnode backup' into the data directory, and starts a new " +
+    "Restores a backup created by 'gridnode admin backup' into the data directory, and starts a new " +
     "ledger epoch with new keys. Run it as the daemon's account while the daemon is stopped. " +
     'The directory must be empty, or contain this site with a damaged or older database. ' +
     'Unfinished jobs are terminated, and ledger entries missing from the backup are retrieved ' +
@@ -38,7 +38,7 @@ export const restore: Command = {
   },
   examples: [
     [
-      'gridnode restore --root-key /media/root.key /backup/2026-03-01',
+      'gridnode admin restore --root-key /media/root.key /backup/2026-03-01',
       'restore a site after a disk failure',
     ],
   ],
@@ -78,7 +78,7 @@ function rootKeyOf({
 
 function backupReminder({ args }: Context, keys: string): string {
   const root = args.value('root-key') === undefined ? '; move keys/root.key off this machine' : ''
-  return `run 'gridnode backup' after starting the daemon: ${keys} is not backed up yet${root}`
+  return `run 'gridnode admin backup' after starting the daemon: ${keys} is not backed up yet${root}`
 }
 
 export async function recoverLedger(context: Context): Promise<number> {
@@ -112,7 +112,7 @@ async function printRecovered(
     ...wrap(
       'missing ledger entries are retrieved from the peers ' +
         `(${done.peers.join(', ') || 'none'}) once the daemon is running. No new work is started ` +
-        "with a peer until it has reconciled, even if it never reconnects; 'gridnode peers' " +
+        "with a peer until it has reconciled, even if it never reconnects; 'gridnode sites peers' " +
         'shows the peers that have not.',
       80,
     ),

@@ -1,4 +1,4 @@
-// `gridnode reputation`: computes a site's reliability score as seen by another site, using only
+// `gridnode sites reputation`: computes a site's reliability score as seen by another site, using only
 // ledgers. The rules are in protocol/accounting/reputation.ts.
 
 import type { History } from '../../../protocol/accounting/history.ts'
@@ -53,9 +53,9 @@ export const reputation: Command = {
     },
   },
   examples: [
-    ['gridnode reputation b.example', "show this site's score for b.example"],
+    ['gridnode sites reputation b.example', "show this site's score for b.example"],
     [
-      'gridnode reputation b.example --from ledgers --as a.example',
+      'gridnode sites reputation b.example --from ledgers --as a.example',
       'compute the score as seen by a.example, from exports',
     ],
   ],

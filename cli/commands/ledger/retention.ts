@@ -1,4 +1,4 @@
-// `gridnode ledger snapshot`, `prune`, `digest` and `documents`: truncate the stored ledger, and
+// `gridnode billing ledger snapshot`, `prune`, `digest` and `documents`: truncate the stored ledger, and
 // export its supporting records for auditors.
 
 import { writeFile } from 'node:fs/promises'
@@ -59,7 +59,7 @@ export async function digest(context: Context, arg: string): Promise<number> {
   const day = dayNumber(arg)
   const response = await context.client().call('GET /v1/ledger/digest', { query: { day } })
   if (json) {
-    // Prints the format that `gridnode verify --documents` reads.
+    // Prints the format that `gridnode audit verify --documents` reads.
     for (const line of digestLines(response)) await terminal.out.write(`${line}\n`)
     return exitCodes.done
   }

@@ -1,4 +1,4 @@
-// `gridnode ledger open`, and the statements that an operator issues manually: accept, dispute,
+// `gridnode billing ledger open`, and the statements that an operator issues manually: accept, dispute,
 // resolve, forgive, rule, settle and close. This file converts arguments into requests; the daemon
 // decides whether a statement may be issued.
 
@@ -244,7 +244,7 @@ function openText(context: Context, rows: readonly OpenRow[]): string {
   ])
   const notes = rows
     .map((row) => {
-      const todo = row.todo.map((command) => `    gridnode ledger ${command}\n`).join('')
+      const todo = row.todo.map((command) => `    gridnode billing ledger ${command}\n`).join('')
       return `\n${row.sid.slice(0, 16)}: ${printable(row.detail)}\n${todo}`
     })
     .join('')

@@ -1,4 +1,4 @@
-// `gridnode verify`: verifies exported ledgers offline. The checks are in cli/verify/.
+// `gridnode audit verify`: verifies exported ledgers offline. The checks are in cli/verify/.
 
 import { resolve } from 'node:path'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
@@ -20,7 +20,7 @@ import { verifyLogs } from '../../verify/verify.ts'
 export const verify: Command = {
   usage: ['[options] DIR...'],
   about:
-    "Verifies ledgers written by 'gridnode ledger export'. It checks every signature, sequence " +
+    "Verifies ledgers written by 'gridnode billing ledger export'. It checks every signature, sequence " +
     'number, balance and hash in each ledger, and compares the ledgers with each other. DIR is ' +
     'a ledger or a directory of ledgers.',
   options: {
@@ -35,8 +35,8 @@ export const verify: Command = {
     },
   },
   examples: [
-    ['gridnode verify a-ledger b-ledger', 'verify two ledgers against each other'],
-    ['gridnode verify ledgers/', 'verify all ledgers in a directory'],
+    ['gridnode audit verify a-ledger b-ledger', 'verify two ledgers against each other'],
+    ['gridnode audit verify ledgers/', 'verify all ledgers in a directory'],
   ],
   notes: 'Exit codes: 0 verification passed, 1 verification failed, 2 an input is not a ledger.',
   run: runVerify,

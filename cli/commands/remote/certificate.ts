@@ -1,4 +1,4 @@
-// `gridnode certificate`: prints the certificate with which programs verify the site's port.
+// `gridnode account certificate`: prints the certificate with which programs verify the site's port.
 
 import { curlPin } from '../../../protocol/api/gateway.ts'
 import { printResult, type Command } from '../../base/command.ts'
@@ -14,7 +14,9 @@ export const certificate: Command = {
   notes:
     'Trust it only for connections to this site. In the trust store of a system, it would let ' +
     'the site impersonate any server.',
-  examples: [['gridnode certificate >site.pem', 'save it for curl --cacert or a TLS library']],
+  examples: [
+    ['gridnode account certificate >site.pem', 'save it for curl --cacert or a TLS library'],
+  ],
   async run({ args, client, json, terminal }) {
     if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words[0]}'`)
     const { site, key, certificate: pem } = await client().call('GET /v1/gateway')

@@ -1,4 +1,4 @@
-// `gridnode token`: creates, lists, renews and revokes API tokens. The token's key is generated here, and
+// `gridnode account token`: creates, lists, renews and revokes API tokens. The token's key is generated here, and
 // the site receives only its public half.
 
 import { curlPin } from '../../../protocol/api/gateway.ts'
@@ -39,7 +39,7 @@ export const token: Command = {
     'Manages tokens, with which programs such as portals use this site on your behalf. ' +
     "'add' prints the token once; the site does not store it. Pass it in GRIDNODE_TOKEN, or in " +
     "the HTTP header 'Authorization: Bearer TOKEN'. Its jobs are yours: they are charged to your " +
-    "allowance and run under your mapped account. 'renew' prints a new secret and revokes the " +
+    "allocation and run under your mapped account. 'renew' prints a new secret and revokes the " +
     "old one; the token keeps its scope, jobs and spending, even if it has ended. 'alter' changes " +
     "the budget and keeps the secret. 'remove' revokes a token immediately, and its jobs continue.",
   options: {
@@ -61,11 +61,11 @@ export const token: Command = {
     "controls only those. 'all' submits jobs, and reads, controls and enters all your jobs. No " +
     'token can create keys or tokens, or administer the site.',
   examples: [
-    ['gridnode token add portal --may submit --budget 50 >token', 'create a token'],
-    ['gridnode token', 'list your tokens'],
-    ['gridnode token renew portal >token', 'replace its secret, and restart its lifetime'],
-    ['gridnode token alter portal --budget 80', 'raise its budget'],
-    ['gridnode token remove portal', 'revoke a token'],
+    ['gridnode account token add portal --may submit --budget 50 >token', 'create a token'],
+    ['gridnode account token', 'list your tokens'],
+    ['gridnode account token renew portal >token', 'replace its secret, and restart its lifetime'],
+    ['gridnode account token alter portal --budget 80', 'raise its budget'],
+    ['gridnode account token remove portal', 'revoke a token'],
   ],
   run: runToken,
 }
@@ -96,7 +96,9 @@ async function runToken(context: Context): Promise<number> {
   const [action = 'list', name, ...more] = args.words
   const subcommand = subcommands.get(action)
   if (more.length > 0 || (subcommand ? name === undefined : action !== 'list' || name)) {
-    throw usageFailure('expected: gridnode token [list], or token add, renew, alter or remove NAME')
+    throw usageFailure(
+      'expected: gridnode account token [list], or token add, renew, alter or remove NAME',
+    )
   }
   for (const option of ['may', 'budget', 'for']) {
     if (args.value(option) === undefined || subcommand?.options.includes(option)) continue
@@ -188,7 +190,7 @@ async function renew(context: Context, name: string, owner: Owner): Promise<void
 async function alter(context: Context, name: string, owner: Owner): Promise<void> {
   const { budget } = budgetOf(context)
   if (budget === undefined)
-    throw usageFailure('expected: gridnode token alter NAME --budget CREDITS')
+    throw usageFailure('expected: gridnode account token alter NAME --budget CREDITS')
   const row = await requestKeys(context, { kind: 'alter_token', name, budget, ...owner })
   await printResult(context, row, () => `altered token ${name}: ${budgetText(row)}\n`)
 }

@@ -104,7 +104,7 @@ export async function qstat(context: Context, args: readonly string[]): Promise<
   const unsupported = ['F', 'l', 'pe'].find((name) => parsed.has(name))
   if (unsupported) throw badUsage('qstat', `-${unsupported} is not supported by gridnode`)
   if (parsed.value('g') === 'c')
-    throw badUsage('qstat', "-g c is not supported; use 'gridnode offers'")
+    throw badUsage('qstat', "-g c is not supported; use 'gridnode sites'")
   if (at >= 0 && parsed.has('xml')) throw badUsage('qstat', '-xml cannot be combined with -j')
   if (at >= 0) return showJobs(context, await namedIds(context, splitIds([args[at + 1] ?? ''])))
   const users = parsed.values('u').flatMap((text) => text.split(','))

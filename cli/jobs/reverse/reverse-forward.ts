@@ -1,4 +1,4 @@
-// `gridnode forward --reverse`: keeps one session in each selected task, through which the task
+// `gridnode job forward --reverse`: keeps one session in each selected task, through which the task
 // reaches one port of this machine [PORT-4].
 //
 // Invariants: the failure of one task is reported at once, and affects no other. The forwarding ends

@@ -28,14 +28,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has evidence that a site signed contradictory statements"
-          do: "gridnode evidence"
+          do: "gridnode audit evidence"
       - alert: GridnodeRefusesWork
         expr: gridnode_problems{check="submissions"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "the scheduler at {{ $labels.instance }} rejects all submissions"
-          do: "gridnode health shows the scheduler's error; fix it, then run gridnode reload"
+          do: "gridnode health shows the scheduler's error; fix it, then run gridnode admin reload"
       - alert: GridnodeDiskFull
         expr: gridnode_disk_free_bytes < 1e9 or predict_linear(gridnode_disk_free_bytes[6h], 86400) < 0
         for: 30m
@@ -56,21 +56,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot reach any other site"
-          do: "gridnode peers --addresses"
+          do: "gridnode sites peers --addresses"
       - alert: GridnodeCreditNearEnd
         expr: gridnode_peer_credit_used_ratio > 0.85
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "credit with {{ $labels.peer }} ({{ $labels.direction }}) is {{ $value | humanizePercentage }} used"
-          do: "gridnode balance {{ $labels.peer }}"
+          do: "gridnode billing balance {{ $labels.peer }}"
       - alert: GridnodeClaimPastDue
         expr: gridnode_open_claims{waits_for="us",past_due="yes"} > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} overdue claims require a response from {{ $labels.instance }}"
-          do: "gridnode ledger open"
+          do: "gridnode billing ledger open"
       - alert: GridnodeNothingPlaced
         expr: gridnode_oldest_wait_seconds > 6 * 3600 and on(instance, job) sum by (instance, job) (gridnode_cores{state="free"}) > 0
         for: 30m
@@ -83,7 +83,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} lost tasks because their hosts stopped responding"
-          do: "gridnode peers"
+          do: "gridnode sites peers"
       - alert: GridnodeCritical
         expr: gridnode_problems{check!~"quarantine|scheduler|evidence_own",severity="critical"} > 0
         labels: { severity: critical }
@@ -96,32 +96,32 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has an invalid configuration file and cannot restart"
-          do: "gridnode health shows the invalid line; fix it, then run gridnode reload"
+          do: "gridnode health shows the invalid line; fix it, then run gridnode admin reload"
       - alert: GridnodePeerDown
         expr: gridnode_problems{check="peer_down"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} peers of {{ $labels.instance }} are down"
-          do: "gridnode peers --addresses"
+          do: "gridnode sites peers --addresses"
       - alert: GridnodeBackupOld
         expr: gridnode_problems{check="backup"} > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no recent backup"
-          do: "gridnode backup DIR"
+          do: "gridnode admin backup DIR"
       - alert: GridnodeDebtOverdue
         expr: gridnode_problems{check="overdue"} > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has overdue debts with {{ $value }} sites"
-          do: "gridnode balance"
+          do: "gridnode billing balance"
       - alert: GridnodeDrained
         expr: gridnode_problems{check="drained"} > 0
         for: 1d
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has been drained for a day"
-          do: "gridnode undrain"
+          do: "gridnode admin undrain"

@@ -109,7 +109,7 @@ export const invitationEndpoints = [
     async ({ tables, loop, watchers }, { id }) => {
       const found = sorted(tables, 'invites').find(([hash]) => hash.startsWith(id))
       if (!found) {
-        return refused('not_found', `invitation ${id} not found; run 'gridnode invite list'`)
+        return refused('not_found', `invitation ${id} not found; run 'gridnode admin invite list'`)
       }
       const response = await watchers.request(loop, {
         kind: 'inviteRevoked',

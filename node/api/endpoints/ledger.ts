@@ -322,7 +322,7 @@ export const ledgerEndpoints = [
       const stored = sorted(tables, 'evidence').find(([, { doc }]) => doc === id)?.[1]
       return stored
         ? ok({ id, document: stored.document })
-        : refused('not_found', `evidence ${id} not found; run 'gridnode evidence'`)
+        : refused('not_found', `evidence ${id} not found; run 'gridnode audit evidence'`)
     },
   ),
 
@@ -387,7 +387,7 @@ export const ledgerEndpoints = [
   ),
 ]
 
-/** Returns the arguments of the `gridnode ledger` command that issues this statement. */
+/** Returns the arguments of the `gridnode billing ledger` command that issues this statement. */
 function statementArgs({
   verb,
   hold,

@@ -67,7 +67,7 @@ export const reportEndpoints = [
       if (isByJob && scope !== 'own') {
         return refused(
           'malformed',
-          "a report by job covers only this site's jobs; for guest jobs, run 'gridnode invoice'",
+          "a report by job covers only this site's jobs; for guest jobs, run 'gridnode billing invoice'",
         )
       }
       const months = [

@@ -127,7 +127,7 @@ export const siteEndpoints = [
       if (isBuyerOnly(site === self.site ? self : viewOf(tables).get('offers', site)?.offer)) {
         return refused(
           'not_found',
-          `${site} has no scheduler and no prices; gridnode offers lists the sites that run jobs`,
+          `${site} has no scheduler and no prices; gridnode sites lists the sites that run jobs`,
         )
       }
       const response = pricesResponse(tables, self.site, site, clock.now())

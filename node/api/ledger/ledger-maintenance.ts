@@ -41,7 +41,7 @@ export async function receiptOf(
       parseHash(entry)
         ? `no receipt for statement ${entry.slice(0, 16)}; specify the index of its entry to ` +
             'see whether one is expected'
-        : `ledger entry ${entry} not found; run 'gridnode ledger entries'`,
+        : `ledger entry ${entry} not found; run 'gridnode billing ledger entries'`,
     )
   }
   const { note, receipt } = named

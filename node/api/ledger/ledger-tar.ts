@@ -1,4 +1,4 @@
-// Streams the site's ledger as a tar archive with the same files as `gridnode ledger export`, for
+// Streams the site's ledger as a tar archive with the same files as `gridnode billing ledger export`, for
 // auditors who have no account on the machine.
 //
 // Invariant: the head is signed first, and all other files describe the log up to that head.

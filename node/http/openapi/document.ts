@@ -82,7 +82,11 @@ export function openApiDocument<Node>(endpoints: readonly Endpoint<Node>[]): Ope
     components: {
       schemas,
       securitySchemes: {
-        token: { type: 'http', scheme: 'bearer', description: 'From `gridnode token add`.' },
+        token: {
+          type: 'http',
+          scheme: 'bearer',
+          description: 'From `gridnode account token add`.',
+        },
       },
     },
   }

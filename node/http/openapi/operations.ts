@@ -176,7 +176,7 @@ export const operations = {
     response: json(pricesResponse),
   },
   getAccount: {
-    summary: "Returns the user's projects and allowances.",
+    summary: "Returns the user's projects and allocations.",
     response: json(accountResponse),
   },
   getOpenApi: {

@@ -51,6 +51,6 @@ function reportCosts(account: RemoteAccount, charged: bigint): DriverFinding {
       `in federation ${federation}, the token for ${name} has paid ${formatCredits(spent)} and ` +
       `reserved ${formatCredits(held)} of ${formatCredits(budget)}; in its own federation, this ` +
       `site has charged ${formatCredits(charged)} in total`,
-    todo: 'compare the months with gridnode report, here and with the token',
+    todo: 'compare the months with gridnode billing report, here and with the token',
   }
 }

@@ -95,7 +95,7 @@ async function openCopy(
   throw new StoreError(
     'QUARANTINE',
     `${source} has ${opened.commits} commits here, but ${required} were confirmed. Check the ` +
-      'mount and start again. If the storage has lost them: gridnode ledger recover',
+      'mount and start again. If the storage has lost them: gridnode billing ledger recover',
   )
 }
 

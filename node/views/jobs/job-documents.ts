@@ -64,7 +64,7 @@ function atHome(tables: Tables, job: string, found: Found): void {
   if (contracts.length === 0) {
     found.missing.push(
       `job ${job} did not run at another site, so the ledger commits to its tasks only in the ` +
-        'daily digest (gridnode ledger digest DAY)',
+        'daily digest (gridnode billing ledger digest DAY)',
     )
     return
   }

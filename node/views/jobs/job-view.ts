@@ -243,7 +243,7 @@ function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly tex
       : undefined
   if (spent !== undefined) return { wait: { reason: 'budget' }, text: spent }
   const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
-  return { wait, text: wait.reason === 'allowance' ? 'its allowance' : 'a slot' }
+  return { wait, text: wait.reason === 'allowance' ? 'its allocation' : 'a slot' }
 }
 
 function contractsOf(tables: Tables, job: Job): HomeContract[] {
@@ -387,7 +387,7 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
     ...(adoptable > 0 && { adoptable }),
     ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
     state: trouble
-      ? 'claim under review: gridnode ledger open'
+      ? 'claim under review: gridnode billing ledger open'
       : contract.tranches.length > 0
         ? 'working'
         : contract.open

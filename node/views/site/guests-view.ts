@@ -121,7 +121,7 @@ export function guestNamed(tables: Tables, own: SiteName, id: string): Outcome<G
   }
   const [first] = found
   if (!first) {
-    return refused('not_found', `guest job ${id} not found; run 'gridnode guests'`)
+    return refused('not_found', `guest job ${id} not found; run 'gridnode admin guests'`)
   }
   return ok({ ...first, tranches: found.flatMap(({ tranches }) => tranches) })
 }

@@ -71,7 +71,7 @@ function detailOf({ state, disputed, claims, claimedFinal }: HoldRecord): string
     : 'interim claim for running tasks'
 }
 
-/** Returns the applicable commands without the `gridnode ledger` prefix, most likely first. */
+/** Returns the applicable commands without the `gridnode billing ledger` prefix, most likely first. */
 function todoFor({ tables, own, now }: LedgerContext, hold: HoldRecord): string[] {
   const id = hold.sid.slice(0, 16)
   const isHome = hold.home === own

@@ -194,7 +194,7 @@ function epochBlocker(view: View<CoreTables>, site: SiteName): string | undefine
 }
 
 /** The command that lists the claims awaiting a response. */
-export const claimCommand = 'gridnode ledger open'
+export const claimCommand = 'gridnode billing ledger open'
 
 /**
  * Returns, for each site, a claim that was not accepted because the site's reports do not support

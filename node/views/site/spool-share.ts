@@ -85,7 +85,7 @@ export async function withinShare(
     if (resultBytes + own > 0 && resultBytes + own + bytes > resultBytesMax) {
       return (
         `the results of ${user} take ${formatBytes(resultBytes + own)} of a share of ` +
-        `${formatBytes(resultBytesMax)}; delete some with 'gridnode purge'`
+        `${formatBytes(resultBytesMax)}; delete some with 'gridnode job purge'`
       )
     }
   }

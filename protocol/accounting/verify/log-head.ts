@@ -26,7 +26,7 @@ export async function readHead(files: LogFiles): Promise<HeadResult> {
   if (!bytes) {
     const detail =
       files.absence ??
-      'file `checkpoint` not found; expected a directory written by `gridnode ledger export ' +
+      'file `checkpoint` not found; expected a directory written by `gridnode billing ledger export ' +
         'DIR`'
     return { kind: 'unusable', detail }
   }

@@ -19,10 +19,10 @@ const keyRow = named(
 )
 
 export const allowanceRow = named(
-  'Allowance',
+  'Allocation',
   object(
     {
-      project: optional(string("Project name. Absent for the user's personal allowance.")),
+      project: optional(string("Project name. Absent for the user's personal allocation.")),
       of: optional(
         string("The project's authority. The amounts are then those of its slices for this site."),
       ),
@@ -35,17 +35,17 @@ export const allowanceRow = named(
           "At a project's authority: the slices granted to other homes, which `spent` excludes.",
         ),
       ),
-      left: optional(amount('Absent if exceeding the allowance only causes a warning.')),
+      left: optional(amount('Absent if exceeding the allocation only causes a warning.')),
       untilEpochMs: integer('The end of the period.'),
-      beyond: code(['stop', 'slow', 'warn'], 'What happens when the allowance is exhausted.'),
+      beyond: code(['stop', 'slow', 'warn'], 'What happens when the allocation is exhausted.'),
       nearlySpent: optional(
         object(
           { spent: amount(), gets: amount() },
-          "Present once 90% of the allowance, or of the project's per-user limit, is spent.",
+          "Present once 90% of the allocation, or of the project's per-user limit, is spent.",
         ),
       ),
     },
-    'An allowance that pays for jobs.',
+    'An allocation that pays for jobs.',
   ),
 )
 

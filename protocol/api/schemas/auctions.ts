@@ -121,7 +121,7 @@ export const scheduling = named(
       ),
       isUrgent: flag('The job precedes all jobs that are not urgent.'),
       urgentEpochMs: optional(integer('When the job becomes urgent, if it is not yet.')),
-      isOverAllowance: flag('The job is served last, because its allowance is exhausted.'),
+      isOverAllowance: flag('The job is served last, because its allocation is exhausted.'),
       recalled: optional(recalled),
     },
     "The job's place in the home's queue. Present while it has eligible tasks that are not placed.",

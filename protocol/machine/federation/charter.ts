@@ -113,7 +113,7 @@ export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>)
 /** Grants an allocation to a member at the request of an authority's operator. */
 export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): void {
   if (!isMember(turn.view, event.grant.grantee)) {
-    const detail = `${event.grant.grantee} is not a member; run 'gridnode peers'`
+    const detail = `${event.grant.grantee} is not a member; run 'gridnode sites peers'`
     return refused(turn, event.request, 'not_member', detail)
   }
   if (isRetired(turn.view, event.grant.grantee)) {
@@ -147,7 +147,7 @@ function issue(
 }
 
 const notReadyMessages: Readonly<Record<NotReady['reason'], string>> = {
-  quarantine: 'this site is in quarantine; run gridnode ledger recover',
+  quarantine: 'this site is in quarantine; run gridnode billing ledger recover',
   not_heard: "no peer has confirmed the state of this site's ledger yet; try again in 30 seconds",
 }
 

@@ -298,7 +298,7 @@ export function onInviteRevoked(turn: Turn, event: EventOf<'inviteRevoked'>): vo
   const { secretHash, request } = event
   const usedBy = turn.view.get('invites', secretHash)?.usedBy ?? ''
   if (usedBy !== '') {
-    const detail = `${usedBy} has already joined with this invitation; see 'gridnode federation retire'`
+    const detail = `${usedBy} has already joined with this invitation; see 'gridnode sites federation retire'`
     return answer(turn, request, { kind: 'refused', code: 'already_used', detail })
   }
   turn.view.remove('invites', secretHash)
@@ -436,12 +436,12 @@ function charactersOf({ genesis, policy, addresses, renewals }: MemberEntry): nu
 
 export function onCreditRequested(turn: Turn, event: EventOf<'creditRequested'>): void {
   if (!isMember(turn.view, event.site) || event.site === turn.self.site) {
-    const detail = `${event.site} is not another member; run 'gridnode peers'`
+    const detail = `${event.site} is not another member; run 'gridnode sites peers'`
     answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
     return
   }
   if (isRetired(turn.view, event.site)) {
-    const detail = `${event.site} is retired; run 'gridnode federation retire --undo'`
+    const detail = `${event.site} is retired; run 'gridnode sites federation retire --undo'`
     return answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
   }
   if (hasUnissuedEvidence(turn, event.site) && whyNoPublicStatements(turn)) {

@@ -157,7 +157,7 @@ export function onHistory(
   if (message.pruned === 1) {
     const detail =
       'it has pruned the ledger entries that this site is missing; stop the daemon and recover ' +
-      'from an export that contains them: gridnode ledger recover --from DIR'
+      'from an export that contains them: gridnode billing ledger recover --from DIR'
     view.put('troubles', from, { detail, epochMs: turn.now })
   }
   if (!refusal) return

@@ -114,7 +114,7 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
       reason: 'state',
       detail:
         `all tasks of job ${job.id} are already placed and keep their awarded terms; use ` +
-        'gridnode requeue to place them again',
+        'gridnode job requeue to place them again',
     }
   }
   if (constraint.requirements !== undefined && constraint.requirements !== '') {

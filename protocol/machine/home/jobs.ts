@@ -46,7 +46,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   if (ofToken) return answer(turn, request, { kind: 'refused', ...ofToken })
   const { allocation } = document
   if (allocation !== undefined && !grantNamed(turn, allocation)) {
-    const detail = `this site has no active allocation ${allocation}; run 'gridnode federation'`
+    const detail = `this site has no active allocation ${allocation}; run 'gridnode sites federation'`
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
   const wait = checkWait(turn, document)

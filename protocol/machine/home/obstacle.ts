@@ -253,7 +253,7 @@ function unsuitable(
             : missing === 'image'
               ? 'ask a site to enable data.images, or run the job without --image'
               : data && (missing === undefined || missing === 'data')
-                ? 'change its inputs or image; gridnode offers SITE lists what a site provides'
+                ? 'change its inputs or image; gridnode sites SITE lists what a site provides'
                 : 'remove that request',
     })
     return miss('ability', explain, provided)
@@ -282,7 +282,7 @@ function unsuitable(
   return miss('requirements', (sites) => ({
     reason: 'requirements',
     detail: `has a requirement that no ${sites} meets: ${withoutPlatform(document.requirements)}`,
-    advice: "change the requirement; gridnode offers SITE lists a site's attributes",
+    advice: "change the requirement; gridnode sites SITE lists a site's attributes",
   }))
 }
 
@@ -380,7 +380,7 @@ function unaffordable(
     return obstacle && miss(obstacle)
   }
   const enough = (spent + taskCap + 999_999n) / 1_000_000n
-  const how = job ? `(gridnode alter ${job.id} --budget ${enough})` : `to ${enough} cr`
+  const how = job ? `(gridnode job alter ${job.id} --budget ${enough})` : `to ${enough} cr`
   return miss({
     reason: 'budget',
     detail: `${needs}; its budget ${spent > 0n ? 'has only' : 'is'} ${formatCredits(budget)}`,

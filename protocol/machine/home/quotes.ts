@@ -101,7 +101,7 @@ function whyNoQuote(
   if (conflict !== undefined) return { code: 'bad_wish', detail: conflict }
   const { allocation } = document
   if (allocation !== undefined && !grantFor(turn, document)) {
-    const detail = `this site has no active allocation ${allocation}; run 'gridnode federation'`
+    const detail = `this site has no active allocation ${allocation}; run 'gridnode sites federation'`
     return { code: 'no_allocation', detail }
   }
   const queue = queueRefusal(turn, document, tasks)

@@ -1,6 +1,6 @@
 // Computes a site's reputation for use in job expressions, from this home's own ledger. Accepted
 // claims raise it; amounts that a ruling deducted from claims lower it, and so do missed starts.
-// `gridnode reputation` considers more factors (protocol/accounting/reputation.ts).
+// `gridnode sites reputation` considers more factors (protocol/accounting/reputation.ts).
 
 import type { SiteName } from '../../base/ids.ts'
 import {

@@ -234,7 +234,7 @@ export function siteJudge(
     if (isBuyerOnly(cached.offer) && site !== turn.self.site && !document.sites.includes(site))
       return undefined
     if (isFrozen(turn.view, site)) {
-      const detail = "there is proof that it misbehaved; run 'gridnode evidence'"
+      const detail = "there is proof that it misbehaved; run 'gridnode audit evidence'"
       return { site, why: { reason: 'frozen', detail } }
     }
     if (avoid.includes(site)) {
@@ -272,7 +272,7 @@ function namingAllowance(
   if (ofToken?.left === budgetLeft) return remainingIn(budgetName(ofToken.token))
   const found = allowanceFor(turn, document)
   if (found?.standing.left !== budgetLeft) return why
-  return remainingIn(`the allowance of ${found.payer.name}`)
+  return remainingIn(`the allocation of ${found.payer.name}`)
 }
 
 /** [ANNOUNCE-11] Breaks ties between equal sites, so that each is called equally often. */

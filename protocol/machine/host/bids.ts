@@ -335,7 +335,7 @@ function hostStateFor(
   const cap = capFor(price.rates, factorPermille, { ...calledTask(call), tasks: 1 })
   const bids = bidsTo(turn, home)
   const frozen = isFrozen(turn.view, home)
-    ? `there is proof that ${home} misbehaved; run 'gridnode evidence'`
+    ? `there is proof that ${home} misbehaved; run 'gridnode audit evidence'`
     : undefined
   const exposed = frozen ?? exposedTo(turn, home)
   const paid = payable(turn, home, call)

@@ -1,5 +1,5 @@
 // Handles guest work that the home has not adopted after a lapse, and records the loss for the log
-// and for `gridnode guests` [ADOPT-7].
+// and for `gridnode admin guests` [ADOPT-7].
 
 import { limits } from '../../base/limits.ts'
 import {

@@ -177,7 +177,7 @@ function pruneObstacle(
 ): string | undefined {
   const snapshotRecord = view.get('snapshots', snapshotKey(snapshot))
   if (!snapshotRecord || snapshot < below) {
-    return `no snapshot exists at or above entry ${below}; create one with gridnode ledger snapshot`
+    return `no snapshot exists at or above entry ${below}; create one with gridnode billing ledger snapshot`
   }
   for (const site of sites) {
     const agreed = view.get('ledgerReconciled', pairKey(self.site, site))

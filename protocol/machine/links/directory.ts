@@ -141,7 +141,7 @@ export function noMemberText(view: View<CoreTables>, site: string): string {
   const near = nearest(site, rosterOf(view))
   return (
     `${site} is not a member of this federation; ` +
-    (near === undefined ? "run 'gridnode peers'" : `did you mean ${near}?`)
+    (near === undefined ? "run 'gridnode sites peers'" : `did you mean ${near}?`)
   )
 }
 

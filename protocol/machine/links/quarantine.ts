@@ -22,7 +22,7 @@ export function alarmText(peer: SiteName, detail: string): string {
     `issued: ${detail}. No further statements will be issued. Either db/ is an old copy, or a ` +
     'second copy of this data directory is running elsewhere and must first be stopped ' +
     'permanently. Stop this daemon and restore the latest copy of db/ if it is available; ' +
-    'otherwise run: gridnode ledger recover'
+    'otherwise run: gridnode billing ledger recover'
   )
 }
 

@@ -107,7 +107,7 @@ export function awaitsOurClose(view: View<CoreTables>, peer: SiteName): boolean 
 /** [DELIVER-6] Returns why no work can be started with a peer now, or undefined if it can. */
 export function whyNoWorkWith(turn: Turn, peer: SiteName): string | undefined {
   const { view, self } = turn
-  if (isQuarantined(turn)) return 'this site is in quarantine; run gridnode ledger recover'
+  if (isQuarantined(turn)) return 'this site is in quarantine; run gridnode billing ledger recover'
   if (peer === self.site) return undefined
   if (view.get('departed', peer)?.kind === 'retired') return `${self.site} has retired ${peer}`
   if (isWritingSnapshot(turn)) return `${self.site} is writing a snapshot of its ledger`

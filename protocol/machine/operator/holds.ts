@@ -40,7 +40,10 @@ function findHold(turn: Turn, prefix: string): Found {
     return refused('ambiguous', `${found.length} holds start with ${prefix}; add more digits`)
   }
   if (only) return ok(only)
-  return refused('not_found', `hold ${prefix} not found at this site; run 'gridnode ledger open'`)
+  return refused(
+    'not_found',
+    `hold ${prefix} not found at this site; run 'gridnode billing ledger open'`,
+  )
 }
 
 function refused(code: string, detail: string): Found & { readonly ok: false } {

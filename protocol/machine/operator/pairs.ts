@@ -33,7 +33,7 @@ const paymentsMax = 10_000
 
 export function unknownSite(turn: Turn, site: SiteName): OperatorResult | undefined {
   if (site !== turn.self.site && isMember(turn.view, site)) return undefined
-  return notFound(`${site} is not another member; run 'gridnode peers'`)
+  return notFound(`${site} is not another member; run 'gridnode sites peers'`)
 }
 
 function paymentKey(site: SiteName, reference: string): string {
@@ -135,7 +135,7 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
       if (kind === 'agree' && key.includes(`/=${prefix}`)) return succeeded('already agreed')
     }
     return notFound(
-      `no payment ${prefix} is awaiting this site's agreement; run 'gridnode ledger open'`,
+      `no payment ${prefix} is awaiting this site's agreement; run 'gridnode billing ledger open'`,
     )
   }
   const over = overpaid(turn, only.debtor, only.creditor, only.amount)
@@ -216,7 +216,7 @@ export function settleAllocations(
 export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): OperatorResult {
   const { view, self, now } = turn
   if (isQuarantined(turn))
-    return conflict('this site is in quarantine; run gridnode ledger recover')
+    return conflict('this site is in quarantine; run gridnode billing ledger recover')
   const known = view.get('rulings', hold)
   if (known && known.amount !== amount) {
     const at = readRuling(known.note)
@@ -241,11 +241,11 @@ export function close(
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   if (isQuarantined(turn))
-    return conflict('this site is in quarantine; run gridnode ledger recover')
+    return conflict('this site is in quarantine; run gridnode billing ledger recover')
   if (reach(turn, site)) {
     return conflict(
       `${site} is connected; close is only for a site that has left permanently. To stop its ` +
-        `credit instead, run: gridnode ledger credit ${site} 0`,
+        `credit instead, run: gridnode billing ledger credit ${site} 0`,
     )
   }
   if (!isNear(turn, site) && !wasMissed(turn, site)) {
@@ -335,7 +335,7 @@ function balanceLeft({ view, self }: Turn, site: SiteName): string[] {
   const amount = formatCredits(microcredits(owed > 0n ? owed : -owed))
   return [
     owed > 0n
-      ? `${site} owes ${amount}; to write it off, run gridnode ledger forgive ${site}`
+      ? `${site} owes ${amount}; to write it off, run gridnode billing ledger forgive ${site}`
       : `this site owes ${site} ${amount}, payable to its successor`,
   ]
 }

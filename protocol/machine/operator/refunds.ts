@@ -24,7 +24,8 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   const { view, self, now } = turn
   const records = jobUsageOf(view, prefix).toSorted(([a], [b]) => compareBytes(b, a))
   const newest = records[0]?.[1]
-  if (!newest) return notFound(`no job ${prefix} has been charged; run 'gridnode report --by job'`)
+  if (!newest)
+    return notFound(`no job ${prefix} has been charged; run 'gridnode billing report --by job'`)
   const { job: id, user, project } = newest
   if (records.some(([, { job }]) => job !== id)) {
     return conflict(`several jobs start with ${prefix}; add more digits`)
@@ -58,11 +59,11 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   countSpending(turn)
   wakeAll(turn)
   const effect = !payer
-    ? 'no allowance applies to it'
+    ? 'no allocation applies to it'
     : restored === amount
       ? `${payer.name} can spend it again`
       : `${formatCredits(amount - restored)} of it belongs to a period that has ended; ` +
-        `gridnode topup adds to the current allowance of ${payer.name}`
+        `gridnode billing topup adds to the current allocation of ${payer.name}`
   return done(amount, `refunded ${formatCredits(amount)} for job ${id} of ${user}; ${effect}`)
 }
 
@@ -72,7 +73,7 @@ export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'
   const isProject = kind === 'project'
   const payer = payerOf(self.people, isProject ? { user: '', project: name } : { user: name })
   if (payer?.isProject !== isProject) {
-    return notFound(`${kind} ${name} has no allowance in this site's configuration`)
+    return notFound(`${kind} ${name} has no allocation in this site's configuration`)
   }
   if (amount <= 0n) return conflict('expected more than 0 cr')
   // Nothing below can fail.
@@ -81,7 +82,7 @@ export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'
   wakeAll(turn)
   return done(
     amount,
-    `added ${formatCredits(amount)} to the allowance of ${payer.name} until the ` +
+    `added ${formatCredits(amount)} to the allocation of ${payer.name} until the ` +
       `end of ${monthsOfPeriod(payer.allowance.period, now).at(-1)!}`,
   )
 }

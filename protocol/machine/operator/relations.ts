@@ -28,7 +28,7 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Oper
   if (reach(turn, site)) {
     return conflict(
       `${site} is connected; retire it after its daemon has stopped. To refuse its jobs now, ` +
-        `run: gridnode guests block ${site} --reason TEXT`,
+        `run: gridnode admin guests block ${site} --reason TEXT`,
     )
   }
   const closed = close(turn, { verb: 'close', site, forgive })
@@ -36,7 +36,9 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Oper
   view.put('departed', site, { ...view.get('departed', site)!, kind: 'retired' })
   const { witnesses = [], authorities = [] } = view.get('ledgerPolicy', 'federation') ?? {}
   const named = [...witnesses, ...authorities].includes(site)
-    ? [`the policy still names ${site}; the founder can remove it with gridnode federation policy`]
+    ? [
+        `the policy still names ${site}; the founder can remove it with gridnode sites federation policy`,
+      ]
     : []
   return ok({
     ...closed.value,
@@ -48,7 +50,8 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Oper
 }
 
 export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): OperatorResult {
-  if (!isRetired(turn.view, site)) return notFound(`${site} is not retired; run 'gridnode peers'`)
+  if (!isRetired(turn.view, site))
+    return notFound(`${site} is not retired; run 'gridnode sites peers'`)
   turn.view.remove('departed', site)
   noteSource(turn, site, 'config')
   grantCredit(turn, site)
@@ -64,7 +67,7 @@ export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): O
   const known = view.get('blocked', key)
   if (!known && [...view.entries('blocked')].length >= blocksMax) {
     return conflict(
-      `the limit of ${blocksMax} blocks is reached; remove one with gridnode guests unblock`,
+      `the limit of ${blocksMax} blocks is reached; remove one with gridnode admin guests unblock`,
     )
   }
   view.put('blocked', key, { ...target, sinceEpochMs: known?.sinceEpochMs ?? now })
@@ -82,7 +85,7 @@ export function block(turn: Turn, { verb: _, ...target }: RequestOf<'block'>): O
 export function unblock({ view }: Turn, target: RequestOf<'unblock'>): OperatorResult {
   const key = blockKey(target)
   if (!view.get('blocked', key)) {
-    return notFound(`${key} is not blocked; run 'gridnode guests blocked'`)
+    return notFound(`${key} is not blocked; run 'gridnode admin guests blocked'`)
   }
   view.remove('blocked', key)
   const still = view.get('blocked', target.site)

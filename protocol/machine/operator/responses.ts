@@ -39,7 +39,7 @@ export function resultFromLedger(
     case 'writing_snapshot':
       return conflict('the ledger is paused while a snapshot is written; try again later')
     case 'quarantine':
-      return conflict('this site is in quarantine; run gridnode ledger recover')
+      return conflict('this site is in quarantine; run gridnode billing ledger recover')
     case 'wrong_epoch':
       return conflict(`this site or ${to} is starting a new ledger epoch; try again later`)
     default:

@@ -1,4 +1,4 @@
-// Measures `gridnode forward` to a task at another site, on the embedded executor and on Slurm: the
+// Measures `gridnode job forward` to a task at another site, on the embedded executor and on Slurm: the
 // round trip of one byte and the rate in each direction, against a direct connection to the task.
 
 import { writeFileSync } from 'node:fs'

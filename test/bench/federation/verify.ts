@@ -1,4 +1,4 @@
-// Measures `gridnode verify` against the independent Go verifier. Both run as processes on the same
+// Measures `gridnode audit verify` against the independent Go verifier. Both run as processes on the same
 // export and use all cores. The time includes their startup.
 
 import { execFileSync } from 'node:child_process'

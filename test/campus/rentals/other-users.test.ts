@@ -15,11 +15,11 @@ t.slow('[ASSIGN-1] reverse forwarding starts its command only for an assignee', 
   const site = campus.site('embedded')
   const [ada, bob] = [site.user('ada'), site.user('bob')]
   const job = (await ada.run('gridnode rent -q --take 1 --begin now+2h --budget 50')).trim()
-  const forward = `gridnode forward -R 5000 ${job} -- echo started`
+  const forward = `gridnode job forward -R 5000 ${job} -- echo started`
   const { code, out, err } = await bob.attempt(forward)
   assert.equal([code, out], [1, ''])
   assert.match(err, 'not accessible to you')
-  await ada.run(`gridnode alter ${job} --assign bob`)
+  await ada.run(`gridnode job alter ${job} --assign bob`)
   assert.equal(await bob.run(forward), 'started\n')
   assert.match(await bob.run(`gridnode why ${job}`), /^job \w+: starts in /)
 })

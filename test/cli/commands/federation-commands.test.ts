@@ -10,7 +10,7 @@ import { offerRow, offerRows, peerRows } from '../fixtures.ts'
 
 const wide = { columns: 80 }
 
-const offers = suite('gridnode offers')
+const offers = suite('gridnode sites')
 
 offers('lists the sites within 80 columns, the local site first', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
@@ -123,7 +123,7 @@ offers('--attributes lists the names that expressions can use, without a daemon'
   assert.ok(ran.out.split('\n').every((line) => line.length <= 80 && !line.includes('…')))
 })
 
-const peers = suite('gridnode peers')
+const peers = suite('gridnode sites peers')
 
 peers('lists the peers with their credit limits and connection errors', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/peers': { json: peerRows } })
@@ -153,7 +153,7 @@ peers('omits closed sites unless --all is given', async (ctx) => {
   assert.match((await run(ctx, ['peers', '--all', '--dir', directory], wide)).out, /^c\.example/m)
 })
 
-const ledger = suite('gridnode ledger')
+const ledger = suite('gridnode billing ledger')
 
 const summary: LedgerSummary = {
   site: 'a.example',
@@ -197,7 +197,7 @@ ledger of a.example: 1234 entries
 WITH       BALANCE  WE RESERVE  THEY RESERVE  WE CLAIM  THEY CLAIM
 b.example    -0.12        0.40          0.00      0.00        0.12
 
-a positive balance is owed to this site; 'gridnode peers' shows the limits
+a positive balance is owed to this site; 'gridnode sites peers' shows the limits
 `,
   })
 })
@@ -252,7 +252,7 @@ ledger(
       `\
 5 entries written to ${join(cwd, 'out')}, root hash
   ${'cd'.repeat(32)}
-verify the export with: gridnode verify out
+verify the export with: gridnode audit verify out
 `,
     )
     const credit = ['ledger', '--dir', directory, 'credit', 'b.example', '2.5']
@@ -271,7 +271,7 @@ b.example may owe this site up to 2.50 cr
   },
 )
 
-const invite = suite('gridnode invite')
+const invite = suite('gridnode admin invite')
 
 invite('prints only the token on stdout', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
@@ -290,7 +290,7 @@ invite('prints only the token on stdout', async (ctx) => {
   assert.equal(JSON.parse(asked[0]!.text), { valid_seconds: 7_200 })
 })
 
-const federation = suite('gridnode federation')
+const federation = suite('gridnode sites federation')
 
 federation(
   'setting a policy without witness sites requires an explicit --quorum 0',

@@ -112,7 +112,7 @@ status('reports when there are more jobs than it shows', async (ctx) => {
 })
 
 status(
-  'warns when the spending allowance that a job is charged to is nearly exhausted',
+  'warns when the spending allocation that a job is charged to is nearly exhausted',
   async (ctx) => {
     const allowance: AllowanceRow = {
       project: 'physics',
@@ -128,7 +128,7 @@ status(
     const routes = { 'GET /v1/jobs/3f2a': { json: { ...activeDetail, allowance } } }
     const ran = await ask(ctx, routes, ['status', '3f2a'], { columns: 100 })
     const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 spent'
-    assert.match(ran.out, `\n  allowance  ${words}\n`)
+    assert.match(ran.out, `\n  allocation  ${words}\n`)
     assert.match(
       allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
       'spent; its jobs have the lowest priority',

@@ -1,10 +1,10 @@
-// Tests `gridnode prices`: the list of this site, that of another one, and a site without a list.
+// Tests `gridnode sites prices`: the list of this site, that of another one, and a site without a list.
 
 import type { PricesResponse } from '../../../protocol/api/prices.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureNode, run } from '../fixture-node.ts'
 
-const t = suite('gridnode prices')
+const t = suite('gridnode sites prices')
 
 const row = {
   name: 'default',

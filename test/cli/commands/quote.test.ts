@@ -139,7 +139,7 @@ t('explains why there is no plan, and suggests a fix', async (ctx) => {
       '  a.example is not eligible (gpus)',
   )
   const spent = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '30')
-  assert.match(spent.err.replaceAll('\n', ' '), 'but only 20.00 cr of the allowance is left')
+  assert.match(spent.err.replaceAll('\n', ' '), 'but only 20.00 cr of the allocation is left')
   const poor = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '20')
   assert.match(
     poor.err.replaceAll('\n', ' '),

@@ -27,7 +27,7 @@ const well: HealthResponse = {
       severity: 'info',
       count: 1,
       text: 'the site takes no new work: new | disks',
-      todo: 'gridnode undrain',
+      todo: 'gridnode admin undrain',
       sinceEpochMs: fixtureEpochMs - 7_200_000,
     },
   ],
@@ -60,7 +60,8 @@ t('health prints a status line and exit code for monitoring, then the details', 
     assert.equal([ran.code, ran.err, line], [code, '', first])
     assert.match(
       more.join('\n'),
-      'info drained for 2h\n' + '  the site takes no new work: new | disks\n  → gridnode undrain\n',
+      'info drained for 2h\n' +
+        '  the site takes no new work: new | disks\n  → gridnode admin undrain\n',
     )
   }
 })

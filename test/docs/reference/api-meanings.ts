@@ -86,7 +86,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'GET /v1/report': 'Returns usage and cost by month.',
   'GET /v1/billing': 'Returns the currency, addresses and payment term for invoices.',
   'POST /v1/refunds': 'Refunds a job, in full if no amount is given.',
-  'POST /v1/topups': 'Increases an allowance for its current period.',
+  'POST /v1/topups': 'Increases an allocation for its current period.',
   'POST /v1/logins': 'Creates a login link for the web console. Requires a signed request.',
   'POST /v1/session': "Opens a console session for a browser's key.",
   'POST /v1/session/end': 'Logs out the calling browser.',

@@ -112,7 +112,7 @@ t('a batch script has its Slurm variables and srun in an image with only BusyBox
   assert.match(await outputOf(await submit(script, [])), '3 1 /gridnode/task\nstep\n')
 })
 
-t("gridnode exec and gridnode shell run inside the job's image", async () => {
+t("gridnode job exec and gridnode job shell run inside the job's image", async () => {
   const script = '#!/bin/sh\nuntil [ -e stop ]; do sleep 0.1; done\n'
   const job = await submit(script, ['--image', 'data:images/root'])
   const options = { user: 'ann', folder }

@@ -54,7 +54,7 @@ async function submit(...words: string[]): Promise<{ job: string; warnings: stri
 }
 
 t(
-  '[DATA-3] gridnode offers lists download servers and data sets; gridnode why reports missing ones',
+  '[DATA-3] gridnode sites lists download servers and data sets; gridnode why reports missing ones',
   async () => {
     const offer = await run(home, 'offers', 'b')
     assert.match(offer, `public HTTPS servers, ${server.origin}`)

@@ -212,7 +212,7 @@ t(
     await Promise.all([leader.stop(), host.stop()])
     const refused = copy.launch()
     assert.equal(await refused.ended, 1)
-    assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
+    assert.match(refused.output(), /restored from a backup[^]*gridnode billing ledger recover/)
     copyFileSync(join(leader.directory, 'keys/root.key'), join(copy.directory, 'keys/root.key'))
     assert.match(output(await gridnode('ledger', 'recover', '--dir', copy.directory)), 'epoch 2')
     await copy.start()

@@ -1,4 +1,4 @@
-// Runs `gridnode forward` for tests and benchmarks, and provides a server for the task.
+// Runs `gridnode job forward` for tests and benchmarks, and provides a server for the task.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

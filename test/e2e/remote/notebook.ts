@@ -1,4 +1,4 @@
-// Runs a cell in a real Jupyter through `gridnode forward`, as a remote user behind nginx would.
+// Runs a cell in a real Jupyter through `gridnode job forward`, as a remote user behind nginx would.
 
 import { once } from 'node:events'
 import { join } from 'node:path'

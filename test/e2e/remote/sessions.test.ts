@@ -1,4 +1,4 @@
-// Tests streamed sessions and `gridnode forward` with real daemons [STREAM-1] [PORT-1] [PORT-2]
+// Tests streamed sessions and `gridnode job forward` with real daemons [STREAM-1] [PORT-1] [PORT-2]
 // [PORT-3]. inside.test.ts covers `exec` and `shell` from a third site.
 // full suite only
 // takes 40 s

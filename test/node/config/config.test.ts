@@ -390,7 +390,7 @@ t('rejects values that contradict each other', () => {
 })
 
 t(
-  'only the site that owns a project sets its allowance; a multi-site project cannot be warn-only',
+  'only the site that owns a project sets its allocation; a multi-site project cannot be warn-only',
   () => {
     const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
     const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`

@@ -37,7 +37,7 @@ t(
   },
 )
 
-t('recommends gridnode verify if the ledgers are too large to verify in a browser', () => {
+t('recommends gridnode audit verify if the ledgers are too large to verify in a browser', () => {
   checkMemory(4_000_000)
-  assert.throws(() => checkMemory(4_000_001), /gridnode verify/)
+  assert.throws(() => checkMemory(4_000_001), /gridnode audit verify/)
 })

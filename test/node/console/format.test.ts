@@ -27,12 +27,12 @@ t(
   () => {
     assert.equal(
       [
-        "there is proof that it misbehaved; run 'gridnode evidence'",
-        "b.example is retired; run 'gridnode federation'",
+        "there is proof that it misbehaved; run 'gridnode audit evidence'",
+        "b.example is retired; run 'gridnode sites federation'",
       ].map(message),
       [
         'There is proof that it misbehaved; see Audit > Evidence',
-        "b.example is retired; run 'gridnode federation'",
+        "b.example is retired; run 'gridnode sites federation'",
       ],
     )
   },

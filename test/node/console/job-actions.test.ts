@@ -190,11 +190,11 @@ t('builds the gridnode command that is equivalent to what a page shows', () => {
       offersCommand('cores_free > 4'),
     ],
     [
-      'gridnode report',
-      'gridnode report --period 2026-03..2026-05 --by user,site',
-      'gridnode invoice b.example --period 2026-03',
-      'gridnode offers',
-      "gridnode offers --where 'cores_free > 4'",
+      'gridnode billing report',
+      'gridnode billing report --period 2026-03..2026-05 --by user,site',
+      'gridnode billing invoice b.example --period 2026-03',
+      'gridnode sites',
+      "gridnode sites --where 'cores_free > 4'",
     ],
   )
 })
@@ -211,9 +211,9 @@ t('a value from a link is quoted as one shell word in the copied command', () =>
       listCommand({ kind: '', asked: {}, user: text }),
     ],
     [
-      `gridnode offers --where ${word}`,
-      `gridnode invoice ${word}`,
-      `gridnode report --period ${word} --by ${word} --for ${word} --user ${word}`,
+      `gridnode sites --where ${word}`,
+      `gridnode billing invoice ${word}`,
+      `gridnode billing report --period ${word} --by ${word} --for ${word} --user ${word}`,
       `gridnode status --user ${word}`,
     ],
   )

@@ -94,7 +94,7 @@ t('a preemption appears in the task row, and in the history with its charge', ()
 t('hints name the fields of the form instead of command-line options', () => {
   assert.match(inFormTerms(exitCodeAdvice(127)!), /^(?!.*--).*“Container image”/)
   assert.equal(
-    inFormTerms('raise the budget (gridnode alter 3f2a --budget 12)'),
+    inFormTerms('raise the budget (gridnode job alter 3f2a --budget 12)'),
     'raise the budget to 12 cr with “Alter…”',
   )
 })

@@ -57,7 +57,7 @@ t('the script, output and results are hidden unless the site allows access to th
   assert.equal(await seen(eve('all')), ['to read', 1])
   assert.equal(await seen(eve('none', true)), ['to control', 1])
   const readable = (await ask('GET /v1/jobs/:id', eve('all'))) as JobDetail
-  assert.equal(readable.allowance, undefined, "the owner's allowance is hidden from other users")
+  assert.equal(readable.allowance, undefined, "the owner's allocation is hidden from other users")
   const {
     rows: [row],
   } = (await ask('GET /v1/view/jobs', eve('all'), 'whose=all')) as JobsPage

@@ -306,7 +306,7 @@ t(
       [
         'peer',
         `${at.host.name}: it claims 2 tasks, but has reported 1 task`,
-        'gridnode ledger open',
+        'gridnode billing ledger open',
       ],
     )
   },

@@ -194,7 +194,7 @@ t(
 )
 
 t(
-  "a notification of a nearly spent allowance reports the allowance separately from the job's budget",
+  "a notification of a nearly spent allocation reports the allocation separately from the job's budget",
   () => {
     const told = ended('3f2a', {
       kind: 'budget',
@@ -221,10 +221,10 @@ t(
     )
     assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
     const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
-    assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly exhausted\n')
+    assert.match(mail, 'Subject: [a.example] the allocation of physics is nearly exhausted\n')
     assert.match(
       mail,
-      '\nphysics has spent 90.00 cr of an allowance of 100.00 cr for the period ending 2026-12',
+      '\nphysics has spent 90.00 cr of an allocation of 100.00 cr for the period ending 2026-12',
     )
   },
 )

@@ -100,7 +100,7 @@ t(
     renameSync(`${db}.old`, db)
     await assert.rejects(
       read(directory, () => 0),
-      /was restored from a backup[^]*gridnode ledger recover/,
+      /was restored from a backup[^]*gridnode billing ledger recover/,
     )
     assert.equal((await recover({ directory })).epoch, 3)
     assert.equal(readFileSync(join(directory, 'keys', 'e2', 'renewal'), 'utf8'), second)
@@ -147,7 +147,7 @@ t(
     await rotate({ directory })
     const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
     requireNewestKeys(directory, second)
-    assert.throws(() => requireNewestKeys(directory, first), /gridnode ledger recover/)
+    assert.throws(() => requireNewestKeys(directory, first), /gridnode billing ledger recover/)
     await recover({ directory })
     assert.throws(() => requireNewestKeys(directory, second), /the database has no record of it/)
   },
@@ -235,7 +235,7 @@ t(
     }
     await store.commit(view.writes())
     await store.close()
-    await assert.rejects(rotate({ directory }), /gridnode ledger recover/)
+    await assert.rejects(rotate({ directory }), /gridnode billing ledger recover/)
   },
 )
 

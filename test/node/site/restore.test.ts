@@ -134,7 +134,8 @@ t(
       for (const name of order.slice(0, count)) {
         renameSync(join(directory, '.restoring', name), join(directory, name))
       }
-      if (count >= 3) await assert.rejects(epochAtStart(directory), /gridnode ledger recover/)
+      if (count >= 3)
+        await assert.rejects(epochAtStart(directory), /gridnode billing ledger recover/)
       const { epoch } = await restore({ ...own, directory })
       assert.equal([epoch, await epochAtStart(directory)], count === 0 ? [2, 2] : [3, 3])
       assert.ok(!existsSync(join(directory, '.restoring')))

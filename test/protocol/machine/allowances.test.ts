@@ -42,7 +42,7 @@ import {
   type World,
 } from './pair.ts'
 
-const t = suite('spending allowances of users and projects')
+const t = suite('spending allocations of users and projects')
 
 function allowance(gets: bigint, beyond: OverrunPolicy = 'stop', over = 0n): Allowance {
   return { gets: microcredits(gets), period: 'month', beyond, over: microcredits(over) }
@@ -80,7 +80,7 @@ function spendings(world: Parameters<typeof within>[0], home: Site): readonly un
 }
 
 t(
-  '[ALLOW-2] only as many tasks as the allowance covers are placed, and more once unused credit is released',
+  '[ALLOW-2] only as many tasks as the allocation covers are placed, and more once unused credit is released',
   () => {
     const [world, home, host] = federation(2, withPeople(allowance(cap * 2n + 1n)))
     const job = away({ tasks: '1-3', array: 1 })
@@ -102,7 +102,7 @@ t(
   },
 )
 
-t('[ALLOW-5] a job without remaining allowance waits without expiring, and shows why', () => {
+t('[ALLOW-5] a job without remaining allocation waits without expiring, and shows why', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
   const [first, job] = [away(), away({ start_within_seconds: 60 })]
   submitJob(world, home!, first)
@@ -125,7 +125,7 @@ function responseTo(world: World, home: Site, event: Parameters<typeof dispatch>
 }
 
 t(
-  '[ALLOW-10] [ALLOW-9] a job is rejected if one task exceeds the whole allowance, until that is raised',
+  '[ALLOW-10] [ALLOW-9] a job is rejected if one task exceeds the whole allocation, until that is raised',
   () => {
     const [world, home] = federation(2, withPeople(allowance(cap / 2n)))
     const job = away()
@@ -141,8 +141,8 @@ t(
         request: 'o',
         asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
       })
-    assert.match(topup('project'), 'project ada has no allowance')
-    assert.match(topup('user'), 'added 0.0305 cr to the allowance of ada until the end of 2025-06')
+    assert.match(topup('project'), 'project ada has no allocation')
+    assert.match(topup('user'), 'added 0.0305 cr to the allocation of ada until the end of 2025-06')
     assert.equal([submit(), placed(home!, job)], ['submitted', 1])
     within(world, home!, (turn) => {
       const gets = (now: number) =>
@@ -152,7 +152,7 @@ t(
   },
 )
 
-t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => {
+t('[ALLOW-8] refunds restore the allocation, and never exceed the charge', () => {
   const [world, home] = federation(1, withPeople(allowance(cap * 9n), { ownWorkPermille: 1_000 }))
   const job = jobWith({ inputs: '', inputs_bytes: 0, walltime_seconds: 60 })
   const refund = (amount?: bigint) =>
@@ -181,7 +181,7 @@ t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => 
   )
 })
 
-t('a pending job ends if the allowance is lowered below the cost of one task', () => {
+t('a pending job ends if the allocation is lowered below the cost of one task', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
   const job = away({ start_within_seconds: 60 })
   dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
@@ -191,7 +191,7 @@ t('a pending job ends if the allowance is lowered below the cost of one task', (
   const reasons = [...view(home!).entries('auctions')].flatMap(([, { entries }]) =>
     Object.values(entries).map((entry) => (entry.kind === 'unfit' ? entry.detail : '')),
   )
-  assert.match(reasons.join(), 'more than the 0.0305 cr remaining in the allowance of ada')
+  assert.match(reasons.join(), 'more than the 0.0305 cr remaining in the allocation of ada')
   const { user } = job.document
   assert.equal(
     noteOf(home!, job),
@@ -207,7 +207,7 @@ t('a pending job ends if the allowance is lowered below the cost of one task', (
 })
 
 t(
-  "[ALLOW-1] a job that names a project uses the project's allowance, up to the per-user limit",
+  "[ALLOW-1] a job that names a project uses the project's allocation, up to the per-user limit",
   () => {
     const physics = { people: ['ada'], allowance: allowance(cap * 10n), each: cap }
     const rules = withPeople(allowance(0n), { projects: new Map([['physics', physics]]) })
@@ -219,7 +219,7 @@ t(
   },
 )
 
-t('[ALLOW-1] jobs that spell a project in different case share one allowance', () => {
+t('[ALLOW-1] jobs that spell a project in different case share one allocation', () => {
   const project = { people: ['ada'], allowance: allowance(cap * 2n) }
   const rules = withPeople(allowance(0n), { projects: new Map([['TG-ABC123', project]]) })
   const [world, home] = federation(2, rules)
@@ -262,7 +262,7 @@ t(
 )
 
 t(
-  "[ALLOW-4] a job run at its home is charged to the user's allowance at a configured fraction of the price",
+  "[ALLOW-4] a job run at its home is charged to the user's allocation at a configured fraction of the price",
   () => {
     const world = (gets: bigint) =>
       federation(
@@ -310,7 +310,7 @@ t(
 )
 
 t(
-  '[ALLOW-4] a job run at the home is charged to the allowance despite a restart mid-auction',
+  '[ALLOW-4] a job run at the home is charged to the allocation despite a restart mid-auction',
   () => {
     const ownCap = (1_000n + 60_000n) / 2n
     const rules = withPeople(allowance(ownCap * 3n), { ownWorkPermille: 500 })
@@ -325,7 +325,7 @@ t(
     restart(world, home!)
     carry(world)
     pass(world, 30_000)
-    assert.equal(placed(home!, job), 2, "the earlier job uses one task's share of the allowance")
+    assert.equal(placed(home!, job), 2, "the earlier job uses one task's share of the allocation")
     const prices = [...view(home!).entries('homeContracts')].map(
       ([, { ownPrice }]) => ownPrice?.factorPermille,
     )
@@ -399,7 +399,7 @@ t(
   },
 )
 
-t("[ALLOW-7] warns at nine tenths of an allowance, or of one user's share of it", () => {
+t("[ALLOW-7] warns at nine tenths of an allocation, or of one user's share of it", () => {
   const of = (spent: bigint) => ({ spent: microcredits(spent), held: microcredits(50n) })
   const payer = { name: 'physics', isProject: true, allowance: allowance(100n) }
   const withEach = { ...payer, each: microcredits(10n) }
@@ -411,7 +411,7 @@ t("[ALLOW-7] warns at nine tenths of an allowance, or of one user's share of it"
 })
 
 t(
-  '[ALLOW-5] [ALLOW-6] jobs of a user over the allowance get lowest priority or wait, blocking no others',
+  '[ALLOW-5] [ALLOW-6] jobs of a user over the allocation get lowest priority or wait, blocking no others',
   () => {
     const rules = withPeople(allowance(0n), {
       people: new Map([
@@ -431,7 +431,7 @@ t(
     assert.ok(before > 0 && before < 20, `${before} placed`)
     submitJob(world, home!, slow)
     assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 0])
-    assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allowance`)
+    assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allocation`)
     dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
     carry(world)
     pass(world, 120_000)
@@ -440,7 +440,7 @@ t(
   },
 )
 
-t('monthly, quarterly and yearly allowance periods align with the calendar', () => {
+t('monthly, quarterly and yearly allocation periods align with the calendar', () => {
   assert.equal(monthsOfPeriod('month', startMs), ['2025-06'])
   assert.equal(monthsOfPeriod('quarter', startMs), ['2025-04', '2025-05', '2025-06'])
   assert.equal(
@@ -454,7 +454,7 @@ t('monthly, quarterly and yearly allowance periods align with the calendar', () 
 })
 
 t(
-  "[SLICE-2] [SLICE-3] project credit granted to other sites never exceeds the project's allowance",
+  "[SLICE-2] [SLICE-3] project credit granted to other sites never exceeds the project's allocation",
   () => {
     const people = ['ada@a.example', 'bob@b.example']
     const project = { people, allowance: allowance(900n) }
@@ -558,7 +558,7 @@ t(
 )
 
 t(
-  '[SLICE-1] a job ends if one task costs more than the allowance of a project owned by another site',
+  '[SLICE-1] a job ends if one task costs more than the allocation of a project owned by another site',
   () => {
     const climate = { people: [], of: 'site-a.example' as SiteName }
     const rules = withPeople(allowance(0n), { projects: new Map([['climate', climate]]) })[0]!

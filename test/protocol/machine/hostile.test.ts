@@ -304,7 +304,7 @@ t("a bill that exceeds the usage in the host's task reports is not paid, and is 
   const [peer] = peerRows(home!.tables, { site: home!.name }, world.nowMs)
   assert.match(
     peer!.trouble!,
-    /^it claims [\d.]+ cr, but has reported work worth [\d.]+ cr; gridnode ledger open$/,
+    /^it claims [\d.]+ cr, but has reported work worth [\d.]+ cr; gridnode billing ledger open$/,
   )
   assert.equal(
     [...view(home!).entries('jobs')].map(([, job]) => job.state.kind),

@@ -306,7 +306,7 @@ t('a site that sends no notifications rejects a job that requests them', () => {
 })
 
 t(
-  '[ALLOW-7] a user who nears the spending allowance is notified once per period, not once per job',
+  '[ALLOW-7] a user who nears the spending allocation is notified once per period, not once per job',
   () => {
     const [
       world,

@@ -298,11 +298,11 @@ t('[RENT-14] only the notification settings of a rental can be altered', () => {
 })
 
 t(
-  '[RENT-6] a rental reserves its cost at booking, and fails at once if the allowance is too low',
+  '[RENT-6] a rental reserves its cost at booking, and fails at once if the allocation is too low',
   () => {
     const { b, c, at, job, rent, quote } = open(allowing(3n * machineCost))
     assert.equal(job(rent(at([b, 2])).id).reserved, 2n * machineCost)
-    const left = /costs up to 1\.40\d* cr, but the allowance of \w+ has 0\.70\d* cr left/
+    const left = /costs up to 1\.40\d* cr, but the allocation of \w+ has 0\.70\d* cr left/
     assert.match(quote(2).unaffordable?.detail ?? '', left)
     const { state, rental, note } = job(rent(at([c, 2])).id)
     assert.equal([state.kind, rental?.failure?.reason], ['ended', 'funds'])

@@ -1,5 +1,5 @@
 // Simulates disks that are restored to an earlier state, and the operator's recovery. It runs the
-// same functions as `gridnode ledger recover`, on the disk of a stopped machine. The mark and the
+// same functions as `gridnode billing ledger recover`, on the disk of a stopped machine. The mark and the
 // keys are stored outside the database.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
@@ -54,7 +54,7 @@ export function repairIfNeeded(machine: Machine): void {
   machine.restored = 'no'
 }
 
-/** Runs `gridnode ledger recover` on a stopped machine. */
+/** Runs `gridnode billing ledger recover` on a stopped machine. */
 export function recoverMachine(machine: Machine): void {
   const { disk, world } = machine
   const now = world.time.now() + machine.skewMs

@@ -116,7 +116,9 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Rendered {
           />
         </Card>
       )}
-      <CommandFooter line={open.length > held ? 'gridnode ledger open' : 'gridnode ledger'} />
+      <CommandFooter
+        line={open.length > held ? 'gridnode billing ledger open' : 'gridnode billing ledger'}
+      />
     </>
   )
 }

@@ -11,6 +11,6 @@ export function checkMemory(entries: number): void {
   if (entries <= entriesMax) return
   throw new Error(
     `the ledgers have ${entries} entries, but a browser can verify at most ${entriesMax}; use ` +
-      'gridnode verify, or select fewer ledgers',
+      'gridnode audit verify, or select fewer ledgers',
   )
 }

@@ -52,7 +52,7 @@ export function openChecker(): Checker {
     event.preventDefault()
     fail(
       event.message ||
-        'the browser terminated the worker, possibly for lack of memory; use gridnode verify',
+        'the browser terminated the worker, possibly for lack of memory; use gridnode audit verify',
     )
   }
   worker.onmessage = ({ data }: MessageEvent<FromWorker>) => {

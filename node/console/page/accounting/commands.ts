@@ -4,7 +4,7 @@ import { commandWord } from '../shared/shell-quote.ts'
 
 /** @param month undefined for the entire ledger */
 export function invoiceCommand(site: string, month: string | undefined): string {
-  return `gridnode invoice ${commandWord(site)}${month === undefined ? '' : ` --period ${month}`}`
+  return `gridnode billing invoice ${commandWord(site)}${month === undefined ? '' : ` --period ${month}`}`
 }
 
 export function reportCommand({
@@ -21,7 +21,7 @@ export function reportCommand({
   readonly only: Readonly<Record<string, string>>
 }): string {
   return [
-    'gridnode report',
+    'gridnode billing report',
     ...(period === '' ? [] : [`--period ${commandWord(period)}`]),
     ...(by === 'month' ? [] : [`--by ${commandWord(by)}`]),
     ...(scope === 'own' ? [] : [`--for ${commandWord(scope)}`]),

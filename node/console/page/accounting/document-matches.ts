@@ -1,4 +1,4 @@
-// Matches the hashes in a ledger entry against private documents, with the code of `gridnode verify
+// Matches the hashes in a ledger entry against private documents, with the code of `gridnode audit verify
 // --documents`, and summarizes each document.
 
 import { documentLines } from '../../../../protocol/accounting/verify/document-lines.ts'

@@ -79,7 +79,9 @@ export function EntryDocuments({
     return () => stop.abort()
   }, [])
   const command =
-    row.kind === 'digest' ? 'gridnode ledger digest DAY' : 'gridnode ledger documents JOB'
+    row.kind === 'digest'
+      ? 'gridnode billing ledger digest DAY'
+      : 'gridnode billing ledger documents JOB'
   return (
     <Card title="Hashed documents">
       <div class="drop">

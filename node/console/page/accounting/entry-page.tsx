@@ -101,7 +101,7 @@ export function Entry({ index }: { index: number }): Rendered {
           {hashesIn(row) && <EntryDocuments row={row} note={note} walk={walk} />}
         </>
       )}
-      <CommandFooter line={`gridnode ledger entries --from ${index} --limit 1 --full`} />
+      <CommandFooter line={`gridnode billing ledger entries --from ${index} --limit 1 --full`} />
     </>
   )
 }

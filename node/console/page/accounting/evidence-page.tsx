@@ -36,7 +36,7 @@ export function Evidence({ place }: PageProps): Rendered {
       ) : (
         <Table label="proofs" columns={columns} rows={rows} keyOf={(one) => one.id} />
       )}
-      <CommandFooter line="gridnode evidence" />
+      <CommandFooter line="gridnode audit evidence" />
     </>
   )
 }
@@ -112,9 +112,9 @@ function Proof({
       </div>
       <Card title="Independent check">
         <p>Anyone can verify the downloaded proof against exported ledgers, without a daemon:</p>
-        <Command line={`gridnode evidence check ${file} --ledger DIR`} />
+        <Command line={`gridnode audit evidence check ${file} --ledger DIR`} />
       </Card>
-      <CommandFooter line={`gridnode evidence ${accused}`} />
+      <CommandFooter line={`gridnode audit evidence ${accused}`} />
     </>
   )
 }

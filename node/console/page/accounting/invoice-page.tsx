@@ -1,5 +1,5 @@
 // The account with another site for one month or all time, computed from the ledger in the browser.
-// The totals match `gridnode invoice`.
+// The totals match `gridnode billing invoice`.
 
 import { useEffect, useState } from 'preact/hooks'
 import { openHistory } from '../../../../protocol/accounting/history.ts'

@@ -1,4 +1,4 @@
-// Verifies ledgers in the browser with the code of `gridnode verify`.
+// Verifies ledgers in the browser with the code of `gridnode audit verify`.
 //
 // Invariants: no result is reported until the browser has passed the signature self-test. Native
 // Ed25519 is fast, but some browsers accept signatures that protocol/base/crypto.ts rejects, so it

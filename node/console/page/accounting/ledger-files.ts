@@ -43,7 +43,7 @@ const filesMax = 200_000
 
 /**
  * Finds the ledgers among the files: every directory with a `checkpoint` file, as written by
- * `gridnode ledger export`.
+ * `gridnode billing ledger export`.
  */
 export async function ledgersIn(given: readonly Named[]): Promise<readonly LogFiles[]> {
   const files = new Map<string, Blob>()

@@ -152,7 +152,7 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Rendered {
           <LinkButton href={linkTo('ledger', { ...which, until: page.next })}>Older</LinkButton>
         )}
       </div>
-      <CommandFooter line="gridnode ledger entries" />
+      <CommandFooter line="gridnode billing ledger entries" />
     </>
   )
 }

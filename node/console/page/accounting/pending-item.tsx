@@ -65,7 +65,7 @@ export function PendingItem({
                   isLikely={isFirst && at === 0 && !exceedsReported(row)}
                 />
               ) : (
-                <Command key={command} line={`gridnode ledger ${command}`} />
+                <Command key={command} line={`gridnode billing ledger ${command}`} />
               )
             })}
           </div>

@@ -76,9 +76,9 @@ export function Usage({ who }: PageProps): Rendered {
         </Card>
       )}
       {allowances.length > 0 && (
-        <Card title="Allowances and allocations" flush>
+        <Card title="Allocations" flush>
           <Table
-            label="allowances and allocations"
+            label="allocations"
             columns={allowanceColumns}
             rows={allowances}
             keyOf={({ project }) => project ?? ''}
@@ -181,7 +181,7 @@ const exhaustedText = ({ beyond, of }: AllowanceRow): string =>
   of === undefined ? exhaustedLabels[beyond] : 'Requests more'
 
 const allowanceColumns: readonly Column<AllowanceRow>[] = [
-  { title: 'Source', cell: ({ project }) => <b>{plain(project ?? 'Personal allowance')}</b> },
+  { title: 'Source', cell: ({ project }) => <b>{plain(project ?? 'Personal allocation')}</b> },
   { title: 'Limit (cr)', number: true, cell: ({ gets }) => amountOf(gets) },
   { title: 'Period', cell: ({ of, period }) => (of === undefined ? period : '–') },
   { title: 'Spent (cr)', number: true, cell: ({ spent }) => amountOf(spent) },

@@ -148,7 +148,8 @@ export function Verify(): Rendered {
       {check?.kind === 'done' && <Result report={check.report} members={members} />}
       <Card title="Trusting this page">
         <p>
-          It performs the same checks as <code>gridnode verify</code> does, with the same code.
+          It performs the same checks as <code>gridnode audit verify</code> does, with the same
+          code.
           {selfTest && selfTestText(selfTest)}
         </p>
         {isOffline ? (
@@ -160,13 +161,13 @@ export function Verify(): Rendered {
           <p>
             However, this page is served by {site}, and a dishonest site could serve a modified
             page. For an independent result, obtain exports from the sites (
-            <code>gridnode ledger export</code>) and verify them with your own copy of the program,
-            in a browser or on the command line:
+            <code>gridnode billing ledger export</code>) and verify them with your own copy of the
+            program, in a browser or on the command line:
           </p>
         )}
         <div class="row">
           {!isOffline && <Command line="gridnode open --offline" />}
-          <Command line="gridnode verify DIR..." />
+          <Command line="gridnode audit verify DIR..." />
         </div>
       </Card>
     </div>

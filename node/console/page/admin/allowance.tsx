@@ -27,7 +27,7 @@ export function AllowanceBar({
   return (
     <div class="allowance">
       <Progress
-        label={`Allowance of ${plain(name)}`}
+        label={`Allocation of ${plain(name)}`}
         value={Number(used)}
         max={Number(row.gets)}
         tone={toneOf(row)}
@@ -50,7 +50,7 @@ export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
   return (
     <Stats>
       <MoneyStat
-        label="Allowance"
+        label="Allocation"
         amount={gets}
         note={`${of ? `From ${of}` : `This ${period}`}, until ${lastDay(untilEpochMs)}`}
       />
@@ -75,7 +75,7 @@ export function topUp(payer: 'user' | 'project', name: string, { period }: Allow
     label: 'Add credits',
     content: (
       <>
-        <p>Adds credits to the allowance once. They expire at the end of this {period}.</p>
+        <p>Adds credits to the allocation once. They expire at the end of this {period}.</p>
         <Field label="Amount (cr)">
           <input name="amount" required inputmode="decimal" />
         </Field>

@@ -71,7 +71,7 @@ export function Guests(): Rendered {
       )}
       <Bids />
       <Blocks ask={ask} />
-      <CommandFooter line="gridnode guests" />
+      <CommandFooter line="gridnode admin guests" />
     </>
   )
 }

@@ -69,7 +69,7 @@ export function Members({ who }: { who: SessionResponse }): Rendered {
         )}
       </Card>
       {who.isAdmin && <Invitations ask={ask} />}
-      <CommandFooter line="gridnode peers --addresses" />
+      <CommandFooter line="gridnode sites peers --addresses" />
     </>
   )
 }

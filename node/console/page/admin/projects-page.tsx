@@ -27,7 +27,7 @@ type Funded = Pick<ProjectRow, 'project' | 'allowance'>
 
 const allowanceColumns: readonly Column<Funded>[] = [
   {
-    title: 'Allowance',
+    title: 'Allocation',
     wide: true,
     cell: ({ project, allowance }) => <AllowanceBar name={project} row={allowance} />,
   },
@@ -93,7 +93,7 @@ function TopUpButton({
 function ConfigNote(): Rendered {
   return (
     <p class="note">
-      Projects, their members and allowances are set in <code>gridnode.toml</code>, in{' '}
+      Projects, their members and allocations are set in <code>gridnode.toml</code>, in{' '}
       <code>[project.NAME]</code>. Then reload the config on <a href={linkTo('site')}>This site</a>.
     </p>
   )
@@ -124,7 +124,7 @@ function AllProjects(): Rendered {
     <>
       <PageHeader
         title="Projects"
-        subtitle="Shared allowances to which their members charge jobs."
+        subtitle="Shared allocations to which their members charge jobs."
       />
       {outcome}
       {rows.length === 0 ? (
@@ -139,7 +139,7 @@ function AllProjects(): Rendered {
           <ConfigNote />
         </>
       )}
-      <CommandFooter line="gridnode project" />
+      <CommandFooter line="gridnode billing project" />
     </>
   )
 }
@@ -167,7 +167,7 @@ function Project({ name }: { name: string }): Rendered {
           <Details
             rows={[
               ['Members', plain(members.join(', ')) || 'None at this site'],
-              !allowance && ['Allowance', 'No limit'],
+              !allowance && ['Allocation', 'No limit'],
               each !== undefined && ['Limit per member', `${hundredths(each)} cr`],
               ['Managed by', allowance?.of],
             ]}
@@ -175,7 +175,7 @@ function Project({ name }: { name: string }): Rendered {
           <ConfigNote />
         </Card>
       </div>
-      <CommandFooter line={`gridnode project ${project}`} />
+      <CommandFooter line={`gridnode billing project ${project}`} />
     </>
   )
 }

@@ -11,7 +11,7 @@ export const refund: Action = {
   content: (
     <>
       <p>
-        Returns the cost of a job to the allowance that paid for it. The host keeps its payment.
+        Returns the cost of a job to the allocation that paid for it. The host keeps its payment.
       </p>
       <Field label="Job ID">
         <input name="job" required pattern="[0-9a-f]{4,12}" autocapitalize="none" />

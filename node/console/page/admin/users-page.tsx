@@ -114,7 +114,7 @@ function UserList({ search }: { search: string }): Rendered {
       </Card>
       <LoginLinks ask={ask} />
       <p class="note">
-        Allowances are set in <code>gridnode.toml</code>, in <code>[people]</code> and{' '}
+        Allocations are set in <code>gridnode.toml</code>, in <code>[people]</code> and{' '}
         <code>[person.NAME]</code>. Then reload the config on <a href={linkTo('site')}>This site</a>
         .
       </p>
@@ -146,7 +146,7 @@ function columnsOf(ask: Ask) {
       ),
     ),
     {
-      title: 'Personal allowance',
+      title: 'Personal allocation',
       wide: true,
       cell: ({ user, allowance }: Row) => <AllowanceBar name={user} row={allowance} />,
     },

@@ -52,7 +52,7 @@ const fieldLabels: Readonly<Record<string, string>> = {
 /** Replaces the command-line options in a hint with the labels of the console's forms. */
 export function inFormTerms(hint: string): string {
   return hint
-    .replace(/\(gridnode alter \w+ --budget (\d+)\)/, 'to $1 cr with “Alter…”')
+    .replace(/\(gridnode job alter \w+ --budget (\d+)\)/, 'to $1 cr with “Alter…”')
     .replace(/(?<= )--([a-z-]+)/g, (option, name: string) =>
       Object.hasOwn(fieldLabels, name) ? `“${fieldLabels[name]}”` : option,
     )

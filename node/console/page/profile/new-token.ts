@@ -30,7 +30,7 @@ export async function newToken(address: SiteAddress, user: string): Promise<NewT
   }
 }
 
-/** Returns the command that `gridnode token add` prints, or undefined without an address. */
+/** Returns the command that `gridnode account token add` prints, or undefined without an address. */
 export async function curlExample({ addresses, key }: SiteAddress): Promise<string | undefined> {
   const web = addresses.find((address) => address.startsWith('https://'))?.replace(/\/$/, '')
   const [port] = addresses

@@ -55,7 +55,7 @@ export function Tokens({ who }: PageProps): Rendered {
       ) : (
         <TokenTable tokens={value.tokens} ask={ask} ownActions={ownActions} />
       )}
-      <CommandFooter line="gridnode token" />
+      <CommandFooter line="gridnode account token" />
     </>
   )
 }

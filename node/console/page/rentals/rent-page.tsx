@@ -136,7 +136,7 @@ export function Rent(): Rendered {
             <FieldGroup>
               <Field
                 label="Script"
-                hint="Every machine runs it at the start. Without one, the machines wait for gridnode shell."
+                hint="Every machine runs it at the start. Without one, the machines wait for gridnode job shell."
                 error={errors['script']}
                 wide
               >

@@ -61,7 +61,7 @@ export function Acts({ place: { query } }: PageProps): Rendered {
         {skip > 0 && <LinkButton href={from(skip - limit)}>{before}</LinkButton>}
         {value.more && <LinkButton href={from(skip + limit)}>{after}</LinkButton>}
       </div>
-      <CommandFooter line="gridnode admin-log" />
+      <CommandFooter line="gridnode audit admin-log" />
     </>
   )
 }

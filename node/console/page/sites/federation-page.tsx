@@ -88,7 +88,7 @@ export function Federation(): Rendered {
           />
         </>
       )}
-      <CommandFooter line="gridnode peers" />
+      <CommandFooter line="gridnode sites peers" />
     </>
   )
 }

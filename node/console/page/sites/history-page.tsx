@@ -161,7 +161,7 @@ function Market({
       ) : (
         <Pending error={error} />
       )}
-      <CommandFooter line="gridnode offers" />
+      <CommandFooter line="gridnode sites" />
     </>
   )
 }

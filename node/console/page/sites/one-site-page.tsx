@@ -80,8 +80,8 @@ export function OneSite({ name }: { name: string }): Rendered {
         )}
       </div>
       <div class="foot">
-        <Command line={`gridnode prices ${commandWord(name)}`} />
-        {!offer.own && <Command line={`gridnode reputation ${commandWord(name)}`} />}
+        <Command line={`gridnode sites prices ${commandWord(name)}`} />
+        {!offer.own && <Command line={`gridnode sites reputation ${commandWord(name)}`} />}
       </div>
     </>
   )
@@ -168,7 +168,7 @@ function attributeText(name: string, value: string): readonly [string, string] {
   return [capitalized(attributeNames[name] ?? plain(name.replaceAll('_', ' '))), text]
 }
 
-/** Returns the notes that `gridnode prices` prints below its table. */
+/** Returns the notes that `gridnode sites prices` prints below its table. */
 function notesOf(prices: PricesResponse): string {
   const first = prices.rows.length > 1 ? 'the first matching row applies' : ''
   return [first, guestsText(prices)].filter((note) => note !== '').join('; ')

@@ -70,7 +70,7 @@ export function Queue(): Rendered {
 
 /** Explains a position that does not follow from the points. */
 function tierText({ isUrgent, isOverAllowance }: QueueRow): string {
-  return isUrgent ? ', urgent' : isOverAllowance ? ', allowance exhausted' : ''
+  return isUrgent ? ', urgent' : isOverAllowance ? ', allocation exhausted' : ''
 }
 
 type Placed = QueueRow & { readonly place: number }

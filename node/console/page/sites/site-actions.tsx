@@ -89,7 +89,7 @@ export function SiteHeader({
             <input name="reason" maxlength={200} />
           </Field>
           <p class="more">
-            <Command line="gridnode drain --reason TEXT" />
+            <Command line="gridnode admin drain --reason TEXT" />
           </p>
         </Dialog>
       )}

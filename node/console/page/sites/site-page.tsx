@@ -33,7 +33,7 @@ export function Site(): Rendered {
             </>
           )
         }
-        isDrained={health.findings.some(({ todo: how }) => how === 'gridnode undrain')}
+        isDrained={health.findings.some(({ todo: how }) => how === 'gridnode admin undrain')}
       />
       <Headline
         health={health}
@@ -99,7 +99,7 @@ const pageOf: Partial<Record<HealthCheck, readonly [link: string, label: string]
 function FindingOf({ finding }: { finding: Finding }): Rendered {
   const { check, severity, text, todo, sinceEpochMs } = finding
   // Some findings about a peer are really a claim that awaits a response.
-  const page = pageOf[todo === 'gridnode ledger open' ? 'claims' : check]
+  const page = pageOf[todo === 'gridnode billing ledger open' ? 'claims' : check]
   const isCommand = /^gridnode [a-z]/.test(todo)
   return (
     <li>

@@ -91,7 +91,7 @@ export function describeReload({ live, restart }: ReloadResponse): string {
 
 /** @param where an expression; '' for all sites */
 export function offersCommand(where: string): string {
-  return `gridnode offers${where === '' ? '' : ` --where ${commandWord(where)}`}`
+  return `gridnode sites${where === '' ? '' : ` --where ${commandWord(where)}`}`
 }
 
 /**

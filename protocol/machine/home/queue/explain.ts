@@ -22,7 +22,7 @@ export const waitsForSlot: Why = {
 export function waitsBehind(first: JobId, tier: number): Why {
   const note =
     tier < 0
-      ? `job ${first} has priority: this job's allowance is exhausted`
+      ? `job ${first} has priority: this job's allocation is exhausted`
       : `job ${first} has higher priority`
   return { note, wait: { reason: 'priority', jobs: [first] } }
 }

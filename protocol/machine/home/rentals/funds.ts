@@ -25,7 +25,7 @@ export function whyUnaffordable(
   const grant = grantFor(turn, document)
   const funds = [
     allowance && {
-      name: `the allowance of ${allowance.payer.name}`,
+      name: `the allocation of ${allowance.payer.name}`,
       left: allowance.standing.left,
     },
     token && { name: budgetName(token.token), left: token.left },

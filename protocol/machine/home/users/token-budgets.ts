@@ -175,8 +175,8 @@ export function tokenObstacle(view: Reads, key: string, taskCap: bigint): Obstac
   const limit = tokenLimit(view, key)
   if (!token || limit === undefined || taskCap <= limit) return undefined
   const more = token.parent
-    ? `raise it with gridnode alter ${token.parent} --may-submit CREDITS`
-    : `raise it with gridnode token alter ${token.name} --budget CREDITS`
+    ? `raise it with gridnode job alter ${token.parent} --may-submit CREDITS`
+    : `raise it with gridnode account token alter ${token.name} --budget CREDITS`
   return {
     reason: 'budget',
     isShared: true,

@@ -141,7 +141,7 @@ function whyNotAdded(
   if (active.length >= activeMax) {
     const detail = parent
       ? `job ${parent} has reached the limit of ${activeMax} tokens`
-      : `${user} has reached the limit of ${activeMax} tokens; run gridnode token remove`
+      : `${user} has reached the limit of ${activeMax} tokens; run gridnode account token remove`
     return { code: 'too_many_keys', detail }
   }
   if (alike.length < recordsEachMax && view.countWhere('keys', isToken) < recordsMax) {

@@ -50,7 +50,7 @@ interface Definition<Value> {
 }
 
 interface Alteration<Value> {
-  /** The option's name in `gridnode alter`, if a filter has its usual name. */
+  /** The option's name in `gridnode job alter`, if a filter has its usual name. */
   readonly name?: string
   /** The parser, if other values are valid than at submission. */
   readonly read?: Parser

@@ -62,7 +62,7 @@ export const schedulingOptions = {
     kind: 'flag',
     isCommandOnly: true,
     read: (text) => readFlag(text, (hold) => ({ hold })),
-    format: (hold) => (hold ? 'until gridnode release' : undefined),
+    format: (hold) => (hold ? 'until gridnode job release' : undefined),
     api: 'one',
     stored: { field: 'hold', omitted: 'initial job hold' },
     alter: null,

@@ -1,4 +1,4 @@
-// Tests `gridnode evidence`: the evidence that the daemon stores, the document for an auditor, and
+// Tests `gridnode audit evidence`: the evidence that the daemon stores, the document for an auditor, and
 // its verification without a daemon.
 
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { credits, federation, start, tell } from '../../../protocol/rules/ledger
 import { fixtureEpochMs, fixtureNode, run } from '../../fixture-node.ts'
 import { offerRow, peerRows } from '../../fixtures.ts'
 
-const t = suite('gridnode evidence')
+const t = suite('gridnode audit evidence')
 const wide = { columns: 100 }
 
 const row: EvidenceRow = {
@@ -126,7 +126,7 @@ t('peers and offers mark sites whose credit is frozen', async (ctx) => {
     'GET /v1/offers': { json: [{ ...offerRow, own: false, frozen: true }] },
   })
   const peers = await run(ctx, ['peers', '--dir', directory], wide)
-  assert.match(peers.out, /b\.example: proven misbehavior \('gridnode evidence b\.exam/)
+  assert.match(peers.out, /b\.example: proven misbehavior \('gridnode audit evidence b\.exam/)
   const offers = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(offers.out, /a\.example +frozen/)
   const one = await run(ctx, ['offers', 'a.example', '--dir', directory], wide)

@@ -1,4 +1,4 @@
-// Tests `gridnode ledger receipt`, `digest`, `documents`, `snapshot` and `prune`: the requests to
+// Tests `gridnode billing ledger receipt`, `digest`, `documents`, `snapshot` and `prune`: the requests to
 // the daemon, the output and files, and usage errors.
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

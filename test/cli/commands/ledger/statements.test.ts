@@ -1,4 +1,4 @@
-// Tests `gridnode ledger open` and the statements that an operator issues: the requests to the
+// Tests `gridnode billing ledger open` and the statements that an operator issues: the requests to the
 // daemon, and the output.
 
 import { writeFileSync } from 'node:fs'
@@ -146,7 +146,7 @@ t('ledger open lists unsettled items with their age and the suggested action', a
   assert.match(ran.out, /^claim +ab12cd34ef56ab78 +b.example +home +5.00 +4.00 +0.00 .*past due$/m)
   assert.match(ran.out, /^1 item past due$/m)
   assert.match(ran.out, `${id}: it claims 2 tasks, but has reported 1\n`)
-  assert.match(ran.out, `    gridnode ledger accept ${id}\n`)
+  assert.match(ran.out, `    gridnode billing ledger accept ${id}\n`)
   const json = await run(ctx, ['ledger', '--dir', directory, 'open', '--json'])
   assert.equal(JSON.parse(json.out), [row])
 })

@@ -51,7 +51,7 @@ import {
   type TestSite,
 } from '../../../protocol/rules/ledger/sites.ts'
 
-const t = suite('gridnode verify')
+const t = suite('gridnode audit verify')
 
 interface World {
   readonly home: TestSite
@@ -224,7 +224,7 @@ t('reports a path that is not a ledger as unusable, not as broken', async (ctx) 
   mkdirSync(join(folder, 'empty'))
   writeFileSync(join(folder, 'file'), 'x')
   const words = {
-    empty: /gridnode ledger export DIR/,
+    empty: /gridnode billing ledger export DIR/,
     file: /it is a file; .*unpack it first/,
     absent: /no such file or directory/,
   }

@@ -1,4 +1,4 @@
-// Checks that ledger verification in the browser gives the same result as `gridnode verify --json`.
+// Checks that ledger verification in the browser gives the same result as `gridnode audit verify --json`.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

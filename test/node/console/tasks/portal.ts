@@ -63,7 +63,7 @@ export async function openPortal(ctx: Context): Promise<Portal> {
   for (const [key, value] of Object.entries(servers.set)) {
     setKey(admin.path(join(dataDirectory, 'gridnode.toml')), key, value)
   }
-  await admin.run(`umask 077; cat >${secretPath(dataDirectory)}; gridnode reload`, {
+  await admin.run(`umask 077; cat >${secretPath(dataDirectory)}; gridnode admin reload`, {
     input: servers.secret,
   })
 

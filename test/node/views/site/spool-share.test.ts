@@ -36,7 +36,7 @@ t(
     assert.equal(share('ada'), { resultBytes: 880, resultBytesMax: 882 })
     assert.match(
       (await why('ada'))!,
-      /^the results of ada take 880 B of a share of 882 B; .* 'gridnode purge'$/,
+      /^the results of ada take 880 B of a share of 882 B; .* 'gridnode job purge'$/,
     )
     assert.equal([await why('bob'), await why('eve')], [undefined, undefined])
   },

@@ -89,7 +89,7 @@ function takeLost(site: Site, note: string): void {
   commit(site, trial.writes())
 }
 
-/** Performs the steps of `gridnode ledger recover`. */
+/** Performs the steps of `gridnode billing ledger recover`. */
 function recover(world: World, site: Site): void {
   const { identity } = site
   const trial = view(site)

@@ -1,4 +1,4 @@
-// The form for `gridnode alter`. Empty fields are unchanged.
+// The form for `gridnode job alter`. Empty fields are unchanged.
 
 import { useState } from 'preact/hooks'
 import type { JobDetail } from '../../../../../protocol/api/jobs.ts'

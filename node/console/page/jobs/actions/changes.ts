@@ -1,4 +1,4 @@
-// Lists what `gridnode alter` can change, and converts form input into the signed change. The daemon
+// Lists what `gridnode job alter` can change, and converts form input into the signed change. The daemon
 // resolves times and dependencies, as it does for a new job.
 
 import type { DraftResponse, Members, Value } from '../../../../../protocol/api/drafts.ts'
@@ -30,7 +30,7 @@ interface ChangeText {
 }
 
 export interface Change extends ChangeText {
-  /** Name of the `gridnode alter` option. */
+  /** Name of the `gridnode job alter` option. */
   readonly option: string
   readonly name: AlterableName | 'at-once'
 }

@@ -1,4 +1,4 @@
-// The form for the arguments of `gridnode move` and `gridnode signal`.
+// The form for the arguments of `gridnode job move` and `gridnode job signal`.
 
 import type { JobSummary } from '../../../../../protocol/api/jobs.ts'
 import { Dialog, Field } from '../../shared/controls.tsx'
