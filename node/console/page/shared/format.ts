@@ -99,12 +99,12 @@ export function clockText(epochMs: number): string {
 
 /** The pages that show the same as a command. */
 const pagesOfCommands = new Map([
-  ['evidence', 'Audit > Evidence'],
-  ['guests', 'Jobs > Guest jobs'],
-  ['invite list', 'Sites > Members and invitations'],
-  ['ledger entries', 'Audit > Ledger'],
-  ['ledger open', 'Billing'],
-  ['peers', 'Sites'],
+  ['audit evidence', 'Audit > Evidence'],
+  ['admin guests', 'Jobs > Guest jobs'],
+  ['admin invite list', 'Sites > Members and invitations'],
+  ['billing ledger entries', 'Audit > Ledger'],
+  ['billing ledger open', 'Billing'],
+  ['sites peers', 'Sites'],
   ['status', 'Jobs'],
 ])
 
