@@ -2,7 +2,13 @@
 // tables as the parser.
 
 import type { OptionTable } from './base/arguments.ts'
-import { commandAliases, sharedOptions, type Command, type CommandTable } from './base/command.ts'
+import {
+  commandAliases,
+  sharedOptions,
+  withAdvanced,
+  type Command,
+  type CommandTable,
+} from './base/command.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export interface CommandSyntax {
@@ -25,7 +31,7 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
   const { demoOptions } = await import('./demo.ts')
   const rows = await Promise.all(
     Object.entries(commands).map(async ([name, entry]) => {
-      const command = await entry.load()
+      const command = withAdvanced(await entry.load())
       const { summary } = entry
       const subcommands = Object.entries(entry.subcommands ?? {}).map(
         ([word, target]) => [word, target.command] as const,

@@ -17,11 +17,15 @@ import { jsonText } from './base/output.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export const help: Command = {
-  usage: ['[--all]', 'COMMAND [SUBCOMMAND]', 'TOPIC'],
+  usage: ['[--all]', 'COMMAND [SUBCOMMAND] [--all]', 'TOPIC'],
   about:
     'Shows the help for a command or a topic. Without arguments, lists the most common commands.',
   options: {
-    all: { kind: 'flag', short: 'a', help: 'list all commands by role, and the help topics' },
+    all: {
+      kind: 'flag',
+      short: 'a',
+      help: 'list all commands and topics; for a command, all options and aliases',
+    },
   },
   examples: [
     ['gridnode help submit', 'show how to submit a job'],
@@ -39,22 +43,27 @@ const header =
 
 async function runHelp(context: Context): Promise<number> {
   const { args, terminal, json, commands } = context
+  const isFull = args.flag('all')
   if (args.words.length > 0) {
-    const text = await pageText(commands, args.words)
+    const text = await pageText(commands, args.words, isFull)
     await printResult(context, { text }, () => text)
   } else if (json) {
     const rows = [...summaryRows(commands, Object.keys(commands)), ...formerNameRows(commands)]
     await terminal.out.write(jsonText(rows.map(([name, summary]) => ({ name, summary }))))
   } else {
-    const isFull = args.flag('all')
     await terminal.out.write(`${(isFull ? fullList : shortList)(context).join('\n\n')}\n`)
   }
   return exitCodes.done
 }
 
-async function pageText(commands: CommandTable, words: readonly string[]): Promise<string> {
+async function pageText(
+  commands: CommandTable,
+  words: readonly string[],
+  isFull: boolean,
+): Promise<string> {
   const resolved = resolveCommand(commands, words)
-  if (resolved) return helpText(commands, resolved, await commands[resolved.name]!.load())
+  if (resolved)
+    return helpText(commands, resolved, await commands[resolved.name]!.load(), { isFull })
   const [word = '', ...more] = words
   if (more.length > 0) throw usageFailure(`expected one command or topic, got '${words.join(' ')}'`)
   if (word === 'demo') return (await import('./demo.ts')).demoHelp

@@ -62,14 +62,21 @@ async function runLoaded(
   command: Command,
   terminal: Terminal,
 ): Promise<number> {
-  const parsed = parseArguments(resolved.args, {
-    options: { ...command.options, ...sharedOptions },
-    stopAtWord: command.stopAtWord ?? false,
-    command: resolved.title,
-    rejected: command.rejectedOptions,
-  })
+  const parse = (extra: OptionTable = {}): Arguments =>
+    parseArguments(resolved.args, {
+      options: { ...extra, ...command.options, ...sharedOptions },
+      stopAtWord: command.stopAtWord ?? false,
+      command: resolved.title,
+      rejected: command.rejectedOptions,
+    })
+  // Every command accepts --all, but only together with --help.
+  const forHelp = resolved.args.some((arg) => arg === '--help' || arg === '-h')
+    ? parse({ all: { kind: 'flag', help: '' } })
+    : undefined
+  const parsed = forHelp?.flag('help') ? forHelp : parse()
   if (parsed.flag('help')) {
-    await terminal.out.write(helpText(commandTable, resolved, command))
+    const isFull = parsed.flag('all')
+    await terminal.out.write(helpText(commandTable, resolved, command, { isFull }))
     return exitCodes.done
   }
   const chosen = parsed.value('dir')

@@ -15,6 +15,8 @@ export interface OptionSpec {
   readonly help: string
   /** The heading under which the help lists the option. */
   readonly heading?: string
+  /** Only `help COMMAND --all`, the manual pages and the reference list the option. */
+  readonly isAdvanced?: boolean
   /** The standard name, if the key in the table is a released name that is now an alias. */
   readonly shownAs?: string
   readonly aliases?: readonly OptionAlias[]

@@ -40,6 +40,8 @@ export interface Command {
   readonly examples: readonly (readonly [command: string, what: string])[]
   /** Additional text at the end of the help. A blank line separates paragraphs. */
   readonly notes?: string
+  /** What `help COMMAND --all`, the manual pages and the reference add to the fields above. */
+  readonly advanced?: Partial<Pick<Command, 'usage' | 'examples' | 'notes'>>
   /** Replaces the default error report, including for usage errors. Returns the exit code. */
   report?(error: unknown, terminal: Terminal, json: boolean): Promise<number>
   /** Returns the exit code; throws a CommandFailure. */
@@ -185,6 +187,24 @@ export function underHeading(heading: string, options: OptionTable): OptionTable
   )
 }
 
+/** Returns the options, marked so that the short help omits them. */
+export function advancedOptions(options: OptionTable): OptionTable {
+  return Object.fromEntries(
+    Object.entries(options).map(([key, spec]) => [key, { ...spec, isAdvanced: true }]),
+  )
+}
+
+/** Returns a command with its advanced usage lines, examples and notes appended to the others. */
+export function withAdvanced({ advanced = {}, ...command }: Command): Command {
+  const notes = [command.notes, advanced.notes].filter((text) => text !== undefined)
+  return {
+    ...command,
+    usage: [...command.usage, ...(advanced.usage ?? [])],
+    examples: [...command.examples, ...(advanced.examples ?? [])],
+    ...(notes.length > 0 && { notes: notes.join('\n\n') }),
+  }
+}
+
 /** Returns the long form of an option, such as `--cores N`. */
 export function longForm(key: string, { shownAs = key, kind, value }: OptionSpec): string {
   return kind === 'flag' ? `--${shownAs}` : `--${shownAs} ${value ?? 'VALUE'}`
@@ -193,25 +213,32 @@ export function longForm(key: string, { shownAs = key, kind, value }: OptionSpec
 export function helpText(
   commands: CommandTable,
   { name, title }: Omit<ResolvedCommand, 'args'>,
-  command: Command,
+  definition: Command,
+  { isFull = false } = {},
 ): string {
+  const command = isFull ? withAdvanced(definition) : definition
   const usage = usageLines(title, commands[name]!, command)
     .map((line, i) => `${i === 0 ? 'Usage:' : '      '} ${line}`)
     .join('\n')
   const parts = [usage, wrap(command.about, 80).join('\n')]
   const subcommands = subcommandRows(commands, name)
   if (subcommands.length > 0) parts.push(`Subcommands:\n${rowLines(subcommands)}`)
-  const options = { ...command.options, ...sharedOptions }
+  const all = Object.entries({ ...command.options, ...sharedOptions })
+  const shown = all.filter(([, { isAdvanced }]) => isFull || !isAdvanced)
+  const options = Object.fromEntries(shown)
   const width = termWidth(optionRows(options))
   for (const [heading, section] of optionSections(options)) {
     parts.push(`${heading}:\n${rowLines(optionRows(section), width)}`)
   }
   const aliases = aliasRows(command).map(([term, text]): HelpRow => [`    ${term}`, text])
-  if (aliases.length > 0) parts.push(`Aliases:\n${rowLines(aliases)}`)
+  if (isFull && aliases.length > 0) parts.push(`Aliases:\n${rowLines(aliases)}`)
   if (command.examples.length > 0) parts.push(`Examples:\n${exampleLines(command.examples)}`)
   const notes = command.notes?.split('\n\n') ?? []
   const others = [name, ...otherNames(commands, name)].filter((other) => other !== title)
-  if (others.length > 0) notes.push(`Other names for this command: ${others.join(', ')}.`)
+  if (isFull && others.length > 0) notes.push(`Other names for this command: ${others.join(', ')}.`)
+  if (shown.length < all.length || command.advanced) {
+    notes.push(`'gridnode help ${title} --all' shows all options and details.`)
+  }
   parts.push(...notes.map((paragraph) => wrap(paragraph, 80).join('\n')))
   return `${parts.join('\n\n')}\n`
 }

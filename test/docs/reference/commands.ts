@@ -1,7 +1,7 @@
 // Generates docs/reference/commands.md from the tables behind `gridnode help`.
 
 import type { OptionSpec, OptionTable } from '../../../cli/base/arguments.ts'
-import { aliasRows, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, usageLines, type Command } from '../../../cli/base/command.ts'
+import { aliasRows, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, usageLines, withAdvanced, type Command } from '../../../cli/base/command.ts'
 import { commandTable } from '../../../cli/command-table.ts'
 import { helpPages } from '../../../cli/help-pages.ts'
 import { apiStatus } from '../../../node/http/refusal.ts'
@@ -12,7 +12,7 @@ export async function commandsPage(): Promise<string> {
   const entries = Object.entries(commandTable)
   const seen: Seen = new Map()
   const sections: string[] = []
-  for (const [name, entry] of entries) sections.push(section(name, await entry.load(), seen))
+  for (const [name, entry] of entries) sections.push(section(name, withAdvanced(await entry.load()), seen))
   return page([
     '# Commands',
     'The output of `gridnode help COMMAND` for every command. `npm run docs` generates this page.',
