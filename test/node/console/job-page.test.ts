@@ -2,10 +2,11 @@
 // its history.
 
 import { historyOf } from '../../../node/console/page/jobs/history-events.ts'
-import { reasonText, shownState } from '../../../node/console/page/jobs/job-state.ts'
+import { reasonText } from '../../../node/console/page/jobs/job-state.ts'
 import { resubmitOffers } from '../../../node/console/page/jobs/resubmit-offers.ts'
 import { describeTask, inFormTerms } from '../../../node/console/page/jobs/task-text.ts'
 import type { JobDetail, TaskCounts, TaskRow } from '../../../protocol/api/jobs.ts'
+import { shownState } from '../../../protocol/api/shown-state.ts'
 import { exitCodeAdvice } from '../../../protocol/rules/jobs/task-reason.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -40,7 +41,7 @@ t('a job is shown as running only while a task runs', () => {
     jobWith({ done: 2, waiting: 7 }),
     jobWith({ running: 1 }, { taskRows: [{ state: 'suspended' }] }),
   ]
-  assert.equal(jobs.map(shownState), ['active', 'queued', 'waiting', 'suspended'])
+  assert.equal(jobs.map(shownState), ['running', 'queued', 'pending', 'suspended'])
   const staging = { bytesDone: 2 ** 20, bytesTotal: 2 ** 22 }
   assert.equal(reasonText(jobWith({ total: 1, queued: 1 }, { staging })), 'Fetching 1 of 4 MiB')
   assert.equal(reasonText(jobWith({ done: 9 }, { state: 'done', note: '9 of 9 tasks done' })), '')

@@ -1,6 +1,7 @@
 // The tasks tab of a job: its problems, key metrics, a map of all tasks, and a list of some of them.
 
 import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
+import { stateText } from '../../../../protocol/api/shown-state.ts'
 import { Ago, Table, Typed, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, grouped } from '../shared/format.ts'
@@ -8,7 +9,7 @@ import type { Inside, Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageRoute } from '../shared/route.ts'
-import { Empty, Pending, StateBadge, stateBadges } from '../shared/status.tsx'
+import { Empty, Pending, StateBadge } from '../shared/status.tsx'
 import { TaskActions } from './job-actions.tsx'
 import { JobFacts, JobStats, QueuePosition, RentalBooking } from './job-facts.tsx'
 import { JobInputs, Transfers } from './job-inputs.tsx'
@@ -45,7 +46,7 @@ export function JobTasks({ job, query }: { job: JobDetail; query: PageRoute['que
                 <StateBadge
                   key={state}
                   state={state}
-                  label={`${grouped(tasks[state])} ${stateBadges[state][0].toLowerCase()}`}
+                  label={`${grouped(tasks[state])} ${stateText(state)}`}
                 />
               ))}
           </div>

@@ -1,7 +1,10 @@
 // Formats numbers, times and states as the command line does, in the browser's time zone.
 
 import type { JobStateName, JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
+import { grouped, roundedCredits } from '../../../../protocol/base/amount-text.ts'
 import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
+
+export { grouped } from '../../../../protocol/base/amount-text.ts'
 
 export type State = JobStateName | TaskRow['state']
 
@@ -24,10 +27,7 @@ export function credits(amount: string | bigint): string {
  * compare.
  */
 export function hundredths(amount: string | bigint): string {
-  if (isExact) return millionths(amount)
-  const rounded = (BigInt(amount) + 5_000n) / 10_000n
-  if (rounded === 0n && BigInt(amount) !== 0n) return '<0.01'
-  return `${grouped(Number(rounded / 100n))}.${String(rounded % 100n).padStart(2, '0')}`
+  return isExact ? millionths(amount) : roundedCredits(amount)
 }
 
 /**
@@ -59,11 +59,6 @@ export function capitalized(text: string): string {
 
 export function plural(count: number, one: string, many = `${one}s`): string {
   return `${grouped(count)} ${count === 1 ? one : many}`
-}
-
-/** Formats a count with thousands separators, such as `61,204`. */
-export function grouped(count: number): string {
-  return String(count).replace(/\B(?=(\d{3})+$)/g, ',')
 }
 
 export function age(sinceEpochMs: number, untilEpochMs = Date.now()): string {

@@ -1,8 +1,9 @@
 // Components that report a state: badges, banners, progress, and the empty, loading and error
 // states of a page. No state is indicated by color alone.
 
+import { stateText, type ShownState } from '../../../../protocol/api/shown-state.ts'
 import { Button } from './controls.tsx'
-import type { State } from './format.ts'
+import { capitalized, type State } from './format.ts'
 import type { Inside, Rendered, Tone } from './html.ts'
 import { Icon, type IconName } from './icon.tsx'
 import { PageHeader } from './layout.tsx'
@@ -41,19 +42,20 @@ export function Badge({
   )
 }
 
-export const stateBadges: Readonly<Record<State, readonly [string, Tone, IconName]>> = {
-  waiting: ['Pending', 'neutral', 'clock'],
-  held: ['Held', 'warn', 'pause'],
-  auctioning: ['Placing', 'busy', 'search'],
-  queued: ['Queued', 'neutral', 'clock'],
-  active: ['Running', 'busy', 'play'],
-  running: ['Running', 'busy', 'play'],
-  suspended: ['Suspended', 'warn', 'pause'],
-  returning: ['Returning', 'busy', 'download'],
-  done: ['Done', 'good', 'check'],
-  failed: ['Failed', 'bad', 'cross'],
-  cancelled: ['Cancelled', 'neutral', 'stop'],
-  expired: ['Expired', 'bad', 'clock'],
+export const stateBadges: Readonly<Record<ShownState, readonly [Tone, IconName]>> = {
+  pending: ['neutral', 'clock'],
+  held: ['warn', 'pause'],
+  'cannot run': ['warn', 'warning'],
+  placing: ['busy', 'search'],
+  queued: ['neutral', 'clock'],
+  booked: ['neutral', 'clock'],
+  running: ['busy', 'play'],
+  suspended: ['warn', 'pause'],
+  returning: ['busy', 'download'],
+  done: ['good', 'check'],
+  failed: ['bad', 'cross'],
+  cancelled: ['neutral', 'stop'],
+  expired: ['bad', 'clock'],
 }
 
 /** The state of a job or task. */
@@ -61,13 +63,14 @@ export function StateBadge({
   state,
   label,
 }: {
-  state: State
+  state: State | ShownState
   label?: string | undefined
 }): Rendered {
-  const [name, tone, icon] = stateBadges[state]
+  const name = stateText(state)
+  const [tone, icon] = stateBadges[name]
   return (
     <Badge tone={tone} icon={icon}>
-      {label ?? name}
+      {label ?? capitalized(name)}
     </Badge>
   )
 }

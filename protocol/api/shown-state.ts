@@ -1,0 +1,66 @@
+// Derives the state and the reason that the command line and the console display for a job or task.
+// The API has fewer states (job-states.ts), and its values never change.
+
+import { isCountsNote } from '../rules/jobs/legacy-reasons.ts'
+import { stagingText } from '../rules/market/locality/transfer-text.ts'
+import type { JobStateName, JobSummary, TaskRow } from './jobs.ts'
+
+export const shownStates = [
+  'pending',
+  'held',
+  'cannot run',
+  'placing',
+  'queued',
+  'booked',
+  'running',
+  'suspended',
+  'returning',
+  'done',
+  'failed',
+  'cancelled',
+  'expired',
+] as const
+
+export type ShownState = (typeof shownStates)[number]
+
+/** Returns the displayed name of an API state. For a job, prefer `shownState`. */
+export function stateText(state: JobStateName | TaskRow['state'] | ShownState): ShownState {
+  if (state === 'waiting') return 'pending'
+  if (state === 'auctioning') return 'placing'
+  return state === 'active' ? 'running' : state
+}
+
+/** In the API, a job is active from its first award to its end, even while no task runs. */
+export function shownState(
+  job: JobSummary & { readonly taskRows?: readonly TaskRow[] },
+): ShownState {
+  const { state, tasks, wait, rental, taskRows = [] } = job
+  if (state === 'active') {
+    if (tasks.running > 0) {
+      const suspended = taskRows.filter((row) => row.state === 'suspended')
+      return suspended.length === tasks.running ? 'suspended' : 'running'
+    }
+    if (tasks.returning > 0) return 'returning'
+    if (tasks.queued > 0) return rental?.confirmed && !rental.failure ? 'booked' : 'queued'
+    if (tasks.waiting === 0) return 'running'
+    if (wait?.reason === 'held') return 'held'
+  } else if (state !== 'waiting' && state !== 'auctioning') return state
+  if (wait?.obstacle) return 'cannot run'
+  return state === 'auctioning' ? 'placing' : 'pending'
+}
+
+/** Returns '' if the state needs no explanation. The text is untrusted, and its times are in UTC. */
+export function shownReason(job: JobSummary): string {
+  const { state, wait, isOthers, rental, tasks } = job
+  if (state === 'held' && wait?.reason === 'held' && !isOthers) return 'release it to continue'
+  if (shownState(job) === 'suspended' && !isOthers) return 'resume it to continue'
+  // The note of another user's job is only a reason code.
+  if (isOthers && wait?.obstacle) return 'no known site can run it'
+  if (isOthers && wait?.reason === 'too_dear') return 'the bids exceed its price limit'
+  if (isCountsNote(job)) return ''
+  if (!rental && state === 'active' && tasks.total === 1 && tasks.waiting === 0) {
+    if (job.staging) return stagingText(job.staging)
+    if (tasks.running === 1) return ''
+  }
+  return wait?.obstacle?.detail ?? job.note
+}
