@@ -3,6 +3,14 @@
 
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import {
+  cellLines,
+  columnGap,
+  displayWidth,
+  tableBlocks,
+  type ColumnSize,
+  type PlacedColumn,
+} from './table-layout.ts'
 import type { Terminal } from './terminal.ts'
 
 export { printable } from '../../protocol/base/printable.ts'
@@ -29,11 +37,7 @@ export function styleFor(colors: boolean): Style {
   }
 }
 
-export interface Column {
-  readonly title: string
-  readonly align?: 'right'
-  /** Minimum width. Text is truncated with an ellipsis if the table is wider than the terminal. */
-  readonly shrinkTo?: number
+export interface Column extends ColumnSize {
   /** Applied after the column widths have been computed. */
   readonly paint?: (text: string, row: number) => string
 }
@@ -48,22 +52,38 @@ export function table(
 ): string {
   const clean = rows.map((row) => row.map(printable))
   const indent = ' '.repeat(layout.indent ?? 0)
-  const widths = columns.map((column, i) =>
-    Math.max(displayWidth(column.title), ...clean.map((row) => displayWidth(row[i] ?? ''))),
-  )
-  shrink(columns, widths, layout.width - indent.length)
-  const line = (cells: readonly string[], paint?: number): string => {
-    const parts = columns.map((column, i) => {
-      const text = cut(cells[i] ?? '', widths[i]!)
-      const pad = ' '.repeat(Math.max(0, widths[i]! - displayWidth(text)))
-      const painted = paint === undefined || !column.paint ? text : column.paint(text, paint)
-      const last = i === columns.length - 1
-      return column.align === 'right' ? pad + painted : last ? painted : painted + pad
+  const line = (block: readonly PlacedColumn[], cells: readonly string[], row?: number): string => {
+    const parts = block.map(({ index, width }, at) => {
+      const { align, paint } = columns[index]!
+      const text = cut(cells[at] ?? '', width)
+      const pad = ' '.repeat(Math.max(0, width - displayWidth(text)))
+      const painted = row === undefined || !paint ? text : paint(text, row)
+      return align === 'right' ? pad + painted : painted + pad
     })
-    return `${indent}${parts.join('  ').trimEnd()}\n`
+    return `${indent}${parts.join(columnGap).trimEnd()}`
   }
-  const heading = layout.style.bold(line(columns.map((column) => column.title)).trimEnd())
-  return `${heading}\n${clean.map((row, i) => line(row, i)).join('')}`
+  const blockText = (block: readonly PlacedColumn[]): string => {
+    // Headings are aligned at the bottom, and cells at the top.
+    const headings = transposed(block.map(({ heading }) => heading.toReversed())).toReversed()
+    const body = clean.flatMap((row, at) => {
+      const cells = block.map(({ index, width, wraps }) =>
+        wraps ? cellLines(row[index] ?? '', width) : [row[index] ?? ''],
+      )
+      return transposed(cells).map((parts) => line(block, parts, at))
+    })
+    return [...headings.map((parts) => layout.style.bold(line(block, parts))), ...body, ''].join(
+      '\n',
+    )
+  }
+  return tableBlocks(columns, clean, layout.width - indent.length)
+    .map(blockText)
+    .join('\n')
+}
+
+/** Turns the lines of each cell into the cells of each line. */
+function transposed(cells: readonly (readonly string[])[]): string[][] {
+  const length = Math.max(...cells.map((lines) => lines.length))
+  return Array.from({ length }, (_, at) => cells.map((lines) => lines[at] ?? ''))
 }
 
 /** A column with the function that formats its cell. */
@@ -82,26 +102,9 @@ export function itemTable<Item>(
   return table(shown, rows, { width: terminal.out.columns(), style })
 }
 
-function shrink(columns: readonly Column[], widths: number[], width: number): void {
-  const total = (): number => widths.reduce((sum, one) => sum + one, 0) + 2 * (widths.length - 1)
-  while (total() > width) {
-    let widest = -1
-    columns.forEach((column, i) => {
-      const slack = widths[i]! - (column.shrinkTo ?? widths[i]!)
-      if (slack > 0 && (widest < 0 || widths[i]! > widths[widest]!)) widest = i
-    })
-    if (widest < 0) return
-    widths[widest]! -= 1
-  }
-}
-
 export function cut(text: string, width: number): string {
   if (displayWidth(text) <= width) return text
   return `${[...text].slice(0, Math.max(0, width - 1)).join('')}…`
-}
-
-function displayWidth(text: string): number {
-  return [...text].length
 }
 
 /** Formats microcredits, which may be negative or a decimal string, as credits. */

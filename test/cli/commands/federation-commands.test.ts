@@ -19,10 +19,11 @@ offers('lists the sites within 80 columns, the local site first', async (ctx) =>
     code: 0,
     err: '',
     out: `\
-SITE        FREE  CORES   MEMORY  WAITING  SPEED  CORE-HOUR   NOW  MAXTIME  TYPE
-a.example*     2      4    8 GiB        3   1.0x       0.05  0.05       1d  embe…
-b.example     96    128  512 GiB        3   1.5x       0.08  0.08       1d  slurm
-cluster-w…  down      4    8 GiB        3  0.85x       0.05  0.05       1d  embe…
+                                                  CORE-
+SITE        FREE  CORES   MEMORY  WAITING  SPEED   HOUR   NOW  MAXTIME  TYPE
+a.example*     2      4    8 GiB        3   1.0x   0.05  0.05       1d  embedded
+b.example     96    128  512 GiB        3   1.5x   0.08  0.08       1d  slurm
+cluster-w…  down      4    8 GiB        3  0.85x   0.05  0.05       1d  embedded
 `,
   })
 })
