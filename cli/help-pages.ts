@@ -5,6 +5,7 @@ import { aliasesOf } from './base/arguments.ts'
 import { reasonsHelp } from './jobs/why-reasons.ts'
 import { dataHelp } from './submit/data/data-help.ts'
 import { jobOptionTable } from './submit/option-help.ts'
+import { jobTopics } from './topics/job-topics.ts'
 
 interface HelpPage {
   readonly summary: string
@@ -243,7 +244,7 @@ and an empty 'home' determines the price for an arbitrary site, which other site
 'gridnode sites'. 'gridnode bids' shows the factor of each bid, its source, and whether it won.
 `
 
-/** Topics generated from tables, which are loaded on demand. */
+/** Topics generated from tables or Markdown, which are loaded on demand. */
 export const tablePages: Readonly<
   Record<
     string,
@@ -253,6 +254,7 @@ export const tablePages: Readonly<
     }
   >
 > = {
+  ...jobTopics,
   config: {
     summary: 'configuration keys in gridnode.toml',
     load: async () => (await import('../node/config/reference.ts')).configHelp(),

@@ -1,18 +1,12 @@
-// Checks that links between the documents resolve, and that the README has the commands on its
-// first screen.
+// Checks that links between the documents resolve, that pages stay within their size limits, and
+// that the README has the commands on its first screen.
 
 import { existsSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
 import { assert, suite } from '../harness.ts'
-import { documents, read, root } from './pages.ts'
+import { anchorOf, documents, read, root } from './pages.ts'
 
 const t = suite('all documentation pages')
-
-/** Returns the anchor that common renderers generate for a heading. */
-function anchorOf(heading: string): string {
-  return heading.replace(/^#+ /, '').toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, '')
-    .replaceAll(' ', '-')
-}
 
 t('local links resolve', () => {
   for (const path of documents()) {
@@ -46,6 +40,19 @@ t('the first screen of the README explains how to install, run and test', () => 
     assert.ok(screen.some((line) => line.startsWith(`    ${command} `)), command)
   }
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
+})
+
+for (const [path, wordsMax] of [['README.md', 900], ['docs/USING.md', 2500]] as const) {
+  t(`${path} has at most ${wordsMax} words`, () => {
+    const words = read(path).trim().split(/\s+/).length
+    assert.ok(words <= wordsMax, `${path} has ${words} words; move details to the reference`)
+  })
+}
+
+t("the users' pages leave notes on older versions to the changelog", () => {
+  for (const name of ['USING', 'RENTALS', 'REMOTE', 'WORKFLOWS', 'reference/jobs']) {
+    assert.equal(read(`docs/${name}.md`).match(/version\s+\d+\.\d+\.\d+/g), null, name)
+  }
 })
 
 t('docs/DECISIONS.md is at most 18 KB in size', () => {

@@ -46,3 +46,9 @@ export function same(found: Iterable<string>, expected: Iterable<string>, what: 
     [...new Set(values)].toSorted((a, b) => (a < b ? -1 : 1))
   assert.equal(order(found), order(expected), what)
 }
+
+/** Returns the anchor that common renderers generate for a heading. */
+export function anchorOf(heading: string): string {
+  return heading.replace(/^#+ /, '').toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+    .replaceAll(' ', '-')
+}

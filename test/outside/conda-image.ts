@@ -1,5 +1,5 @@
-// Follows the recipe in docs/USING.md that turns a conda environment into an image. It downloads
-// packages from conda-forge. A local registry provides the base system in place of Docker Hub.
+// Follows the recipe in the job reference that turns a conda environment into an image. It
+// downloads packages from conda-forge. A local registry provides the base system instead of Docker Hub.
 
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -35,7 +35,9 @@ t('a program of the conda environment finds its data files in the image', async 
     'channels: [conda-forge]\ndependencies: [file, zstd, bzip2, xz, zlib]\n',
   )
   writeFileSync(join(cwd, 'job.sh'), '#!/bin/sh\ncommand -v file\nfile -b /bin/busybox\n')
-  const [recipe = ''] = blocksOf(section(read('docs/USING.md'), (title) => title.includes('conda')))
+  const [recipe = ''] = blocksOf(
+    section(read('docs/reference/jobs.md'), (title) => title.includes('conda')),
+  )
   const script = recipe
     .replace(/docker:\/\/\S+/, `--no-https ${image}`)
     .replace(/root (--no-https)/, '$1 root')

@@ -7,6 +7,7 @@ import { configPage } from './config.ts'
 import { countersPage } from './counters.ts'
 import { formatsPage } from './formats.ts'
 import { httpApiPage } from './http-api.ts'
+import { jobsPage } from './jobs.ts'
 import { scriptsPage } from './scripts.ts'
 
 export const referencePages: Readonly<Record<string, () => string | Promise<string>>> = {
@@ -16,5 +17,6 @@ export const referencePages: Readonly<Record<string, () => string | Promise<stri
   'counters.md': countersPage,
   'formats.md': formatsPage,
   'http-api.md': httpApiPage,
+  'jobs.md': jobsPage,
   'scripts.md': scriptsPage,
 }
