@@ -7,6 +7,7 @@ import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
 import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
+import { isMetricsRequest } from '../protocol/rules/jobs/metrics/metrics-request.ts'
 import { traitsOf } from '../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { schedulerAccountFor } from '../protocol/rules/jobs/users/billing-rules.ts'
 import { isTaskTokenRequest } from '../protocol/rules/jobs/users/task-token.ts'
@@ -32,6 +33,7 @@ import { withGuestCores } from './host/guest-cores.ts'
 import { watchPlatform } from './host/platform/watch-platform.ts'
 import { openRemovals } from './host/removals.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
+import { metricsHandler } from './host/serve-metrics.ts'
 import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
 import { openTaskAccess, type TaskAccess } from './host/task-access.ts'
@@ -154,6 +156,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
   const tasks = opened.add(openTaskAccess({ site, loop, workspace, driver }), (one) => one.stop())
   serving.register({ matches: tasks.handles, handle: tasks.answer })
+  serving.register({ matches: isMetricsRequest, handle: metricsHandler(tables, driver) })
   // These services need the network. Until they have registered, peers get an empty response.
   for (const matches of [isJobRequest, isProjectRequest]) {
     serving.register({ matches, handle: async () => '' })

@@ -70,7 +70,7 @@ export function withGuestCores<Inner extends Driver>(
   options: GuestCoresOptions,
 ): Inner {
   const cores = new GuestCores(inner, options)
-  const { enter } = inner
+  const { enter, metrics } = inner
   const limited: Omit<Driver, 'kind' | 'abilities' | 'capacity'> = {
     start: () => cores.start(),
     stop: () => cores.stop(),
@@ -81,6 +81,9 @@ export function withGuestCores<Inner extends Driver>(
     control: (tag, tasks, action, signal) => cores.control(tag, tasks, action, signal),
     forget: (tag) => cores.forget(tag),
     onHint: (listener) => cores.onHint(listener),
+    ...(metrics && {
+      metrics: (tag, task, signal) => metrics.call(inner, cores.tagOf(tag, task), task, signal),
+    }),
     ...(enter && { enter: (tag, task, signal) => enter(cores.tagOf(tag, task), task, signal) }),
   }
   return Object.assign(Object.create(inner) as Inner, limited)

@@ -7,6 +7,7 @@
 
 import type { Finding, HealthCheck } from '../../protocol/api/health.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
+import type { LiveMetrics, TaskMetrics } from '../../protocol/rules/jobs/metrics/task-metrics.ts'
 import type { NodeSelector } from '../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { QueueCalendar } from '../../protocol/rules/market/calendar.ts'
@@ -165,7 +166,7 @@ export interface Submission {
  */
 export type EndedHow = 'exited' | 'walltime' | 'memory' | 'cancelled' | 'stopped' | 'lost'
 
-export interface EndedTask {
+export interface EndedTask extends TaskMetrics {
   readonly kind: 'ended'
   readonly how: EndedHow
   /** 0-255, or 128 + the signal number if killed. -1 if the task never started or was lost. */
@@ -173,8 +174,6 @@ export interface EndedTask {
   /** Equal to `endedEpochMs` if the task never started. */
   readonly startedEpochMs: number
   readonly endedEpochMs: number
-  readonly cpuMs?: number
-  readonly memoryBytesPeak?: number
   /** The scheduler's termination reason, if the command did not exit on its own. */
   readonly words?: string
 }
@@ -452,6 +451,8 @@ export interface Driver {
    * until `forget` is called.
    */
   query(signal: AbortSignal): Promise<readonly Observation[]>
+  /** Returns the latest usage of a running task, if known. Never calls a batch scheduler. */
+  metrics?(tag: string, taskIndex: number, signal: AbortSignal): Promise<LiveMetrics | undefined>
   /** Idempotent. An unknown tag or a finished task is not an error. */
   cancel(tag: string, taskIndexes: readonly number[] | 'all', signal: AbortSignal): Promise<void>
   /** Ignores finished tasks and unknown tags. */

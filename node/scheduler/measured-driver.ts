@@ -40,7 +40,7 @@ export function measuredDriver(
       throw error
     }
   }
-  const { calendar, checkPreemption, enter, findings, trackQueues } = driver
+  const { calendar, checkPreemption, enter, findings, metrics, trackQueues } = driver
   return {
     kind: driver.kind,
     accountJobs: driver.accountJobs,
@@ -62,6 +62,7 @@ export function measuredDriver(
     ...(checkPreemption && { checkPreemption: checkPreemption.bind(driver) }),
     ...(enter && { enter: enter.bind(driver) }),
     ...(findings && { findings: findings.bind(driver) }),
+    ...(metrics && { metrics: metrics.bind(driver) }),
     ...(trackQueues && { trackQueues: trackQueues.bind(driver) }),
     forget: (tag) => driver.forget(tag),
     onHint: (listener) => driver.onHint(listener),

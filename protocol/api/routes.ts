@@ -99,6 +99,7 @@ import type {
   TreeBody,
 } from './request-bodies.ts'
 import type { AskBody, AskResponse, VerbResponse } from './requests.ts'
+import type { JobMetrics } from './schemas/task-metrics.ts'
 import type { LinkRow, NewLink, SignOnFinish, SignOnInfo, SignOnStart } from './sign-on.ts'
 import type { BackupResponse, InviteResponse, InvitesResponse, ReloadResponse } from './site.ts'
 import type { KeyResponses, TokensResponse } from './tokens.ts'
@@ -269,6 +270,7 @@ export interface Routes {
   'POST /v1/ask': { body: AskBody; response: AskResponse }
   'GET /v1/jobs/:id': { query: { tasks?: List | number; wait?: number }; response: JobDetail }
   'GET /v1/jobs/:id/tasks': { query: TaskQuery; response: TasksPage }
+  'GET /v1/jobs/:id/metrics': { response: JobMetrics }
   'GET /v1/jobs/:id/why': { response: WhyResponse }
   'GET /v1/jobs/:id/events': { response: AsyncIterable<JobEvent> }
   'GET /v1/jobs/:id/session': { response: WebSocketResponse }

@@ -10,6 +10,7 @@ import { consoleEndpoints } from './console.ts'
 import { gatewayEndpoints } from './gateway.ts'
 import { inputEndpoints } from './inputs.ts'
 import { invitationEndpoints } from './invitations.ts'
+import { jobMetricsEndpoint } from './job-metrics.ts'
 import { jobEndpoints } from './jobs.ts'
 import { ledgerEndpoints } from './ledger.ts'
 import { logLineEndpoints } from './log-lines.ts'
@@ -43,6 +44,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   ...billingEndpoints,
   ...relationEndpoints,
   ...logLineEndpoints,
+  jobMetricsEndpoint,
   ...portalEndpoints,
   openApiEndpoint(() => endpoints),
 ]).map(respondingOnceConfirmed)

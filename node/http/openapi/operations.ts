@@ -23,6 +23,7 @@ import {
   string,
   type Schema,
 } from '../../../protocol/api/schemas/schema.ts'
+import { jobMetrics } from '../../../protocol/api/schemas/task-metrics.ts'
 import type { FileStream, Operation, ResponseFormat } from '../endpoint.ts'
 
 const json = <T>(schema: Schema<T>): ResponseFormat<T> => ({ kind: 'json', schema })
@@ -89,6 +90,10 @@ export const operations = {
   explainJob: {
     summary: 'Returns why a job waits, and the bids and refusals of its auctions.',
     response: json(whyResponse),
+  },
+  getJobMetrics: {
+    summary: 'Returns the current CPU, memory and GPU usage of the running tasks of a job.',
+    response: json(jobMetrics),
   },
   watchJob: {
     summary: 'Streams events until the job has finished and its results have arrived.',

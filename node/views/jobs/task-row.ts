@@ -3,6 +3,7 @@
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import type { HomeTask, Preempted } from '../../../protocol/machine/model/home-records.ts'
 import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import { metricsOf } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 
 export function taskRow(task: HomeTask): TaskRow {
   const { report } = task
@@ -20,8 +21,7 @@ export function taskRow(task: HomeTask): TaskRow {
     ...(detail !== '' && { detail }),
     ...(report && report.started_ms > 0 && { startedEpochMs: report.started_ms }),
     ...(report && report.ended_ms > 0 && { endedEpochMs: report.ended_ms }),
-    ...(report?.cpu_ms !== undefined && { cpuMs: report.cpu_ms }),
-    ...(report?.memory_kib !== undefined && { memoryBytesPeak: report.memory_kib * 1_024 }),
+    ...(report && metricsOf(report)),
     ...(task.preempted && { preempted: preemptedRow(task.preempted) }),
     ...(task.recalled && { recalled: task.recalled }),
     ...(task.checkpoint && { restarts: task.checkpoint.restarts }),

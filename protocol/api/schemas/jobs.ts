@@ -24,6 +24,7 @@ import {
   optional,
   string,
 } from './schema.ts'
+import { metricFields } from './task-metrics.ts'
 
 export const submitResponse = named(
   'Submission',
@@ -136,8 +137,7 @@ export const taskRow = named(
     detail: optional(string('The message for users.')),
     startedEpochMs: optional(integer()),
     endedEpochMs: optional(integer()),
-    cpuMs: optional(integer('Present if the host measured it, as is `memoryBytesPeak`.')),
-    memoryBytesPeak: optional(integer()),
+    ...metricFields,
     preempted: optional(preempted),
     recalled: optional(recalled),
     restarts: optional(

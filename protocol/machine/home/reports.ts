@@ -4,6 +4,7 @@
 import { trancheIdOf, type JobId, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, type Ranges } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
+import { asMultiNode, spansNodes } from '../../rules/jobs/metrics/task-metrics.ts'
 import { nothingRan, verdictOf, type TaskReport } from '../../rules/jobs/run.ts'
 import type { HomeTask, HomeTranche } from '../model/home-records.ts'
 import type { Ack, MessageOf, Report } from '../model/messages.ts'
@@ -252,7 +253,11 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   const isNewest = report.revision >= tranche.revision
   const hasSourceFailure = reportsSourceFailure(turn, tranche, report.tasks)
   if (isNewest) noteStaging(turn, tranche, report)
-  for (const task of report.tasks) onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
+  const isMultiNode = spansNodes(view.get('jobNotes', tranche.job)?.document.chunks)
+  for (const sent of report.tasks) {
+    const task = isMultiNode && sent.state === 'ended' ? asMultiNode(sent) : sent
+    onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
+  }
   changeJob(turn, tranche.job, {})
   freeIfLocalDone(turn, tranche.id)
   acceptIfDue(turn, tranche.id)

@@ -23,11 +23,12 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     if (!known || known.revision <= tranche.ackedRevision) continue
     // A queued task is reported only if it has been held, released or delayed.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    const { unreturned, upload } = known
+    const { unreturned, upload, metrics } = known
     tasks.push({
       ...reportOfTask(known),
       ...(unreturned && { unreturned }),
       ...(upload && { upload }),
+      ...(metrics && { metrics }),
     })
   }
   // [RENT-8] The home confirms a rental when the scheduler has every machine, and not before.

@@ -4,7 +4,7 @@
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, subtractRanges, type Ranges } from '../../base/ranges.ts'
-import { divUp } from '../../base/units.ts'
+import { reportedMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
 import { isInterrupted, meteredUsage, type TaskReport } from '../../rules/jobs/run.ts'
 import { overflowText } from '../../rules/jobs/unreturned-text.ts'
 import { gatherLocal } from '../ledger/daily.ts'
@@ -13,13 +13,7 @@ import type { EventOf, ObservedTask } from '../model/events.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { claimIfDue } from './claims.ts'
-import {
-  changeTranche,
-  keepsCheckpoints,
-  noteRanHere,
-  releaseSlots,
-  reportOfTask,
-} from './records.ts'
+import { changeTranche, keepsCheckpoints, noteRanHere, releaseSlots } from './records.ts'
 import { requeuedIn } from './task-control.ts'
 
 /** Maximum number of missing outputs listed per task. */
@@ -95,7 +89,7 @@ function observe(turn: Turn, seen: ObservedTask): void {
   view.put('hostTasks', key, {
     ...task,
     ...meter,
-    ...(ran && measured(seen.status)),
+    ...(ran && reportedMetrics(seen.status)),
     state: collect ? 'collecting' : 'ended',
     how,
     detail: noticed ? notice : isInterrupted(how) ? clip(message, 500) : task.detail,
@@ -113,23 +107,6 @@ function observe(turn: Turn, seen: ObservedTask): void {
     gatherEnded(turn, tranche.id, task.task)
     checkEnd(turn, tranche.id, task.task)
   }
-}
-
-function measured({
-  cpuMs,
-  memoryBytesPeak,
-}: {
-  readonly cpuMs?: number
-  readonly memoryBytesPeak?: number
-}): Pick<TaskReport, 'cpu_ms' | 'memory_kib'> {
-  return {
-    ...(isCount(cpuMs) && { cpu_ms: cpuMs }),
-    ...(isCount(memoryBytesPeak) && { memory_kib: divUp(memoryBytesPeak, 1_024) }),
-  }
-}
-
-function isCount(value: number | undefined): value is number {
-  return Number.isSafeInteger(value) && value! >= 0
 }
 
 /**
@@ -194,7 +171,7 @@ function gatherEnded(turn: Turn, id: TrancheId, index: number): void {
   const task = turn.view.get('hostTasks', taskKey(id, index))
   if (!tranche || !task) return
   gatherLocal(turn, tranche, task)
-  countGuestTask(turn, tranche, reportOfTask(task))
+  countGuestTask(turn, tranche, task)
 }
 
 /**

@@ -262,7 +262,8 @@ function countTask(
   if (used.tasks === 0) return false
   const failed = hasFailed(report, isRental) ? 1 : 0
   const jobs = isNew ? 1 : 0
-  const { cpu_ms } = report
+  // [METRIC-2] A partial value would understate the efficiency.
+  const cpu_ms = report.metrics?.partial?.includes('cpu') ? undefined : report.cpu_ms
   const measured = cpu_ms === undefined ? {} : { cpu_ms, measured_s: used.core_s }
   const known = { ...measured, failed_s: failed * used.core_s }
   const more = { ...nothing, ...used, ...addDetails(details, known), failed, jobs }

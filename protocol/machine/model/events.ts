@@ -9,6 +9,7 @@ import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
 import type { UploadReport } from '../../rules/jobs/data/upload-report.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
+import type { TaskMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
@@ -47,19 +48,16 @@ export interface ObservedTask {
         readonly startedEpochMs: number
         readonly suspended?: true
       }
-    | {
+    | (TaskMetrics & {
         readonly kind: 'ended'
         /** How the task ended. `stopped` means cancelled at the site, directly in the scheduler. */
         readonly how: 'exited' | 'walltime' | 'memory' | 'cancelled' | 'stopped' | 'lost'
         readonly exitCode: number
         readonly startedEpochMs: number
         readonly endedEpochMs: number
-        /** CPU time and peak memory. Absent if the scheduler did not measure them. */
-        readonly cpuMs?: number
-        readonly memoryBytesPeak?: number
         /** The scheduler's message if the command did not exit by itself. */
         readonly words?: string
-      }
+      })
 }
 
 /** The pricing program's response to a call. */

@@ -18,6 +18,7 @@ import {
 } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
 import { uploadReportShape } from './data/upload-report.ts'
+import { extraMetricsShape } from './metrics/task-metrics.ts'
 import type { TaskReason } from './task-reason.ts'
 import { overflowText } from './unreturned-text.ts'
 import { unreturnedShape } from './unreturned.ts'
@@ -70,6 +71,7 @@ export const sentReportShape = openRecord({
   ...reportFields,
   unreturned: optional(unreturnedShape),
   upload: optional(uploadReportShape),
+  metrics: optional(extraMetricsShape),
 })
 
 export type TaskReport = Shaped<typeof sentReportShape>

@@ -32,6 +32,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'POST /v1/jobs': 'Submits a signed job, or with a token a script.',
   'GET /v1/jobs': 'Lists jobs, newest first.',
   'GET /v1/jobs/:id': 'Returns the details of a job.',
+  'GET /v1/jobs/:id/metrics': 'Returns the current resource usage of the running tasks of a job.',
   'GET /v1/jobs/:id/why': 'Returns the bids and refusals of each auction round of a job.',
   'POST /v1/jobs/:id/cancel': 'Cancels a job. Requires a signed request or a token.',
   'GET /v1/jobs/:id/session': 'Opens a WebSocket for a session in a running task (STREAM-1).',

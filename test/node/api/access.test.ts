@@ -80,6 +80,7 @@ sweoA ---- -  GET /v1/assignments
 sweoA ---- -  GET /v1/jobs/:id/events
 -w-oA -u-a -  GET /v1/jobs/:id/log
 -w-oA ---- -  GET /v1/jobs/:id/log/lines
+sweoA -u-a -  GET /v1/jobs/:id/metrics
 -w-oA ---- -  GET /v1/jobs/:id/results
 -w-oA -u-a -  GET /v1/jobs/:id/results/file
 -w-oA -u-a -  GET /v1/jobs/:id/results/all
@@ -391,6 +392,7 @@ t('console.others = "none" hides jobs from all but their owner and operators', a
       '-weoA -u-a -  GET /v1/report',
       '---oA ---a -  GET /v1/view/drain',
       '-w-oA -u-a -  GET /v1/view/jobs/:id/map',
+      '-w-oA -u-a -  GET /v1/jobs/:id/metrics',
       '-w-oA -u-a -  GET /v1/jobs/:id/tasks',
     ],
   )
