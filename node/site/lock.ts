@@ -64,14 +64,24 @@ export function acquireLock(directory: string): Lock {
   }
 }
 
-/** Returns whether a live process holds the lock. */
+/** Returns whether a live process on this machine holds the lock. */
 export function isLocked(directory: string): boolean {
+  return lockHolder(directory)?.pid !== undefined
+}
+
+/** Returns the live holder of the lock: its pid if it is visible here, or else its machine. */
+export function lockHolder(
+  directory: string,
+): { readonly pid?: number; readonly otherMachine?: string } | undefined {
   try {
     const lockDirectory = join(directory, lockName)
-    const holder = readHolder(join(lockDirectory, String(numbers(lockDirectory).at(-1) ?? 0)))
-    return holder !== undefined && isAlive(holder)
+    const highest = numbers(lockDirectory).at(-1) ?? 0
+    const holder = readHolder(join(lockDirectory, String(highest)))
+    if (holder && isAlive(holder)) return { pid: holder.pid }
+    if (!holder || !isElsewhere(holder) || !isFresh(lockDirectory, highest)) return undefined
+    return { otherMachine: holder.machine.split(' ')[0] ?? '' }
   } catch (error) {
-    if (codeOf(error) === 'ENOENT') return false
+    if (codeOf(error) === 'ENOENT') return undefined
     throw error
   }
 }
@@ -123,7 +133,7 @@ function heldBy(directory: string, { pid, sinceEpochMs }: Holder): Problem {
   return new Problem(
     'locked',
     `a daemon is already running on ${directory}: process ${pid}, since ` +
-      `${isoTime(sinceEpochMs)}. Use it, stop it first (kill ${pid}), or start with another ` +
+      `${isoTime(sinceEpochMs)}. Use it, stop it with 'gridnode stop', or start with another ` +
       '--dir.',
   )
 }

@@ -40,7 +40,7 @@ t('refuses a second daemon, and names the process that holds the lock', async (c
     /already running on .*: process \d+, since 20/,
   )
   assert.match(error.message, `process ${first.child.pid},`)
-  assert.match(error.message, `kill ${first.child.pid}`)
+  assert.match(error.message, "stop it with 'gridnode stop'")
   const second = start(ctx, directory)
   await second.gone
   assert.equal(second.child.exitCode, 3)
