@@ -4,15 +4,22 @@
 import type { OptionTable } from './base/arguments.ts'
 import {
   commandAliases,
+  listedCommands,
   sharedOptions,
+  subcommandRows,
+  titleOf,
   withAdvanced,
   type Command,
   type CommandTable,
 } from './base/command.ts'
-import { helpPages, tablePages } from './help-pages.ts'
+import { helpTopics } from './help.ts'
 
 export interface CommandSyntax {
   readonly name: string
+  /** The standard name, such as `job hold`. */
+  readonly title: string
+  /** Whether completion offers the name as the first word. */
+  readonly isListed: boolean
   readonly summary: string
   readonly options: OptionTable
   /** Valid first arguments of the command; empty if they are free-form. */
@@ -29,6 +36,7 @@ export interface CommandSyntax {
 
 export async function commandSyntax(commands: CommandTable): Promise<readonly CommandSyntax[]> {
   const { demoOptions } = await import('./demo.ts')
+  const listed = listedCommands(commands)
   const rows = await Promise.all(
     Object.entries(commands).map(async ([name, entry]) => {
       const command = withAdvanced(await entry.load())
@@ -38,6 +46,8 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
       )
       return {
         name,
+        title: titleOf(commands, name),
+        isListed: listed.includes(name),
         summary,
         command,
         options: { ...command.options, ...sharedOptions },
@@ -46,8 +56,8 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
         subcommands,
         words:
           name === 'help'
-            ? subjects(commands)
-            : [...subcommands.map(([word]) => word), ...actionsOf(command)],
+            ? [...listed, 'demo', ...Object.keys(helpTopics)]
+            : [...subcommandRows(commands, name).map(([word]) => word), ...actionsOf(command)],
       }
     }),
   )
@@ -56,6 +66,8 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
     ...rows,
     {
       name: 'demo',
+      title: 'demo',
+      isListed: true,
       summary,
       options: demoOptions,
       words: [],
@@ -64,10 +76,6 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
       takesJobs: false,
     },
   ]
-}
-
-function subjects(commands: CommandTable): readonly string[] {
-  return [...Object.keys(commands), 'demo', ...Object.keys(helpPages), ...Object.keys(tablePages)]
 }
 
 /** Returns the literal arguments at the start of the usage lines, such as `bash | zsh`. */

@@ -1,5 +1,6 @@
 // Lists the commands in the order in which the help shows them. A command is loaded only when it
-// runs, which keeps startup fast.
+// runs, which keeps startup fast. A member of a group also runs under its key alone, as it did in
+// released versions, but the help and messages show only the grouped form.
 
 import type { CommandTable, Subcommand } from './base/command.ts'
 
@@ -43,35 +44,33 @@ export const commandTable: CommandTable = {
     aliases: ['kill'],
     load: async () => (await import('./commands/cancel.ts')).cancel,
   },
+  why: {
+    role: 'user',
+    isCommon: true,
+    summary: 'explain why a job is waiting, and where it was placed',
+    load: async () => (await import('./commands/why.ts')).why,
+  },
+  quote: {
+    role: 'user',
+    isCommon: true,
+    summary: 'preview a job: its options, cost and completion time',
+    load: async () => (await import('./commands/quote.ts')).quote,
+  },
+  explain: {
+    role: 'user',
+    replacedBy: 'quote',
+    summary: 'show the options that a script sets, line by line',
+    load: async () => (await import('./commands/explain.ts')).explain,
+  },
   open: {
     role: 'user',
     isCommon: true,
     summary: 'open the web console in a browser',
     load: async () => (await import('./commands/open.ts')).open,
   },
-  quote: {
-    role: 'user',
-    summary: 'estimate the cost and completion time of a job',
-    load: async () => (await import('./commands/quote.ts')).quote,
-  },
-  rent: {
-    role: 'user',
-    summary: 'rent machines for a fixed time, at one site or several',
-    load: async () => (await import('./commands/rent.ts')).rent,
-  },
-  explain: {
-    role: 'user',
-    summary: 'show the options that a script sets, line by line',
-    load: async () => (await import('./commands/explain.ts')).explain,
-  },
-  why: {
-    role: 'user',
-    summary: "explain a job's placement: bids, refusals and awards",
-    load: async () => (await import('./commands/why.ts')).why,
-  },
   job: {
     role: 'user',
-    summary: 'change, control or inspect a submitted job',
+    summary: 'hold, alter or move a job, or access its running tasks',
     subcommands: members(
       'hold',
       'release',
@@ -88,26 +87,6 @@ export const commandTable: CommandTable = {
       'forward',
     ),
     load: async () => (await import('./commands/groups.ts')).job,
-  },
-  peek: {
-    role: 'user',
-    summary: 'list or print the files of a running task',
-    load: async () => (await import('./commands/logs.ts')).peek,
-  },
-  exec: {
-    role: 'user',
-    summary: "run a command in a running task's environment",
-    load: async () => (await import('./commands/exec.ts')).exec,
-  },
-  shell: {
-    role: 'user',
-    summary: "open a shell in a running task's environment",
-    load: async () => (await import('./commands/exec.ts')).shell,
-  },
-  forward: {
-    role: 'user',
-    summary: 'forward a local port to a running task',
-    load: async () => (await import('./commands/forward.ts')).forward,
   },
   hold: {
     role: 'user',
@@ -154,9 +133,44 @@ export const commandTable: CommandTable = {
     summary: 'delete the results of finished jobs',
     load: async () => (await import('./commands/purge.ts')).purge,
   },
+  peek: {
+    role: 'user',
+    summary: 'list or print the files of a running task',
+    load: async () => (await import('./commands/logs.ts')).peek,
+  },
+  exec: {
+    role: 'user',
+    summary: "run a command in a running task's environment",
+    load: async () => (await import('./commands/exec.ts')).exec,
+  },
+  shell: {
+    role: 'user',
+    summary: "open a shell in a running task's environment",
+    load: async () => (await import('./commands/exec.ts')).shell,
+  },
+  forward: {
+    role: 'user',
+    summary: 'forward a local port to a running task',
+    load: async () => (await import('./commands/forward.ts')).forward,
+  },
+  rent: {
+    role: 'user',
+    summary: 'rent machines for a fixed time, at one site or several',
+    load: async () => (await import('./commands/rent.ts')).rent,
+  },
+  login: {
+    role: 'user',
+    summary: 'log in to a site on another machine',
+    load: async () => (await import('./commands/remote/login.ts')).login,
+  },
+  logout: {
+    role: 'user',
+    summary: 'revoke the login of this machine at a site',
+    load: async () => (await import('./commands/remote/login.ts')).logout,
+  },
   account: {
     role: 'user',
-    summary: 'show your user name, allocation and keys',
+    summary: 'show your allocation, and manage your keys and API tokens',
     subcommands: members('token', 'certificate'),
     load: async () => (await import('./commands/account.ts')).account,
   },
@@ -171,52 +185,21 @@ export const commandTable: CommandTable = {
     summary: "print the certificate that verifies the site's port",
     load: async () => (await import('./commands/remote/certificate.ts')).certificate,
   },
-  login: {
-    role: 'user',
-    summary: 'log in to a site on another machine',
-    load: async () => (await import('./commands/remote/login.ts')).login,
-  },
-  logout: {
-    role: 'user',
-    summary: 'revoke the login of this machine at a site',
-    load: async () => (await import('./commands/remote/login.ts')).logout,
-  },
-  pipe: {
-    role: 'user',
-    summary: 'connect standard input and output to the site, for ssh',
-    load: async () => (await import('./commands/remote/pipe.ts')).pipe,
-  },
   compat: {
     role: 'user',
     summary: 'install sbatch, qsub, bsub and related commands',
     load: async () => (await import('./commands/compat.ts')).compat,
   },
-  tes: {
-    role: 'user',
-    summary: 'serve the GA4GH TES API for workflow managers',
-    load: async () => (await import('./commands/workflows/tes.ts')).tes,
-  },
-  completion: {
-    role: 'user',
-    summary: 'print a completion script for bash, zsh or fish',
-    load: async () => (await import('./completion.ts')).completion,
-  },
-  version: {
-    role: 'user',
-    summary: 'print the versions of the client and the daemon',
-    load: async () => (await import('./commands/health.ts')).version,
-  },
-  help: {
-    role: 'user',
-    summary: 'show help for a command or a topic',
-    load: async () => (await import('./help.ts')).help,
-  },
   sites: {
     role: 'user',
-    summary: 'list the sites of the federation',
+    summary: 'list the sites, with their capacity and prices',
     subcommands: {
-      list: { command: 'offers', summary: "same as 'offers'; the default" },
-      ...members('offers', 'prices', 'peers', 'federation', 'reputation'),
+      list: {
+        command: 'offers',
+        summary: "list each site's capacity and current price; the default",
+      },
+      offers: { command: 'offers', isAlias: true },
+      ...members('prices', 'peers', 'federation', 'reputation'),
     },
     load: async () => (await import('./commands/offers.ts')).offers,
   },
@@ -237,7 +220,7 @@ export const commandTable: CommandTable = {
   },
   federation: {
     role: 'user',
-    summary: 'show or change policy, witnesses and allocations',
+    summary: 'show or change policy, witnesses and site allocations',
     load: async () => (await import('./commands/federation.ts')).federation,
   },
   reputation: {
@@ -245,108 +228,9 @@ export const commandTable: CommandTable = {
     summary: 'show the reliability score of a site',
     load: async () => (await import('./commands/ledger/reputation.ts')).reputation,
   },
-  init: {
-    role: 'administrator',
-    isLocal: true,
-    isCommon: true,
-    summary: 'create a site: data directory, keys and configuration',
-    load: async () => (await import('./commands/init.ts')).init,
-  },
-  start: {
-    role: 'administrator',
-    isLocal: true,
-    isCommon: true,
-    summary: 'start the daemon',
-    load: async () => (await import('./commands/start.ts')).start,
-  },
-  join: {
-    role: 'administrator',
-    isLocal: true,
-    isCommon: true,
-    summary: 'join a federation with an invitation token',
-    load: async () => (await import('./commands/join.ts')).join,
-  },
-  health: {
-    role: 'administrator',
-    isCommon: true,
-    summary: 'check the site and suggest fixes',
-    load: async () => (await import('./commands/health.ts')).health,
-  },
-  admin: {
-    role: 'administrator',
-    summary: 'maintain a running site',
-    subcommands: members(
-      'invite',
-      'reload',
-      'drain',
-      'undrain',
-      'backup',
-      'restore',
-      'metrics',
-      'guests',
-    ),
-    load: async () => (await import('./commands/groups.ts')).admin,
-  },
-  invite: {
-    role: 'administrator',
-    summary: 'create an invitation token for a new site',
-    load: async () => (await import('./commands/join.ts')).invite,
-  },
-  reload: {
-    role: 'administrator',
-    summary: 'reload the configuration',
-    load: async () => (await import('./commands/maintenance.ts')).reload,
-  },
-  drain: {
-    role: 'administrator',
-    summary: 'stop accepting new tasks',
-    load: async () => (await import('./commands/maintenance.ts')).drain,
-  },
-  undrain: {
-    role: 'administrator',
-    summary: 'resume accepting new tasks',
-    load: async () => (await import('./commands/maintenance.ts')).undrain,
-  },
-  backup: {
-    role: 'administrator',
-    summary: 'back up a running site',
-    load: async () => (await import('./commands/maintenance.ts')).backup,
-  },
-  restore: {
-    role: 'administrator',
-    isLocal: true,
-    summary: 'restore a site from a backup',
-    load: async () => (await import('./commands/ledger/repair.ts')).restore,
-  },
-  metrics: {
-    role: 'administrator',
-    summary: 'print metrics in the Prometheus text format',
-    load: async () => (await import('./commands/health.ts')).metrics,
-  },
-  users: {
-    role: 'administrator',
-    summary: 'list users and manage their keys',
-    formerName: 'people',
-    load: async () => (await import('./commands/users.ts')).users,
-  },
-  guests: {
-    role: 'administrator',
-    summary: 'list, cancel or block jobs from other sites',
-    load: async () => (await import('./commands/guests.ts')).guests,
-  },
-  bids: {
-    role: 'administrator',
-    summary: 'list recent calls for bids and their outcomes',
-    load: async () => (await import('./commands/bids.ts')).bids,
-  },
-  man: {
-    role: 'administrator',
-    summary: 'generate the manual pages',
-    load: async () => (await import('./man.ts')).man,
-  },
   billing: {
-    role: 'administrator',
-    summary: 'show and manage costs, balances and invoices',
+    role: 'user',
+    summary: 'show usage reports, projects, balances and invoices',
     subcommands: members('balance', 'invoice', 'report', 'project', 'refund', 'topup', 'ledger'),
     load: async () => (await import('./commands/groups.ts')).billing,
   },
@@ -385,17 +269,117 @@ export const commandTable: CommandTable = {
     summary: 'inspect, export and maintain the ledger',
     load: async () => (await import('./commands/ledger/ledger.ts')).ledger,
   },
+  help: {
+    role: 'user',
+    summary: 'show help for a command or a topic',
+    load: async () => (await import('./help.ts')).help,
+  },
+  version: {
+    role: 'user',
+    summary: 'print the versions of the client and the daemon',
+    load: async () => (await import('./commands/health.ts')).version,
+  },
+  init: {
+    role: 'administrator',
+    isLocal: true,
+    isCommon: true,
+    summary: 'create a site: data directory, keys and configuration',
+    load: async () => (await import('./commands/init.ts')).init,
+  },
+  start: {
+    role: 'administrator',
+    isLocal: true,
+    isCommon: true,
+    summary: 'start the daemon',
+    load: async () => (await import('./commands/daemon/start.ts')).start,
+  },
+  stop: {
+    role: 'administrator',
+    isLocal: true,
+    isCommon: true,
+    summary: 'stop the daemon; running jobs continue',
+    load: async () => (await import('./commands/daemon/stop.ts')).stop,
+  },
+  join: {
+    role: 'administrator',
+    isLocal: true,
+    summary: 'join a federation with an invitation token',
+    load: async () => (await import('./commands/join.ts')).join,
+  },
+  health: {
+    role: 'administrator',
+    isCommon: true,
+    summary: 'check the site and suggest fixes',
+    load: async () => (await import('./commands/health.ts')).health,
+  },
+  users: {
+    role: 'administrator',
+    summary: 'list users, manage their keys and issue login links',
+    formerName: 'people',
+    load: async () => (await import('./commands/users.ts')).users,
+  },
+  admin: {
+    role: 'administrator',
+    summary: 'invite sites; reload, drain, back up or restore this one',
+    subcommands: members(
+      'invite',
+      'reload',
+      'drain',
+      'undrain',
+      'backup',
+      'restore',
+      'metrics',
+      'guests',
+    ),
+    load: async () => (await import('./commands/groups.ts')).admin,
+  },
+  invite: {
+    role: 'administrator',
+    summary: 'create an invitation token for a new site',
+    load: async () => (await import('./commands/join.ts')).invite,
+  },
+  reload: {
+    role: 'administrator',
+    summary: 'reload the configuration',
+    load: async () => (await import('./commands/daemon/maintenance.ts')).reload,
+  },
+  drain: {
+    role: 'administrator',
+    summary: 'stop accepting new tasks',
+    load: async () => (await import('./commands/daemon/maintenance.ts')).drain,
+  },
+  undrain: {
+    role: 'administrator',
+    summary: 'resume accepting new tasks',
+    load: async () => (await import('./commands/daemon/maintenance.ts')).undrain,
+  },
+  backup: {
+    role: 'administrator',
+    summary: 'back up a running site',
+    load: async () => (await import('./commands/daemon/maintenance.ts')).backup,
+  },
+  restore: {
+    role: 'administrator',
+    isLocal: true,
+    summary: 'restore a site from a backup',
+    load: async () => (await import('./commands/ledger/repair.ts')).restore,
+  },
+  metrics: {
+    role: 'administrator',
+    summary: 'print metrics in the Prometheus text format',
+    load: async () => (await import('./commands/health.ts')).metrics,
+  },
+  guests: {
+    role: 'administrator',
+    summary: 'list, cancel or block jobs from other sites',
+    load: async () => (await import('./commands/guests.ts')).guests,
+  },
   audit: {
     role: 'auditor',
-    summary: "verify another site's ledger over the network",
+    summary: 'verify ledgers, receipts and evidence; show the admin log',
     subcommands: {
       site: { command: 'audit', summary: "verify another site's ledger; the default" },
-      ...members('verify', 'evidence', 'admin-log'),
-      receipt: {
-        command: 'ledger',
-        args: ['receipt'],
-        summary: 'create or check a receipt for a ledger entry',
-      },
+      ...members('verify', 'evidence', 'admin-log', 'receipt'),
     },
     load: async () => (await import('./commands/ledger/audit.ts')).audit,
   },
@@ -414,5 +398,40 @@ export const commandTable: CommandTable = {
     summary: 'list the actions of administrators',
     formerName: 'acts',
     load: async () => (await import('./commands/admin-log.ts')).adminLog,
+  },
+  receipt: {
+    role: 'auditor',
+    summary: 'create or check a receipt for a ledger entry',
+    load: async () => (await import('./commands/ledger/receipt.ts')).receipt,
+  },
+  completion: {
+    role: 'user',
+    isAdvanced: true,
+    summary: 'print a completion script for bash, zsh or fish',
+    load: async () => (await import('./completion.ts')).completion,
+  },
+  tes: {
+    role: 'user',
+    isAdvanced: true,
+    summary: 'serve the GA4GH TES API for workflow managers',
+    load: async () => (await import('./commands/workflows/tes.ts')).tes,
+  },
+  pipe: {
+    role: 'user',
+    isAdvanced: true,
+    summary: 'connect standard input and output to the site, for ssh',
+    load: async () => (await import('./commands/remote/pipe.ts')).pipe,
+  },
+  bids: {
+    role: 'administrator',
+    isAdvanced: true,
+    summary: 'list recent calls for bids and their outcomes',
+    load: async () => (await import('./commands/bids.ts')).bids,
+  },
+  man: {
+    role: 'administrator',
+    isAdvanced: true,
+    summary: 'generate the manual pages',
+    load: async () => (await import('./man.ts')).man,
   },
 }

@@ -55,7 +55,10 @@ function groupedNames(rows: readonly CommandSyntax[]): readonly (readonly [strin
 }
 
 function bash(rows: readonly CommandSyntax[]): string {
-  const names = rows.map(({ name }) => name).join(' ')
+  const names = rows
+    .filter(({ isListed }) => isListed)
+    .map(({ name }) => name)
+    .join(' ')
   const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
     const all = Object.entries(options)
     const valued = all.filter(([, { kind }]) => kind !== 'flag').flatMap(forms)
@@ -115,9 +118,9 @@ function zsh(rows: readonly CommandSyntax[]): string {
     const pattern = [name, ...aliases].join('|')
     return `    ${pattern}) _arguments ${specs.map(singleQuoted).join(' \\\n      ')} ;;`
   })
-  const names = rows.map(
-    ({ name, summary }) => `    ${singleQuoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`,
-  )
+  const names = rows
+    .filter(({ isListed }) => isListed)
+    .map(({ name, summary }) => `    ${singleQuoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`)
   const groups = groupedNames(rows).map(
     ([pair, command]) =>
       `    ${singleQuoted(pair)}) shift words; ((CURRENT--)); words[1]=${command} ;;`,
@@ -154,8 +157,10 @@ if [[ $funcstack[1] == _gridnode ]]; then _gridnode "$@"; else compdef _gridnode
 function fish(rows: readonly CommandSyntax[]): string {
   const text = (value: string): string =>
     `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
-  const lines = rows.flatMap(({ name, summary, options, words, takesJobs }) => [
-    `complete -c gridnode -n __gridnode_first -f -a ${name} -d ${text(summary)}`,
+  const lines = rows.flatMap(({ name, isListed, summary, options, words, takesJobs }) => [
+    ...(isListed
+      ? [`complete -c gridnode -n __gridnode_first -f -a ${name} -d ${text(summary)}`]
+      : []),
     ...(words.length === 0
       ? []
       : [`complete -c gridnode -n '__gridnode_in ${name}' -f -a ${text(words.join(' '))}`]),

@@ -1,8 +1,8 @@
 // Implements `gridnode help`: the command lists, the help of one command, and the help topics.
 
-import { nearest } from '../protocol/base/nearest.ts'
 import {
   helpText,
+  listedCommands,
   printResult,
   resolveCommand,
   roles,
@@ -14,6 +14,8 @@ import {
 } from './base/command.ts'
 import { exitCodes, usageFailure } from './base/failure.ts'
 import { jsonText } from './base/output.ts'
+import { intendedCommand, unknownSubcommand } from './command-hints.ts'
+import { fitTopic } from './help-layout.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export const help: Command = {
@@ -35,10 +37,24 @@ export const help: Command = {
   run: runHelp,
 }
 
-const topics = { ...helpPages, ...tablePages }
+export const helpTopics = {
+  ...helpPages,
+  ...tablePages,
+  advanced: { summary: 'commands for integration, diagnosis and repair' },
+}
+
+const ledgerRepairs: readonly HelpRow[] = [
+  ['recover', 'start a new epoch after the database was restored or lost'],
+  ['rotate', 'replace the statement and witness keys after a compromise'],
+  ['snapshot, prune', 'record the accounting state; delete the oldest entries'],
+  ['accept, dispute', 'accept or contest a claim manually'],
+  ['resolve, rule', 'end a dispute; sign a ruling as its arbiter'],
+  ['forgive, close', 'write off a debt; close the items of a site that has left'],
+  ['digest, documents', 'print the private records that ledger entries refer to'],
+]
 
 const header =
-  'gridnode: run batch jobs across many clusters, without a central server.\n\n' +
+  'gridnode: run batch jobs across many clusters, without a central server.\n' +
   'Usage: gridnode COMMAND [options]'
 
 async function runHelp(context: Context): Promise<number> {
@@ -49,7 +65,12 @@ async function runHelp(context: Context): Promise<number> {
     await printResult(context, { text }, () => text)
   } else if (json) {
     const rows = [...summaryRows(commands, Object.keys(commands)), ...formerNameRows(commands)]
-    await terminal.out.write(jsonText(rows.map(([name, summary]) => ({ name, summary }))))
+    const described = rows.map(([name, summary]) => ({
+      name,
+      summary,
+      standardName: intendedCommand(commands, name),
+    }))
+    await terminal.out.write(jsonText(described))
   } else {
     await terminal.out.write(`${(isFull ? fullList : shortList)(context).join('\n\n')}\n`)
   }
@@ -62,14 +83,21 @@ async function pageText(
   isFull: boolean,
 ): Promise<string> {
   const resolved = resolveCommand(commands, words)
-  if (resolved)
-    return helpText(commands, resolved, await commands[resolved.name]!.load(), { isFull })
+  if (resolved) {
+    const command = await commands[resolved.name]!.load()
+    const [extra] = resolved.args
+    if (extra !== undefined && command.usage.length === 0) {
+      throw unknownSubcommand(commands, { group: resolved.name, word: extra })
+    }
+    return helpText(commands, resolved, command, { isFull })
+  }
   const [word = '', ...more] = words
   if (more.length > 0) throw usageFailure(`expected one command or topic, got '${words.join(' ')}'`)
+  if (word === 'advanced') return advancedPage(commands)
   if (word === 'demo') return (await import('./demo.ts')).demoHelp
-  if (Object.hasOwn(tablePages, word)) return tablePages[word]!.load()
-  if (Object.hasOwn(helpPages, word)) return helpPages[word]!.text
-  const near = nearest(word, [...Object.keys(commands), ...Object.keys(topics)])
+  if (Object.hasOwn(tablePages, word)) return fitTopic(await tablePages[word]!.load())
+  if (Object.hasOwn(helpPages, word)) return fitTopic(helpPages[word]!.text)
+  const near = intendedCommand(commands, word, Object.keys(helpTopics))
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`
   throw usageFailure(
     `no help for '${word}'.${hint} 'gridnode help --all' lists the commands and topics.`,
@@ -92,49 +120,44 @@ function shortList({ style, commands }: Context): readonly string[] {
     const names = Object.keys(commands).filter(
       (name) => commands[name]!.isCommon && commands[name]!.role === role,
     )
-    return `${style.bold(heading)}\n${rowLines(summaryRows(commands, names), 7)}`
+    return `${style.bold(heading)}\n${rowLines(summaryRows(commands, names), 8)}`
   }
   return [
     header,
     section('Run jobs', 'user'),
     section('Operate a site', 'administrator'),
-    "'gridnode help COMMAND' shows the options of a command, with examples.\n" +
-      "'gridnode help --all' lists all commands and help topics.\n" +
+    "'gridnode help COMMAND' describes a command; 'gridnode help --all' lists more.\n" +
       "'gridnode demo' runs a federation of three sites on this machine.",
   ]
 }
 
-/** Returns the paragraphs of the full list: for each role, its commands and then its groups. */
+/** Returns the paragraphs of the full list: the commands of each role, and the topics. */
 function fullList({ style, commands }: Context): readonly string[] {
-  const width = Math.max(...Object.keys({ ...commands, ...topics }).map((name) => name.length))
-  const section = (heading: string, rows: readonly HelpRow[]): string[] =>
-    rows.length === 0 ? [] : [`${style.bold(heading)}\n${rowLines(rows, width)}`]
-  const membersOf = (group: string): readonly string[] =>
-    Object.entries(commands[group]!.subcommands ?? {})
-      .filter(([word, { command }]) => word === command)
-      .map(([word]) => word)
-  const grouped = new Set(Object.keys(commands).flatMap(membersOf))
-  const byRole = roles.flatMap((role) => {
-    const names = Object.keys(commands).filter(
-      (name) => commands[name]!.role === role && !grouped.has(name),
-    )
-    return [
-      ...section(`Commands for ${role}s`, summaryRows(commands, names)),
-      ...names.flatMap((name) =>
-        section(`Subcommands of 'gridnode ${name}'`, summaryRows(commands, membersOf(name))),
-      ),
-    ]
-  })
+  const listed = listedCommands(commands)
+  const width = Math.max(...[...listed, ...Object.keys(helpTopics)].map((name) => name.length))
+  const section = (heading: string, rows: readonly HelpRow[]): string =>
+    `${style.bold(heading)}\n${rowLines(rows, width)}`
   return [
     header,
-    ...byRole,
-    ...section('Former names', formerNameRows(commands)),
-    ...section(
+    ...roles.map((role) => {
+      const names = listed.filter((name) => commands[name]!.role === role)
+      return section(`Commands for ${role}s`, summaryRows(commands, names))
+    }),
+    section(
       'Help topics',
-      Object.entries(topics).map(([name, { summary }]) => [name, summary]),
+      Object.entries(helpTopics).map(([name, { summary }]) => [name, summary]),
     ),
-    "The subcommands above also work on their own, as in 'gridnode billing balance'.\n" +
-      "'gridnode help NAME' shows the help for a command or a topic.\n" +
+    "'gridnode help NAME' describes a topic, or a command and its subcommands.\n" +
+      "'gridnode help COMMAND --all' adds its advanced options and its aliases.\n" +
       "'gridnode demo' runs a federation of three sites on this machine.",
   ]
+}
+
+function advancedPage(commands: CommandTable): string {
+  const names = Object.keys(commands).filter((name) => commands[name]!.isAdvanced)
+  return (
+    `Advanced commands\n${rowLines(summaryRows(commands, names))}\n\n` +
+    `Advanced subcommands of 'gridnode billing ledger'\n${rowLines(ledgerRepairs)}\n\n` +
+    "'gridnode help COMMAND' and 'gridnode help billing ledger --all' describe them.\n"
+  )
 }

@@ -2,20 +2,19 @@
 // a failure as a message and an exit code. Only the invoked command is loaded, so libp2p is loaded
 // only by commands that start the daemon.
 
-import { nearest } from '../protocol/base/nearest.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
 import { parseArguments, type Arguments, type OptionTable } from './base/arguments.ts'
 import { siteClient, type SiteClient } from './base/client.ts'
 import {
-  commandAliases,
   helpText,
   resolveCommand,
   sharedOptions,
+  titleOf,
   wrap,
   type Command,
   type ResolvedCommand,
 } from './base/command.ts'
-import { CommandFailure, exitCodes, messageOf, usageFailure } from './base/failure.ts'
+import { CommandFailure, exitCodes, messageOf } from './base/failure.ts'
 import { inLocalTime, printable, styleFor } from './base/output.ts'
 import { localSite, selectSite, type SelectedSite } from './base/site-selection.ts'
 import { processTerminal, type Terminal } from './base/terminal.ts'
@@ -49,9 +48,21 @@ async function runCommand(
   terminal: Terminal,
 ): Promise<number> {
   const resolved = resolveCommand(commandTable, [word, ...args])
-  if (!resolved) throw unknownCommand(word)
+  if (!resolved) throw (await import('./command-hints.ts')).unknownCommand(commandTable, word)
   const command = await commandTable[resolved.name]!.load()
-  return runLoaded(resolved, command, terminal).catch((error: unknown) => {
+  return runLoaded(resolved, command, terminal).catch(async (error: unknown) => {
+    const takesArguments = command.usage.length > 0
+    if (
+      error instanceof CommandFailure &&
+      takesArguments &&
+      commandTable[resolved.name]!.subcommands
+    ) {
+      const { mistypedSubcommandHint } = await import('./command-hints.ts')
+      error.message += mistypedSubcommandHint(commandTable, {
+        group: resolved.name,
+        words: resolved.args,
+      })
+    }
     if (!command.report) throw error
     return command.report(error, terminal, args.includes('--json'))
   })
@@ -140,59 +151,13 @@ function withTypedNames(message: string, options: OptionTable, args: readonly st
 /** Adds --dir to the commands suggested in a message, so that they act on the same site. */
 function forSite(message: string, chosen: string): string {
   const ofSites =
-    /gridnode (?:join|start|status|sites(?: (?:peers|prices|federation|reputation))?|audit evidence|billing ledger(?: [a-z]+)?)\b(?![a-z ]* --dir)/g
+    /gridnode (?:join|start|stop|status|sites(?: (?:peers|prices|federation|reputation))?|audit evidence|billing ledger(?: [a-z]+)?)\b(?![a-z ]* --dir)/g
   return message.replace(ofSites, (command) => `${command} --dir ${shellWord(chosen)}`)
 }
 
 function suggestion(verb: string, words: readonly string[], chosen: string | undefined): string {
   const dir = chosen === undefined ? [] : ['--dir', shellWord(chosen)]
-  return ['gridnode', verb, ...dir, ...words].join(' ')
-}
-
-/** Maps command names known from other tools to the equivalent gridnode command. */
-const equivalents = new Map(
-  Object.entries({
-    submit: ['sbatch', 'qsub', 'bsub', 'condor_submit', 'batch'],
-    'submit --wait': ['run', 'srun', 'wait'],
-    status: ['squeue', 'qstat', 'bjobs', 'condor_q', 'job', 'describe', 'inspect'],
-    'status --all': ['sacct', 'qacct', 'bhist', 'history'],
-    cancel: ['scancel', 'qdel', 'bkill', 'condor_rm', 'rm', 'del', 'delete', 'remove', 'abort'],
-    sites: ['sinfo', 'qhost', 'pbsnodes', 'bhosts', 'condor_status', 'nodes', 'hosts', 'clusters'],
-    alter: ['scontrol', 'qalter', 'bmod', 'update', 'modify', 'edit'],
-    hold: ['qhold'],
-    release: ['qrls', 'unhold'],
-    suspend: ['pause', 'bstop'],
-    requeue: ['retry', 'rerun'],
-    logs: ['tail', 'cat', 'output', 'bpeek'],
-    fetch: ['get', 'pull', 'results'],
-    shell: ['ssh', 'attach'],
-    open: ['console', 'ui', 'web'],
-    account: ['whoami', 'keys'],
-    'billing report': ['sreport', 'usage', 'cost'],
-    'help config': ['config'],
-  }).flatMap(([command, words]) => words.map((word) => [word, command] as const)),
-)
-
-function unknownCommand(name: string): CommandFailure {
-  const list = "'gridnode help --all' lists the commands."
-  if (name.startsWith('-')) {
-    return usageFailure(
-      `expected a command before ${name}, as in 'gridnode status ${name}'. ${list}`,
-    )
-  }
-  if (name === 'stop' || name === 'restart') {
-    const forJobs = name === 'stop' ? 'cancel' : 'requeue'
-    return usageFailure(
-      `unknown command '${name}'. To ${name} a job, use ` +
-        `'gridnode ${forJobs} JOB'. To ${name} the daemon, use Ctrl-C or your service manager, ` +
-        `such as 'systemctl ${name} gridnode'; running jobs are not affected.`,
-    )
-  }
-  const aliases = Object.values(commandTable).flatMap(commandAliases)
-  const near =
-    equivalents.get(name) ?? nearest(name, [...Object.keys(commandTable), 'demo', ...aliases])
-  const hint = near === undefined ? '' : ` Did you mean '${near}'?`
-  return usageFailure(`unknown command '${name}'.${hint} ${list}`)
+  return ['gridnode', titleOf(commandTable, verb), ...dir, ...words].join(' ')
 }
 
 /** Prints an error on stderr, as JSON if --json was given. Returns the exit code. */

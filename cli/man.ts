@@ -7,7 +7,6 @@ import {
   longForm,
   optionSections,
   otherNames,
-  roles,
   subcommandRows,
   usageLines,
   type Command,
@@ -49,8 +48,8 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
     if (!row.command) continue
     const page = commandPage(commands, row, row.command)
     const { formerName } = commands[row.name]!
-    write(`gridnode-${row.name}`, 1, page)
-    if (formerName !== undefined) write(`gridnode-${formerName}`, 1, page)
+    for (const name of new Set([row.title, row.name, formerName ?? row.name]))
+      write(pageName(name), 1, page)
   }
   write(
     'gridnode.toml',
@@ -60,6 +59,10 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
   const { summary, text } = helpPages['expressions']!
   write('gridnode-expressions', 7, textPage('gridnode-expressions', summary, text))
   return exitCodes.done
+}
+
+function pageName(title: string): string {
+  return `gridnode-${title.replace(' ', '-')}`
 }
 
 /** Escapes text so that roff does not interpret any of it as a request. */
@@ -88,17 +91,15 @@ function section(heading: string, rows: readonly HelpRow[]): string {
 }
 
 function mainPage(commands: CommandTable, rows: readonly CommandSyntax[]): string {
-  const lists = roles.map((role) =>
+  const headingOf = ({ title }: CommandSyntax): string => {
+    const { role = 'user', isAdvanced = false } = commands[title.split(' ')[0]!] ?? {}
+    return isAdvanced ? 'advanced commands' : `commands for ${role}s`
+  }
+  const current = rows.filter(({ name }) => !commands[name]?.replacedBy)
+  const lists = [...Map.groupBy(current, headingOf)].map(([heading, group]) =>
     section(
-      `commands for ${role}s`,
-      rows
-        .filter(({ name }) => (commands[name]?.role ?? 'user') === role)
-        .map(({ name, summary }) => {
-          const grouped = rows.find(({ subcommands }) =>
-            subcommands.some(([word]) => word === name),
-          )
-          return [grouped ? `[${grouped.name}] ${name}` : name, summary]
-        }),
+      heading,
+      group.map(({ title, summary }) => [title, summary]),
     ),
   )
   return (
@@ -107,13 +108,13 @@ function mainPage(commands: CommandTable, rows: readonly CommandSyntax[]): strin
     `.SH FILES AND VARIABLES\n${verbatim(helpPages['files']!.text)}` +
     `.SH EXIT STATUS\n${verbatim(helpPages['exit-codes']!.text)}` +
     '.SH SEE ALSO\n.BR gridnode.toml (5),\n.BR gridnode\\-expressions (7),\n' +
-    'and the page of each command, such as\n.BR gridnode\\-submit (1)\n'
+    'and the page of each command, such as\n.BR gridnode\\-submit (1)\nor\n.BR gridnode\\-job\\-alter (1)\n'
   )
 }
 
 function commandPage(
   commands: CommandTable,
-  { name, summary, options }: CommandSyntax,
+  { name, title, summary, options }: CommandSyntax,
   command: Command,
 ): string {
   const optionLists = optionSections(options).map(([heading, table]) =>
@@ -127,15 +128,15 @@ function commandPage(
   )
   const others = otherNames(commands, name).map((other): HelpRow => [
     `gridnode ${other}`,
-    `same as gridnode ${name}`,
+    `same as gridnode ${title}`,
   ])
   const notes =
     command.notes === undefined
       ? ''
       : `.SH NOTES\n${roff(command.notes).replaceAll('\n\n', '\n.PP\n')}\n`
   return (
-    `${nameSection(`gridnode-${name}`, summary)}.SH SYNOPSIS\n` +
-    verbatim(usageLines(name, commands[name]!, command).join('\n')) +
+    `${nameSection(pageName(title), summary)}.SH SYNOPSIS\n` +
+    verbatim(usageLines(title, commands[name]!, command).join('\n')) +
     `.SH DESCRIPTION\n${roff(command.about)}\n` +
     section('subcommands', subcommandRows(commands, name)) +
     optionLists.join('') +

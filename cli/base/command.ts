@@ -55,6 +55,10 @@ interface CommandEntry {
   readonly role: (typeof roles)[number]
   /** Whether the short help lists the command. */
   readonly isCommon?: boolean
+  /** Only `help advanced` lists the command. */
+  readonly isAdvanced?: boolean
+  /** The command that the help teaches instead. This one still works, but is not listed. */
+  readonly replacedBy?: string
   /** The command needs the site's data directory, so it ignores tokens and logins. */
   readonly isLocal?: boolean
   readonly summary: string
@@ -71,8 +75,8 @@ export type CommandTable = Readonly<Record<string, CommandEntry>>
 export interface Subcommand {
   /** The top-level command that runs. */
   readonly command: string
-  /** Arguments inserted before the user's. */
-  readonly args?: readonly string[]
+  /** The word is a former name, which the help of the group does not list. */
+  readonly isAlias?: boolean
   /** Default: the summary of `command`. */
   readonly summary?: string
 }
@@ -112,10 +116,31 @@ export function resolveCommand(
     at += args[at] === '--dir' ? 2 : 1
   }
   const next = args[at] ?? ''
-  if (!Object.hasOwn(subcommands, next)) return { name, title: name, args }
-  const { command, args: inserted = [] } = subcommands[next]!
-  const title = inserted.length > 0 || command === name ? command : `${name} ${next}`
-  return { name: command, title, args: args.toSpliced(at, 1, ...inserted) }
+  if (!Object.hasOwn(subcommands, next)) return { name, title: titleOf(commands, name), args }
+  const { command } = subcommands[next]!
+  return { name: command, title: titleOf(commands, command), args: args.toSpliced(at, 1) }
+}
+
+/** Returns the standard name of a command, which includes its group: `job hold` for `hold`. */
+export function titleOf(commands: CommandTable, name: string): string {
+  return commands[name]?.subcommands ? name : (groupedNames(commands, name)[0] ?? name)
+}
+
+function groupedNames(commands: CommandTable, name: string): readonly string[] {
+  return Object.entries(commands).flatMap(([group, { subcommands = {} }]) =>
+    Object.entries(subcommands)
+      .filter(([, { command }]) => command === name)
+      .map(([word]) => `${group} ${word}`),
+  )
+}
+
+/** Returns the commands that are neither members of a group, nor advanced, nor replaced. */
+export function listedCommands(commands: CommandTable): readonly string[] {
+  return Object.entries(commands)
+    .filter(
+      ([name, entry]) => !entry.isAdvanced && !entry.replacedBy && titleOf(commands, name) === name,
+    )
+    .map(([name]) => name)
 }
 
 /** Prints the result of a command that succeeded, as JSON or as text. Returns the exit code. */
@@ -139,20 +164,16 @@ export function usageLines(title: string, entry: CommandEntry, command: Command)
 
 /** Returns the name and summary of each subcommand of a group. */
 export function subcommandRows(commands: CommandTable, name: string): readonly HelpRow[] {
-  return Object.entries(commands[name]!.subcommands ?? {}).map(([word, { command, summary }]) => [
-    word,
-    summary ?? commands[command]!.summary,
-  ])
+  return Object.entries(commands[name]!.subcommands ?? {})
+    .filter(([, { isAlias }]) => !isAlias)
+    .map(([word, { command, summary }]) => [word, summary ?? commands[command]!.summary])
 }
 
-/** Returns the other ways to invoke a command: its aliases and its names in groups. */
+/** Returns the ways to invoke a command other than by its standard name. */
 export function otherNames(commands: CommandTable, name: string): readonly string[] {
-  const grouped = Object.entries(commands).flatMap(([group, { subcommands = {} }]) =>
-    Object.entries(subcommands)
-      .filter(([, { command, args }]) => command === name && !args)
-      .map(([word]) => `${group} ${word}`),
+  return [name, ...groupedNames(commands, name), ...commandAliases(commands[name]!)].filter(
+    (other) => other !== titleOf(commands, name),
   )
-  return [...grouped, ...commandAliases(commands[name]!)]
 }
 
 /** Returns the alternative spellings of a command's subcommands and options. */
@@ -218,7 +239,7 @@ export function helpText(
 ): string {
   const command = isFull ? withAdvanced(definition) : definition
   const usage = usageLines(title, commands[name]!, command)
-    .map((line, i) => `${i === 0 ? 'Usage:' : '      '} ${line}`)
+    .map((line, i) => `${i === 0 ? 'Usage:' : '      '} ${foldUsage(line)}`)
     .join('\n')
   const parts = [usage, wrap(command.about, 80).join('\n')]
   const subcommands = subcommandRows(commands, name)
@@ -234,7 +255,11 @@ export function helpText(
   if (isFull && aliases.length > 0) parts.push(`Aliases:\n${rowLines(aliases)}`)
   if (command.examples.length > 0) parts.push(`Examples:\n${exampleLines(command.examples)}`)
   const notes = command.notes?.split('\n\n') ?? []
-  const others = [name, ...otherNames(commands, name)].filter((other) => other !== title)
+  const others = otherNames(commands, name)
+  const { replacedBy } = commands[name]!
+  if (replacedBy) notes.push(`'gridnode ${replacedBy}' replaces this command.`)
+  if (subcommands.length > 0)
+    notes.push(`'gridnode help ${title} SUBCOMMAND' describes a subcommand.`)
   if (isFull && others.length > 0) notes.push(`Other names for this command: ${others.join(', ')}.`)
   if (shown.length < all.length || command.advanced) {
     notes.push(`'gridnode help ${title} --all' shows all options and details.`)
@@ -265,15 +290,37 @@ function wrapAt(text: string, indent: number): string {
   return wrap(text, 80 - indent).join(`\n${' '.repeat(indent)}`)
 }
 
+/** Breaks a long usage line, but only before an option. */
+function foldUsage(line: string): string {
+  if (line.length <= 73) return line
+  return fillLines(line.split(/ (?=\[|--)/), 69).join(`\n${' '.repeat(11)}`)
+}
+
 function exampleLines(examples: Command['examples']): string {
-  return examples.map(([command, what]) => `  ${command}\n      ${what}`).join('\n')
+  return examples
+    .map(([command, what]) => `  ${foldCommand(command)}\n      ${wrapAt(what, 6)}`)
+    .join('\n')
+}
+
+/** Breaks a long shell command with backslashes, outside quotes, so that it can still be pasted. */
+function foldCommand(command: string): string {
+  if (command.length <= 78) return command
+  const words = command.match(/(?:(?:--[a-z-]+|export) (?!-))?(?:'[^']*'|"[^"]*"|\S)+/g) ?? []
+  return fillLines(words, 74).join(' \\\n    ')
 }
 
 /** Wraps text into lines of at most `width` characters. A longer word gets its own line. */
 export function wrap(text: string, width: number): string[] {
+  return fillLines(
+    text.split(/\s+/).filter((part) => part !== ''),
+    width,
+  )
+}
+
+function fillLines(words: readonly string[], width: number): string[] {
   const lines: string[] = []
   let line = ''
-  for (const word of text.split(/\s+/).filter((part) => part !== '')) {
+  for (const word of words) {
     if (line !== '' && line.length + 1 + word.length > width) {
       lines.push(line)
       line = word

@@ -1,5 +1,6 @@
 // `gridnode audit admin-log`: lists administrative actions with their time and user.
 
+import { adminCommand } from '../../protocol/api/admin-command.ts'
 import { numberOption, rejectWords } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { instant, itemTable } from '../base/output.ts'
@@ -34,7 +35,7 @@ async function runAdminLog(context: Context): Promise<number> {
       : itemTable(context, rows, [
           { title: 'WHEN', cell: ({ epochMs }) => instant(epochMs) },
           { title: 'WHO', cell: ({ who }) => who },
-          { title: 'WHAT', shrinkTo: 20, cell: ({ what }) => `gridnode ${what}` },
+          { title: 'WHAT', shrinkTo: 20, cell: ({ what }) => adminCommand(what) },
         ]),
   )
 }

@@ -10,7 +10,7 @@ import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failur
 import { inLocalTime } from '../base/output.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
-import { compatNotes } from '../compat/notes.ts'
+import { compatNotes, compatSummary } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
 /** Schedulers whose command names do not conflict and can share a directory. */
@@ -37,7 +37,12 @@ export const compat: Command = {
       kind: 'flag',
       help: 'also build libdrmaa.so for DRMAA clients; requires a C compiler',
     },
-    as: { kind: 'value', value: 'COMMAND', help: 'run one command: FLAVOR/NAME -- ARG...' },
+    as: {
+      kind: 'value',
+      isAdvanced: true,
+      value: 'COMMAND',
+      help: 'run one command: FLAVOR/NAME -- ARG...',
+    },
   },
   examples: [
     [
@@ -54,7 +59,8 @@ export const compat: Command = {
     ],
     ['snakemake --cluster "sbatch --parsable" --jobs 50', 'run a workflow on the federation'],
   ],
-  notes: compatNotes,
+  notes: compatSummary,
+  advanced: { notes: compatNotes },
   run: runCompat,
 }
 

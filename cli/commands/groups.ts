@@ -1,18 +1,29 @@
 // The commands that only group others. Their subcommands are listed in command-table.ts.
 
-import { nearest } from '../../protocol/base/nearest.ts'
 import { helpText, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
+import { unknownSubcommand } from '../command-hints.ts'
 
-export const job = group('job', 'Changes, controls or inspects a job that has been submitted.', [
-  ['gridnode job hold 3f2a', 'keep the pending tasks of a job from starting'],
-  ['gridnode job peek 3f2a', 'list the files of a running task'],
-])
+export const job = group(
+  'job',
+  'Changes a submitted job, controls its tasks, or gives access to a running task. The common ' +
+    'operations are commands of their own: status, logs, wait, fetch, cancel, resubmit and why.',
+  [
+    ['gridnode job hold 3f2a', 'keep the pending tasks of a job from starting'],
+    ['gridnode job alter 3f2a --budget 20', 'raise the budget of a job'],
+    ['gridnode job peek 3f2a', 'list the files of a running task'],
+  ],
+)
 
-export const admin = group('admin', 'Maintains a site.', [
-  ['gridnode admin reload', 'apply changes to the configuration'],
-  ['gridnode admin drain', 'stop accepting new tasks'],
-])
+export const admin = group(
+  'admin',
+  "Maintains a site. Run these commands on the daemon's machine, as an administrator. See also " +
+    'the commands init, start, stop, join, health and users.',
+  [
+    ['gridnode admin reload', 'apply changes to the configuration'],
+    ['gridnode admin drain', 'stop accepting new tasks'],
+  ],
+)
 
 export const billing = group(
   'billing',
@@ -29,6 +40,8 @@ function group(name: string, about: string, examples: Command['examples']): Comm
     usage: [],
     about,
     options: {},
+    // The options after a mistyped subcommand must not hide the typo.
+    stopAtWord: true,
     examples,
     run: (context) => runGroup(context, name, command),
   }
@@ -47,8 +60,5 @@ async function runGroup(
   }
   const names = Object.keys(commands[name]?.subcommands ?? {})
   if (word === undefined) throw usageFailure(`expected a subcommand: ${names.join(', ')}`)
-  const near = nearest(word, names)
-  const hint =
-    near === undefined ? `Expected one of ${names.join(', ')}.` : `Did you mean '${near}'?`
-  throw usageFailure(`unknown subcommand '${name} ${word}'. ${hint}`)
+  throw unknownSubcommand(commands, { group: name, word })
 }

@@ -23,7 +23,7 @@ export const guests: Command = {
   ],
   about:
     'Lists jobs from other sites with their home, owner, cores in use, age, local scheduler ' +
-    'id, and the credits reserved by the home (HELD). Rentals are listed from their booking on, ' +
+    'id, and the credits reserved by the home. Rentals are listed from their booking on, ' +
     'with their time. ' +
     "'cancel' terminates a job at this site: its " +
     "home places the tasks elsewhere, the owner sees the reason in 'status' and 'why', and " +
@@ -165,7 +165,7 @@ function listText(context: Context, { guests: rows, total }: GuestsResponse): st
     { title: 'CORES', align: 'right', cell: (row) => String(row.cores) },
     { title: 'SINCE', align: 'right', cell: (row) => age(row.sinceEpochMs, now) },
     { title: 'LOCAL ID', shrinkTo: 8, cell: localText },
-    { title: 'HELD', align: 'right', cell: (row) => credits(row.held) },
+    { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },
   ])
   const hidden = total - rows.length
   const more = hidden > 0 ? `and ${hidden} more: --limit ${Math.min(total, 10_000)}\n` : ''

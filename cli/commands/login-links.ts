@@ -32,7 +32,10 @@ export async function issueLink(context: Context, user: string): Promise<number>
     `It expires at ${minuteText(untilEpochMs)}. Send it over a secure channel.`,
     `To revoke it: ${context.suggest('users', 'unlink', id)}`,
     ...(link.startsWith('#')
-      ? ["console.url is not set, so append the first line to the console's address."]
+      ? [
+          "console.url is not set, so append the first line to the console's address.",
+          "'gridnode open' serves the console to your own account, and prints its address.",
+        ]
       : []),
   ]
   return printResult(context, issued, () => `${lines.join('\n')}\n`)

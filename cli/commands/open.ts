@@ -34,11 +34,13 @@ export const open: Command = {
     as: {
       kind: 'value',
       value: 'auditor',
-      help: 'create a link for an auditor: accounting data, but no jobs (requires admin.sock)',
+      isAdvanced: true,
+      help: "like 'gridnode users link NAME --auditor', but the link expires in 5 minutes",
     },
     for: {
       kind: 'value',
       value: 'TIME',
+      isAdvanced: true,
       help: 'with --as: duration of access, such as 30d (default: 12h)',
     },
     offline: {
@@ -50,16 +52,13 @@ export const open: Command = {
     ['gridnode open', 'open the overview of your jobs'],
     ['gridnode open jobs/3db7', 'open one job'],
     ['gridnode open --admin', "open the administrator's view"],
-    [
-      'gridnode open --as auditor --for 30d',
-      'create a link that gives an auditor access for 30 days',
-    ],
   ],
   notes:
-    "A browser session lasts 12 hours or, over HTTPS, as long as the site's console.stay " +
+    "A browser session lasts 12 hours or, over HTTPS, as long as the site's console.session_lifetime " +
     "setting allows. An administrator session expires after one hour of inactivity. 'gridnode " +
     "account' lists your browser sessions with your keys, and 'gridnode account keys remove' " +
-    "revokes one. For a link that stays valid for days, see 'gridnode users link'.",
+    'revokes one. To issue a link for another user or for an auditor, see ' +
+    "'gridnode users link'.",
   run: runOpen,
 }
 

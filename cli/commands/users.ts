@@ -50,6 +50,7 @@ export const users: Command = {
     ['gridnode users', 'list the users and their keys'],
     ['gridnode users bind bob bob.pub', 'allow this SSH key to authorize keys for bob'],
     ['gridnode users link bob', 'issue a login link for a user without a shell'],
+    ['gridnode users link carol --auditor --for 30d', 'give an auditor access for 30 days'],
     ['gridnode users remove --cancel eve', "revoke eve's keys and cancel her jobs"],
   ],
   run: runUsers,

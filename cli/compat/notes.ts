@@ -1,6 +1,14 @@
 // Contains the last part of `gridnode help compat`, which describes how these batch commands differ
 // from those of a real scheduler.
 
+export const compatSummary = [
+  'A site that runs your job can read every file that is sent. List the files to omit in ' +
+    '.gridnodeignore, in gitignore(5) format. A file that you changed in the meantime is never ' +
+    "overwritten: the task's version is saved next to it.",
+  "GRIDNODE_BATCH_OPTIONS sets submit options for all jobs, such as '--budget=50'. Interactive " +
+    'jobs are not supported. docs/WORKFLOWS.md has recipes for workflow managers.',
+].join('\n\n')
+
 export const compatNotes = [
   'Job ids. A job id is a decimal number of up to 15 digits, and is the same at every site and ' +
     'in every task. A finished job can be queried as long as the site retains its record. For ' +
@@ -24,7 +32,7 @@ export const compatNotes = [
     'helper scripts use are sent too, and tasks see them at the same paths. Software and ' +
     'reference data are read-only, and are sent once per site. Results in other directories are ' +
     'copied back. Keys, credentials and shell start-up files are never sent. If something cannot ' +
-    "be sent, the job runs at this site, and a line says why. 'gridnode explain' lists these " +
+    "be sent, the job runs at this site, and a line says why. 'gridnode quote' lists these " +
     'paths. To add others, use #GRID --share, or set GRIDNODE_SHARE to a list such as ' +
     '$SCRATCH/reads:/proj/ref,readonly.',
   'Earlier results. Files that match .gridnoderesults, which has the format of .gridnodeignore, ' +
@@ -35,8 +43,6 @@ export const compatNotes = [
     'The directory of such a job is not rescanned. With per-task or read-only files or --out-to, ' +
     'files that a task deletes are not deleted locally. With --out-to, only the standard streams ' +
     'are copied back.',
-  'Workflow managers. docs/WORKFLOWS.md has recipes for Nextflow, Snakemake, Cromwell, Toil, ' +
-    'Dask, Parsl and submitit.',
   'Ignored files. A .gridnodeignore file lists the files that are not sent, in gitignore(5) ' +
     'format; such files in subdirectories also apply. A line that is probably a mistake (braces, ' +
     'quotes, a comment after the pattern, a leading ./) is rejected with a suggested fix. The ' +
@@ -84,8 +90,7 @@ export const compatNotes = [
   'Limits and umask. A task has your umask, or that of qsub -W umask. sbatch also propagates your ' +
     'limits on the stack, core files and open files, and a soft limit on memory, CPU time or file ' +
     'size that is below its hard limit. sbatch --propagate selects the limits instead. If the host ' +
-    'cannot grant a limit, the task gets the highest possible one, and a notice in its error file. ' +
-    'Hosts that run version 0.3.0 or earlier apply their own limits and umask.',
+    'cannot grant a limit, the task gets the highest possible one, and a notice in its error file.',
   'Held jobs. When you release a job of which no task has been placed, the job ' +
     'receives the current contents of its directory.',
   'DRMAA. If drmaa_wd contains $drmaa_incr_ph$, the directory above the placeholder is sent ' +

@@ -18,7 +18,7 @@ export async function showAccounting(demo: Demo, jobs: readonly string[]): Promi
     settledLedgers(demo),
   )
   await detail.line()
-  await user.run(home, ['ledger', '--dir', home])
+  await user.run(home, ['billing', 'ledger', '--dir', home])
   await detail.line()
   await detail.line('The balances in all three ledgers. A positive balance is owed to the site:')
   await detail.line()

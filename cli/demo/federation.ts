@@ -113,7 +113,7 @@ async function joinSite(demo: Demo, site: string): Promise<void> {
   await screen.detail.line(
     screen.style.cyan(`$ gridnode admin invite --dir ${home} | gridnode join --dir ${site} -`),
   )
-  const { token } = await user.json<InviteResponse>(home, ['invite'])
+  const { token } = await user.json<InviteResponse>(home, ['admin', 'invite'])
   const output = await runInSubprocess(demo, ['join', '--dir', site, '-'], token)
   await screen.detail.line(output.split('\n')[0])
 }

@@ -45,7 +45,7 @@ async function showSites(demo: Demo): Promise<void> {
       '(marked *). Prices are in credits per core-hour:',
   )
   await screen.detail.line()
-  await user.run(home, ['offers'])
+  await user.run(home, ['sites'])
   const offers = await user.client(home).call('GET /v1/offers')
   for (const { site, coresTotal, speedPermille, rateCoreHour } of offers) {
     const speed = (speedPermille / 1_000).toFixed(1)

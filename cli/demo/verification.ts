@@ -21,7 +21,7 @@ export async function showVerification(demo: Demo, keep: boolean): Promise<void>
   )
   await screen.detail.line()
   for (const site of siteNames) {
-    const args = ['ledger', 'export', '--dir', site, `ledgers/${site}`]
+    const args = ['billing', 'ledger', 'export', '--dir', site, `ledgers/${site}`]
     await screen.detail.command(args)
     await user.json(site, args)
   }
@@ -30,11 +30,11 @@ export async function showVerification(demo: Demo, keep: boolean): Promise<void>
     await screen.detail.line(screen.style.dim('(all three daemons are now stopped)'))
   }
   await screen.detail.line()
-  await screen.brief.command(['verify', 'ledgers'])
-  const output = await user.run(home, ['verify', 'ledgers'])
+  await screen.brief.command(['audit', 'verify', 'ledgers'])
+  const output = await user.run(home, ['audit', 'verify', 'ledgers'])
   // The exit code has decided the outcome. The summary only quotes the verdict, a stable line.
   for (const line of output.split('\n')) {
-    if (line.startsWith('all holds')) await screen.brief.line(line)
+    if (line.startsWith('Verified')) await screen.brief.line(line)
   }
   await screen.detail.line()
 
@@ -45,7 +45,7 @@ export async function showVerification(demo: Demo, keep: boolean): Promise<void>
       `${credits(after)}.`,
   )
   await screen.detail.line()
-  const verifyForged = ['verify', 'forged']
+  const verifyForged = ['audit', 'verify', 'forged']
   await user.run(home, verifyForged, exitCodes.failed)
   await screen.detail.line()
   const { findings } = await user.json<VerifyOutput>(home, verifyForged, exitCodes.failed)

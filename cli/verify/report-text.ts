@@ -126,7 +126,7 @@ function pairsTable(
     sum('DISPUTED', (pair) => pair.disputed),
     sum('BY CLAUSE', (pair) => pair.byClause),
     sum('SETTLED', (pair) => pair.settled),
-    { title: 'HELD', align: 'right', cell: (pair) => credits(pair.held) },
+    { title: 'RESERVED', align: 'right', cell: (pair) => credits(pair.held) },
     { title: 'LIMIT', align: 'right', cell: (pair) => credits(pair.limit) },
     { title: 'SEEN BY', shrinkTo: 4, cell: (pair) => pair.seen },
     {
@@ -144,7 +144,7 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
   switch (report.verdict) {
     case 'holds':
       return (
-        `${style.green('all holds')}: ${plural(report.logs.length, 'ledger')}, ` +
+        `${style.green('Verified')}: ${plural(report.logs.length, 'ledger')}, ` +
         `${plural(entries, 'entry', 'entries')}, federation ${report.federation}\n` +
         `${
           report.completeUntilEpochMs === 0

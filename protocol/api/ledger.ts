@@ -3,6 +3,8 @@
 export interface LedgerSummary {
   readonly site: string
   readonly federation: string
+  /** Absent if the daemon runs version 0.3.0 or earlier. */
+  readonly federationName?: string
   readonly entries: number
   readonly rootHash: string
   readonly pairs: readonly {

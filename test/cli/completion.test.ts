@@ -59,12 +59,16 @@ t('bash completes commands, options and first arguments, and otherwise file name
     'try gridnode kill 3',
     'try gridnode billing ledger ent',
     'try gridnode submit --max-p',
+    'try gridnode hol',
+    'try gridnode job hol',
+    'try gridnode job hold 3',
+    'try gridnode sites off',
   ]
   assert.equal(shell(ctx, 'bash', ['-c', `. "$0"\n${lines.join('\n')}`, script]).split('\n'), [
     'submit',
     '--cores',
     'bash zsh fish',
-    'explain expressions',
+    'expressions',
     '',
     '',
     '3f2a91c0b7d4',
@@ -74,6 +78,10 @@ t('bash completes commands, options and first arguments, and otherwise file name
     '3f2a91c0b7d4',
     'entries',
     '--max-price',
+    '',
+    'hold',
+    '3f2a91c0b7d4',
+    '',
     '',
   ])
 })
@@ -137,6 +145,10 @@ t(
         assert.ok(page.includes(`\\-\\-${option.replaceAll('-', '\\-')}`), `${name} --${option}`)
       }
     }
+    assert.match(
+      readFileSync(join(folder, 'man1/gridnode-job-hold.1'), 'utf8'),
+      /^gridnode job hold /m,
+    )
     const known = /^\.(TH|SH|TP|PP|B|BR|nf|fi)( |$)/
     for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
       if (!/\.\d$/.test(path)) continue

@@ -76,7 +76,7 @@ function repositoryOf(ctx: Context): string {
 
 function runsTheDemo(text: string, demo: string): void {
   assert.match(text, /10 of 10 tasks done/)
-  assert.match(text, /all holds: 3 ledgers/)
+  assert.match(text, /Verified: 3 ledgers/)
   assert.ok(
     text.includes(`\n  ${demo} --keep\n`),
     'the demo suggests commands that work in this installation',

@@ -126,7 +126,7 @@ wc -w < texts/$GRIDNODE_TASK_ID > counts/words
   assert.equal((await alice.run('ledger', 'export', 'books')).code, 0)
   const verified = await alice.run('verify', 'books')
   assert.equal(verified.code, 0, verified.out)
-  assert.match(verified.out, 'all holds: 1 ledger')
+  assert.match(verified.out, 'Verified: 1 ledger')
   node.child.kill('SIGTERM')
   const ended = await node.ended
   assert.equal(ended.code, 0)

@@ -3,6 +3,7 @@
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
+import { resolveCommand } from '../../cli/base/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { directoryFor } from './remote/switch.ts'
 import { program, type Site } from './site.ts'
@@ -68,7 +69,8 @@ export function gridnodeAs(
 ): Promise<Ran> {
   const env = { GRIDNODE_USER: user, GRIDNODE_USER_KEY: join(folder, user) }
   // These tests act as the administrator by using the site's own socket.
-  const isAdmin = commandTable[name]?.role !== 'user' || rest.includes('--operator')
+  const command = resolveCommand(commandTable, [name, ...rest])?.name ?? name
+  const isAdmin = commandTable[command]?.role !== 'user' || rest.includes('--operator')
   const directory = isAdmin ? at.directory : directoryFor(at.directory, { user, folder })
   return run(at.program, [name, '--dir', directory, ...rest], { env, cwd: folder, input })
 }

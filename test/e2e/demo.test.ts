@@ -110,7 +110,7 @@ function assertSummary(demo: Demo): void {
   assert.match(text, /match a local count: 1068 words/)
   assert.match(text, /alder has too little memory, cedar too little spool space/)
   assert.match(text, /alder owes 0\.1\d+ credits, the cost of its jobs/)
-  assert.match(text, /^all holds: 3 ledgers/m)
+  assert.match(text, /^Verified: 3 ledgers/m)
   assert.match(text, /identifies the forgery: entry \d+ of alder/)
   assert.match(text, /web console:\n {2}(npm start --|gridnode demo) --keep\n/)
   // Lines with a path are exempt: the test's temporary directory has an unusually long name.
@@ -147,14 +147,14 @@ t.slow('shows every command and its output with --verbose', async (ctx) => {
   const commands = [
     'init',
     'start',
-    'invite',
-    'offers',
+    'admin invite',
+    'sites',
     'quote',
     'submit',
     'why',
     'fetch',
-    'ledger',
-    'verify',
+    'billing ledger',
+    'audit verify',
   ]
   for (const command of commands) assert.match(text, new RegExp(`^\\$ gridnode ${command}\\b`, 'm'))
   for (const site of ['alder', 'birch', 'cedar']) {

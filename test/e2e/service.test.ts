@@ -1,11 +1,12 @@
 // Tests a site as a service: scripts and systemd are notified when it is up, SIGHUP reloads the
 // config, and a port that is in use aborts the start before anything else is opened.
-// takes 15 s
+// takes 25 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import {
   appendFileSync,
   chmodSync,
+  cpSync,
   existsSync,
   openSync,
   readFileSync,
@@ -13,8 +14,10 @@ import {
 } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import { assert, eventually, suite, type Context } from '../harness.ts'
-import { endProcess, program } from './site.ts'
+import { readProcess } from '../../node/scheduler/processes/process-table.ts'
+import { run as runInProcess } from '../cli/fixture-node.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
+import { endProcess, program, setKey } from './site.ts'
 
 const t = suite('the daemon as a system service')
 
@@ -100,6 +103,61 @@ t(
     assert.ok(away.log.includes(`'${command}'`), 'the hint is a command that can be pasted')
   },
 )
+
+t('stop ends only the daemon of its directory, and reports one that does not exit', async (ctx) => {
+  const { directory, run } = siteIn(ctx, 0)
+  const { pid } = JSON.parse(run(['start', '--wait', '--json']).out) as { pid: number }
+  ctx.after(() => endProcess(pid, 'SIGKILL'))
+  const copy = ctx.tmp()
+  for (const name of ['gridnode.toml', 'node.lock']) {
+    cpSync(join(directory, name), join(copy, name), { recursive: true })
+  }
+  const ofCopy = await runInProcess(ctx, ['stop', '--dir', copy])
+  assert.equal(ofCopy.code, 1)
+  assert.match(ofCopy.err, `process ${pid} holds the lock`)
+  assert.equal(run(['status']).code, 0)
+
+  process.kill(pid, 'SIGSTOP')
+  const late = run(['stop', '--timeout', '1s'])
+  assert.equal(late.code, 1)
+  assert.match(late.log, 'the daemon has not exited after 1s')
+  process.kill(pid, 'SIGCONT')
+  assert.equal(run(['stop']).code, 0)
+  await eventually(() => !readProcess(pid))
+  assert.match(run(['version']).log, 'the site has stopped')
+
+  const other = spawn('sh', ['-c', 'read -r _', 'start', '--dir', directory])
+  ctx.after(() => other.kill())
+  const stale = { machine: 'head1', version: '0.3.0', counter: 1, pid: other.pid }
+  writeFileSync(join(directory, 'standby'), JSON.stringify(stale))
+  assert.equal(run(['stop']).out, 'the daemon is not running\n')
+  assert.ok(readProcess(other.pid!))
+})
+
+t.slow('stop ends a standby before its leader, however they name the directory', async (ctx) => {
+  const { directory, run } = siteIn(ctx, 0)
+  setKey(join(directory, 'gridnode.toml'), 'failover.after', '"1m"')
+  setKey(join(directory, 'gridnode.toml'), 'accounts.shared', 'true')
+  const start = async (args: readonly string[], env = process.env): Promise<number> => {
+    const child = spawn(program, ['start', ...args], {
+      cwd: directory,
+      env,
+      stdio: ['ignore', 'pipe', 'ignore'],
+    })
+    ctx.after(() => child.kill('SIGKILL'))
+    await eventually(() => child.stdout.read() !== null, { unless: exitOf(child) })
+    return child.pid!
+  }
+  const leader = await start(['--dir=.'])
+  const standby = await start([], { ...process.env, GRIDNODE_DIR: directory })
+  assert.equal(JSON.parse(run(['stop', '--json']).out), {
+    stopped: [
+      { pid: standby, role: 'standby' },
+      { pid: leader, role: 'leader' },
+    ],
+  })
+  assert.equal([leader, standby].map(readProcess), [undefined, undefined])
+})
 
 t('the daemon continues when its terminal is closed', async (ctx) => {
   const { directory, run } = siteIn(ctx, 0)

@@ -149,7 +149,7 @@ echo "task $SLURM_ARRAY_TASK_ID ran at $SLURM_CLUSTER_NAME on $(hostname)"
   }
   const { out } = await run(program, ['verify', 'ledgers'], { cwd: folder })
   transcribe(`$ gridnode audit verify ledgers\n${out}`)
-  assert.match(out, /all holds: 3 ledgers/)
+  assert.match(out, /Verified: 3 ledgers/)
 })
 
 t(

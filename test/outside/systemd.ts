@@ -42,6 +42,14 @@ soon 'as logs "$job" | grep -q began' && pgrep -x bwrap >/dev/null &&
 task=$(pgrep -o -x bwrap) before=$(main)
 systemctl restart gridnode && [ "$(main)" != "$before" ] && kill -0 "$task" &&
   echo 'SEEN a restart keeps the task'
+/srv/top/cli/gridnode stop | grep 'systemctl start gridnode.service' &&
+  soon '[ "$(systemctl is-active gridnode)" = inactive ]' && kill -0 "$task" &&
+  echo 'SEEN gridnode stop deactivates the unit and keeps the task'
+printf '[Service]\\nRestart=always\\n' >/run/units/gridnode.service.d/more.conf
+systemctl daemon-reload && systemctl start gridnode
+/srv/top/cli/gridnode stop 2>&1 | grep 'would restart' && as sites >/dev/null &&
+  echo 'SEEN gridnode stop refuses if the unit would restart the daemon'
+rm /run/units/gridnode.service.d/more.conf && systemctl daemon-reload
 before=$(main)
 sleep 45
 [ "$(main)" = "$before" ] && echo 'SEEN the watchdog leaves a node alone that lives'

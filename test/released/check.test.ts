@@ -32,13 +32,14 @@ if (releasedData) {
   )
 }
 
-let current: Promise<string[]> | undefined
 for (const version of releasedData ? [] : released) {
   t(`the current version has every command and option of version ${version.name}`, async (ctx) => {
     // Since version 3, plain `help` lists only the common commands.
     const listAll = predates(version, '3') ? ['help'] : ['help', '--all']
-    const before = await optionsOf(programOf(ctx, version), listAll)
-    const now = await (current ??= optionsOf(program, ['help', '--all']))
+    const old = programOf(ctx, version)
+    const names = (await run(old, listAll)).out.match(/(?<=^ {2})[a-z][a-z-]*(?= {2})/gm) ?? []
+    const before = await optionsOf(old, names, [])
+    const now = await optionsOf(program, names, ['--all'])
     for (const known of ['submit --array', 'status -a', 'ledger']) {
       assert.ok(before.includes(known), `${known} is not among ${before.join()}`)
     }
@@ -50,11 +51,10 @@ for (const version of releasedData ? [] : released) {
 }
 
 /** For example `submit --array`, taken from the tables in the program's help. */
-async function optionsOf(own: string, listAll: string[]): Promise<string[]> {
-  const commands = (await run(own, listAll)).out.matchAll(/^ {2}([a-z][a-z-]*) {2}/gm)
+async function optionsOf(own: string, names: string[], flags: string[]): Promise<string[]> {
   const options: string[] = []
-  for (const [, name = ''] of commands) {
-    const { code, out } = await run(own, ['help', name])
+  for (const name of names) {
+    const { code, out } = await run(own, ['help', name, ...flags])
     assert.equal([name, code], [name, 0])
     const rows = out.matchAll(/^ {2}(?:(-\w), | {4})(--[a-z-]+)/gm)
     options.push(

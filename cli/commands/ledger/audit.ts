@@ -42,7 +42,8 @@ const lightMsMax = 600_000
 async function runAudit(context: Context): Promise<number> {
   const { args } = context
   const [site, ...more] = args.words
-  if (site === undefined || more.length > 0) throw usageFailure('expected one site name')
+  if (site === undefined || more.length > 0)
+    throw usageFailure("expected one site name, or a subcommand; see 'gridnode help audit'")
   const client = context.client()
   const { site: own } = await client.call('GET /v1/info')
   const peers = await client.call('GET /v1/peers')

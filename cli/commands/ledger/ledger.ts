@@ -11,22 +11,21 @@ import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
 import { credits, cut, itemTable, printable } from '../../base/output.ts'
-import { receipt } from './receipt.ts'
+import { runReceipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
-import {
-  requestStatement,
-  statementActions,
-  statementOptions,
-  statementUsage,
-} from './statements.ts'
+import { requestStatement, statementActions, statementOptions } from './statements.ts'
 
 const ledgerNotes = [
   "'entries' lists the signed statements in ledger order. 'export' writes the ledger to DIR " +
     "for 'gridnode audit verify'; DIR must be new or contain an older export. 'credit' issues a signed " +
     'statement that sets how much SITE may owe this site.',
-  "'receipt' prints the proof that a statement of this site is in the recipient's ledger, and " +
-    "'receipt check' verifies such a proof offline. " +
+  "'open' lists the items that await a decision by either site, with the commands that resolve " +
+    "them. 'settle' records an external payment.",
+].join('\n\n')
+
+const advancedNotes = [
+  "'receipt' is the same as 'gridnode audit receipt'. " +
     "'digest' lists the local tasks of one day, or " +
     "with --json prints them as documents. 'documents' prints the locally stored private " +
     "documents of a job, for 'gridnode audit verify --documents'.",
@@ -36,27 +35,21 @@ const ledgerNotes = [
     'starts a new epoch after the database was restored from a backup or lost: unfinished jobs ' +
     "are terminated, and missing entries are retrieved from the peers. 'rotate' replaces the " +
     'statement and witness keys after a compromise.',
-  "'open' lists the items that await a decision by either site, with the commands that resolve " +
-    'them. HOLD is a prefix of the statement id of a credit hold, or of a tranche id.',
+  'HOLD is a prefix of the statement id of a credit hold, or of a tranche id.',
   "'accept' accepts a claim, 'dispute' contests it, and 'resolve' ends a dispute. 'forgive' " +
-    "writes off a claim or a balance. 'rule' prints an arbiter's signed ruling. 'settle' records " +
-    "an external payment. 'close' closes the open items with a site that has left.",
+    "writes off a claim or a balance. 'rule' prints an arbiter's signed ruling. " +
+    "'close' closes the open items with a site that has left.",
 ].join('\n\n')
+
 export const ledger: Command = {
   usage: [
     '[options]',
     'entries',
     'export DIR',
     'credit SITE CREDITS|default',
-    'receipt SID|INDEX',
-    'receipt check FILE --ledger DIR...',
-    'digest DAY',
-    'documents JOB',
-    'snapshot',
-    'prune',
-    'recover',
-    'rotate',
-    ...statementUsage,
+    'open',
+    'settle SITE CREDITS --paid-by us|them --reference TEXT',
+    'settle --agree STATEMENT',
   ],
   about:
     'Without a subcommand, shows the balance, credit holds and claims between this site and ' +
@@ -71,24 +64,41 @@ export const ledger: Command = {
         'this site or a peer, if the database is lost',
     },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'entries: maximum number (default: 20)' },
-    out: { kind: 'value', value: 'FILE', help: 'receipt, documents: write to FILE' },
+    out: {
+      kind: 'value',
+      isAdvanced: true,
+      value: 'FILE',
+      help: 'receipt, documents: write to FILE',
+    },
     ledger: {
       kind: 'list',
+      isAdvanced: true,
       value: 'DIR',
       help: 'receipt check: exported ledgers that contain the keys',
     },
-    below: { kind: 'value', value: 'INDEX', help: 'prune: index of the first entry to retain' },
+    below: {
+      kind: 'value',
+      isAdvanced: true,
+      value: 'INDEX',
+      help: 'prune: index of the first entry to retain',
+    },
     mirror: {
       kind: 'list',
+      isAdvanced: true,
       value: 'DIR',
       help: 'prune: an export that contains the entries (two are required)',
     },
     retention: {
       kind: 'value',
+      isAdvanced: true,
       value: 'TIME',
       help: 'prune: minimum age of pruned entries (default: from the configuration)',
     },
-    'root-key': { ...rootKeyOption, help: `recover, rotate: ${rootKeyOption.help}` },
+    'root-key': {
+      ...rootKeyOption,
+      isAdvanced: true,
+      help: `recover, rotate: ${rootKeyOption.help}`,
+    },
     full: { kind: 'flag', help: 'entries: show all fields' },
     ...statementOptions,
   },
@@ -105,14 +115,6 @@ export const ledger: Command = {
     ],
     ['gridnode billing ledger credit b.example default', 'revert to the configured credit limit'],
     [
-      'gridnode billing ledger receipt 41 --out hold.proof',
-      'save a receipt, for example for an arbiter',
-    ],
-    [
-      'gridnode billing ledger receipt check hold.proof --ledger ledgers',
-      'verify a receipt offline',
-    ],
-    [
       'gridnode billing ledger open',
       'list pending claims, disputes and payments, with suggested commands',
     ],
@@ -120,10 +122,31 @@ export const ledger: Command = {
       'gridnode billing ledger settle b.example 20 --paid-by us --reference "bank 17"',
       'record a payment of 20 credits to b.example',
     ],
-    ['gridnode billing ledger recover', 'recover after db/ was restored from a backup'],
-    ['gridnode billing ledger recover --from /backup/a-ledger', 'recover after db/ was lost'],
   ],
   notes: ledgerNotes,
+  advanced: {
+    usage: [
+      'settle SITE CREDITS --allocations --reference TEXT',
+      'accept HOLD [CREDITS]',
+      'dispute HOLD --contest CREDITS --reason TEXT [--doc FILE]',
+      'resolve HOLD --offer CREDITS | --agree [CREDITS]',
+      'resolve HOLD --clause | --ruling FILE',
+      'forgive HOLD|SITE CREDITS [--reference TEXT]',
+      'rule HOLD CREDITS',
+      'close SITE [--forgive]',
+      'digest DAY',
+      'documents JOB',
+      'snapshot',
+      'prune',
+      'recover',
+      'rotate',
+    ],
+    examples: [
+      ['gridnode billing ledger recover', 'recover after db/ was restored from a backup'],
+      ['gridnode billing ledger recover --from /backup/a-ledger', 'recover after db/ was lost'],
+    ],
+    notes: advancedNotes,
+  },
   run: runLedger,
 }
 
@@ -144,7 +167,7 @@ async function runLedger(context: Context): Promise<number> {
     case 'credit':
       return setCreditLimit(context, expectArguments(positionals, ['SITE', 'CREDITS']))
     case 'receipt':
-      return receipt(context, positionals)
+      return runReceipt(context, positionals)
     case 'digest':
       return digest(context, expectArguments(positionals, ['DAY'])[0]!)
     case 'documents':
@@ -162,7 +185,9 @@ async function runLedger(context: Context): Promise<number> {
       expectArguments(positionals, [])
       return rotateKeys(context)
     default:
-      throw usageFailure(`unknown subcommand 'ledger ${action}'; see 'gridnode help ledger'`)
+      throw usageFailure(
+        `unknown subcommand 'billing ledger ${action}'; see 'gridnode help billing ledger --all'`,
+      )
   }
 }
 
@@ -172,7 +197,7 @@ async function summary(context: Context): Promise<number> {
   const count = plural(response.entries, 'entry', 'entries')
   const head =
     `ledger of ${style.bold(response.site)}: ${count}\n` +
-    `  federation ${response.federation}\n  root hash  ${response.rootHash}\n`
+    `  federation ${printable(response.federationName || response.federation)}\n  root hash  ${response.rootHash}\n`
   const pairs = response.pairs.toSorted((a, b) => compareBytes(a.site, b.site))
   return printResult(context, response, () =>
     pairs.length === 0

@@ -1,4 +1,4 @@
-// `gridnode billing ledger receipt`: retrieves the proof that a statement of this site is in its
+// `gridnode audit receipt`: retrieves the proof that a statement of this site is in its
 // recipient's ledger, or verifies such a proof offline.
 
 import { writeFile } from 'node:fs/promises'
@@ -19,7 +19,7 @@ import {
 import { logVerifier } from '../../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { readAtMost } from '../../base/bounded-read.ts'
-import { printResult, type Context } from '../../base/command.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
@@ -27,12 +27,31 @@ import { findLogs } from '../../verify/log-files.ts'
 /** Suffix of the file next to a receipt that contains the signed entry. */
 const entrySuffix = '.entry'
 
-export async function receipt(context: Context, positionals: readonly string[]): Promise<number> {
+export const receipt: Command = {
+  usage: ['SID|INDEX [--out FILE]', 'check FILE --ledger DIR...'],
+  about:
+    "Prints the proof that a statement of this site is in the recipient's ledger, given the " +
+    "statement's id or its index in the local ledger. 'check' verifies such a proof offline.",
+  options: {
+    out: { kind: 'value', value: 'FILE', help: 'write to FILE, and the entry to FILE.entry' },
+    ledger: { kind: 'list', value: 'DIR', help: 'check: exported ledgers that contain the keys' },
+  },
+  examples: [
+    ['gridnode audit receipt 41 --out hold.proof', 'save a receipt, for example for an arbiter'],
+    ['gridnode audit receipt check hold.proof --ledger ledgers', 'verify a receipt offline'],
+  ],
+  run: (context) => runReceipt(context, context.args.words),
+}
+
+export async function runReceipt(
+  context: Context,
+  positionals: readonly string[],
+): Promise<number> {
   const [arg, file, ...more] = positionals
   if (arg === 'check' && file !== undefined && more.length === 0) return check(context, file)
   if (arg === undefined || file !== undefined || arg === 'check') {
     throw usageFailure(
-      "expected 'ledger receipt SID|INDEX' or " + "'ledger receipt check FILE --ledger DIR'",
+      "expected 'audit receipt SID|INDEX' or 'audit receipt check FILE --ledger DIR'",
     )
   }
   return show(context, arg)
@@ -159,7 +178,7 @@ function readSmall(path: string, bytesMax: number): string {
     throw failure(
       'not_found',
       `cannot read ${path}: ${why}; a receipt consists of FILE and FILE${entrySuffix}, as ` +
-        "written by 'gridnode billing ledger receipt --out FILE'",
+        "written by 'gridnode audit receipt --out FILE'",
     )
   }
   if ('tooLarge' in read) throw failure('too_large', `${path} is too large for a receipt`)

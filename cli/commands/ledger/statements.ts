@@ -15,21 +15,42 @@ import { failure, usageFailure } from '../../base/failure.ts'
 import { age, credits, day, itemTable, printable } from '../../base/output.ts'
 
 export const statementOptions: OptionTable = {
-  contest: { kind: 'value', value: 'CREDITS', help: 'dispute: the contested part of the claim' },
-  reason: { kind: 'value', value: 'TEXT', help: 'dispute: reason, recorded in both ledgers' },
+  contest: {
+    kind: 'value',
+    isAdvanced: true,
+    value: 'CREDITS',
+    help: 'dispute: the contested part of the claim',
+  },
+  reason: {
+    kind: 'value',
+    isAdvanced: true,
+    value: 'TEXT',
+    help: 'dispute: reason, recorded in both ledgers',
+  },
   doc: {
     kind: 'value',
+    isAdvanced: true,
     value: 'FILE',
     help: 'dispute: supporting document; only its hash is recorded, so keep FILE',
   },
   offer: {
     kind: 'value',
+    isAdvanced: true,
     value: 'CREDITS',
     help: 'resolve: propose to close the credit hold at this amount',
   },
-  agree: { kind: 'flag', help: "resolve, settle: accept the other site's proposal" },
-  clause: { kind: 'flag', help: "resolve: invoke the contract's clause for an unresponsive home" },
-  ruling: { kind: 'value', value: 'FILE', help: "resolve: submit the arbiter's ruling" },
+  agree: { kind: 'flag', help: "settle, resolve: accept the other site's proposal" },
+  clause: {
+    kind: 'flag',
+    isAdvanced: true,
+    help: "resolve: invoke the contract's clause for an unresponsive home",
+  },
+  ruling: {
+    kind: 'value',
+    isAdvanced: true,
+    value: 'FILE',
+    help: "resolve: submit the arbiter's ruling",
+  },
   'paid-by': {
     kind: 'value',
     value: 'us|them',
@@ -38,24 +59,11 @@ export const statementOptions: OptionTable = {
   reference: { kind: 'value', value: 'TEXT', help: 'settle, forgive: unique payment reference' },
   allocations: {
     kind: 'flag',
+    isAdvanced: true,
     help: "settle: record SITE's payment for work on its allocations",
   },
-  forgive: { kind: 'flag', help: 'close: also write off unaccepted claims' },
+  forgive: { kind: 'flag', isAdvanced: true, help: 'close: also write off unaccepted claims' },
 }
-
-export const statementUsage = [
-  'open',
-  'accept HOLD [CREDITS]',
-  'dispute HOLD --contest CREDITS --reason TEXT [--doc FILE]',
-  'resolve HOLD --offer CREDITS | --agree [CREDITS]',
-  'resolve HOLD --clause | --ruling FILE',
-  'forgive HOLD|SITE CREDITS [--reference TEXT]',
-  'rule HOLD CREDITS',
-  'settle SITE CREDITS --paid-by us|them --reference TEXT',
-  'settle SITE CREDITS --allocations --reference TEXT',
-  'settle --agree STATEMENT',
-  'close SITE [--forgive]',
-]
 
 type Run = (context: Context, positionals: readonly string[]) => Promise<number>
 

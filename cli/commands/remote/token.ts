@@ -43,7 +43,12 @@ export const token: Command = {
     "old one; the token keeps its scope, jobs and spending, even if it has ended. 'alter' changes " +
     "the budget and keeps the secret. 'remove' revokes a token immediately, and its jobs continue.",
   options: {
-    may: { kind: 'value', value: 'SCOPE', help: 'add: read (default), submit or all' },
+    scope: {
+      kind: 'value',
+      aliases: [{ name: 'may' }],
+      value: 'SCOPE',
+      help: 'add: read (default), submit or all',
+    },
     budget: {
       kind: 'value',
       value: 'CREDITS',
@@ -61,7 +66,7 @@ export const token: Command = {
     "controls only those. 'all' submits jobs, and reads, controls and enters all your jobs. No " +
     'token can create keys or tokens, or administer the site.',
   examples: [
-    ['gridnode account token add portal --may submit --budget 50 >token', 'create a token'],
+    ['gridnode account token add portal --scope submit --budget 50 >token', 'create a token'],
     ['gridnode account token', 'list your tokens'],
     ['gridnode account token renew portal >token', 'replace its secret, and restart its lifetime'],
     ['gridnode account token alter portal --budget 80', 'raise its budget'],
@@ -85,7 +90,7 @@ const defaultLimits = { budget: parseCredits('100')!, seconds: 30 * 86_400 }
 
 /** The options of each subcommand that takes a name, besides `--user`. */
 const subcommands = new Map([
-  ['add', { run: add, options: ['may', 'budget', 'for'] }],
+  ['add', { run: add, options: ['scope', 'budget', 'for'] }],
   ['renew', { run: renew, options: ['budget', 'for'] }],
   ['alter', { run: alter, options: ['budget'] }],
   ['remove', { run: remove, options: [] }],
@@ -100,11 +105,11 @@ async function runToken(context: Context): Promise<number> {
       'expected: gridnode account token [list], or token add, renew, alter or remove NAME',
     )
   }
-  for (const option of ['may', 'budget', 'for']) {
+  for (const option of ['scope', 'budget', 'for']) {
     if (args.value(option) === undefined || subcommand?.options.includes(option)) continue
     const names = [...subcommands].filter(([, { options }]) => options.includes(option))
     throw usageFailure(
-      `--${option} applies only to ${names.map(([one]) => `'token ${one}'`).join(', ')}`,
+      `--${option} applies only to ${names.map(([one]) => `'account token ${one}'`).join(', ')}`,
     )
   }
   const user = args.value('user')
@@ -137,12 +142,14 @@ function lifetimeOf({ args }: Context): { readonly seconds?: number } {
 }
 
 async function add(context: Context, name: string, owner: Owner): Promise<void> {
-  const may = context.args.value('may') ?? 'read'
-  const scope = tokenScopes.find((one) => one === may)
-  if (!scope) throw usageFailure(`--may: expected read, submit or all, got '${may}'`)
+  const named = context.args.value('scope') ?? 'read'
+  const scope = tokenScopes.find((one) => one === named)
+  if (!scope) throw usageFailure(`--scope: expected read, submit or all, got '${named}'`)
   const limits = { ...defaultLimits, ...budgetOf(context), ...lifetimeOf(context) }
   if (scope === 'read' && context.args.value('budget') !== undefined) {
-    throw usageFailure('--budget requires --may submit or --may all; by default a token only reads')
+    throw usageFailure(
+      '--budget requires --scope submit or --scope all; by default a token only reads',
+    )
   }
   await createSecret(context, 'added', ({ login_key, vouchFromToken, vouchForToken }) => {
     const untilEpochMs = context.terminal.nowEpochMs() + limits.seconds * 1_000

@@ -36,7 +36,7 @@ export function whyUnusable(
   // [FED-1] The federation would count its capacity twice.
   if (isOwn) return `the token is for ${name}, which is in this site's own federation`
   // A token with a smaller scope would not see the jobs of the token that it replaces.
-  if (token.scope !== 'all') return `the token for ${name} must be created with --may all`
+  if (token.scope !== 'all') return `the token for ${name} must be created with --scope all`
   if (token.spent >= token.budget) return `the token for ${name} has spent its budget`
   if (capacityOf(sites).coresTotal > 0) return undefined
   return (

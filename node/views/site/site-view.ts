@@ -239,6 +239,7 @@ export function ledgerSummary(tables: Tables, own: SiteName): LedgerSummary {
   return {
     site: own,
     federation: head?.federation ?? '',
+    federationName: head?.federationName ?? '',
     entries: head?.frontier.size ?? 0,
     rootHash: head ? toHex(root(head.frontier)) : '',
     pairs,

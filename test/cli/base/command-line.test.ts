@@ -4,6 +4,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { titleOf } from '../../../cli/base/command.ts'
 import { commandTable } from '../../../cli/command-table.ts'
 import { helpPages, tablePages } from '../../../cli/help-pages.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -15,7 +16,16 @@ const usage = suite('command-line usage errors')
 usage('exit with 2, have no effect, and suggest a correction', async (ctx) => {
   const cases: readonly (readonly [args: readonly string[], words: string])[] = [
     [['statsu'], "unknown command 'statsu'. Did you mean 'status'?"],
-    [['stop'], "use 'gridnode cancel JOB'. To stop the daemon, use Ctrl-C"],
+    [['stop', '3f2a'], "To stop a job, use 'gridnode cancel JOB'."],
+    [['hodl'], "Did you mean 'job hold'?"],
+    [['peopel'], "Did you mean 'users'?"],
+    [['explian'], "Did you mean 'quote'?"],
+    [['job', 'hodl', '--tasks', '1'], "unknown subcommand 'job hodl'. Did you mean 'hold'?"],
+    [['job', 'stop', '3f2a'], "Did you mean 'gridnode cancel'?"],
+    [['job', '3f2a'], "Did you mean 'gridnode status 3f2a'?"],
+    [['help', 'admin', 'drian'], "Did you mean 'drain'?"],
+    [['audit', 'verfy', 'ledgers'], "Did you mean 'gridnode audit verify'?"],
+    [['drain', '--all'], "See 'gridnode help admin drain'."],
     [['frobnicate'], "unknown command 'frobnicate'. 'gridnode help --all' lists the commands."],
     [['--json'], "expected a command before --json, as in 'gridnode status --json'"],
     [['status', '--opn'], 'unknown option --opn. Did you mean --open?'],
@@ -54,7 +64,7 @@ usage('exit with 2, have no effect, and suggest a correction', async (ctx) => {
     [['alter', '3f2a', '--cores', '2'], 'cancel it and submit it again with --cores'],
     [['cancel'], 'expected a job id'],
     [['offers', '--where', ' '], '--where: the expression is empty'],
-    [['ledger', 'exprot'], "unknown subcommand 'ledger exprot'"],
+    [['ledger', 'exprot'], "unknown subcommand 'billing ledger exprot'"],
     [['ledger', 'export'], 'expected DIR, got nothing'],
     [['ledger', 'credit', 'Bad_', '5'], "expected a site name such as b.example, got 'Bad_'"],
     [['invite', '--valid', '5'], '--expires-in: expected a duration from 1m to 90d'],
@@ -100,15 +110,15 @@ help('has a page for each command and topic, within 80 columns', async (ctx) => 
   const overview = await run(ctx, ['help', '--all'])
   assert.equal(overview.code, 0)
   for (const name of Object.keys(commandTable)) {
-    assert.match(overview.out, `  ${name} `)
-    const page = await run(ctx, [name, '--help'])
-    assert.equal([name, page.code, page.err], [name, 0, ''])
-    assert.match(page.out, `Usage: gridnode ${name}`)
-    assert.match(page.out, 'Examples:')
-    assert.equal((await run(ctx, ['help', name])).out, page.out)
-    const lines = page.out.split('\n')
-    const wide = lines.filter((line) => line.length > 80 && !line.startsWith('  gridnode'))
-    assert.equal([name, wide], [name, []])
+    const title = titleOf(commandTable, name)
+    for (const flags of [[], ['--all']]) {
+      const page = await run(ctx, [name, '--help', ...flags])
+      assert.equal([name, page.code, page.err], [name, 0, ''])
+      assert.match(page.out, `Usage: gridnode ${title}`)
+      assert.match(page.out, 'Examples:')
+      assert.equal((await run(ctx, ['help', ...title.split(' '), ...flags])).out, page.out)
+      assert.equal([name, page.out.split('\n').filter((line) => line.length > 80)], [name, []])
+    }
   }
   for (const name of [...Object.keys(helpPages), ...Object.keys(tablePages)]) {
     assert.match(overview.out, `  ${name} `)
@@ -118,18 +128,31 @@ help('has a page for each command and topic, within 80 columns', async (ctx) => 
   }
 })
 
-help('lists ten main commands on one screen, and every command with --all', async (ctx) => {
+help('lists the main commands on one screen, and at most 30 with --all', async (ctx) => {
   const { out } = await run(ctx, ['help'], { columns: 80 })
   assert.equal(
     out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
-    'submit status logs fetch cancel open init start join health',
+    'submit status logs fetch cancel why quote open init start stop health',
   )
   assert.ok(out.split('\n').length <= 24, out)
   for (const args of [[], ['--help']]) assert.equal((await run(ctx, args)).out, out)
   const all = await run(ctx, ['help', '--all'], { columns: 80 })
   assert.equal((await run(ctx, ['help'])).out, out)
   assert.match(all.out, /for users\n[^]*for administrators\n[^]*for auditors\n[^]*Help topics\n/)
-  assert.match(all.out, /^ {2}people {2}.*\n {2}acts {2}/m)
+  const listed = all.out.split('Help topics')[0]!.match(/^ {2}[a-z]/gm)!
+  assert.ok(listed.length <= 30, `${listed.length} commands`)
+  assert.ok(!/^.{81}/m.test(out + all.out))
+})
+
+help('lists each command once: with --all, in its group, or as advanced', async (ctx) => {
+  const rowsOf = async (word: string): Promise<string[]> =>
+    (await run(ctx, ['help', word])).out.match(/(?<=^ {2})[a-z-]+(?= {2})/gm) ?? []
+  const top = [...(await rowsOf('--all')), ...(await rowsOf('advanced'))]
+  for (const [name, { replacedBy }] of Object.entries(commandTable)) {
+    const [group = '', member] = titleOf(commandTable, name).split(' ')
+    assert.equal(top.filter((one) => one === name).length, member || replacedBy ? 0 : 1, name)
+    if (member) assert.ok((await rowsOf(group)).includes(member), name)
+  }
 })
 
 help('shows subcommands, option headings and aliases', async (ctx) => {
@@ -138,9 +161,19 @@ help('shows subcommands, option headings and aliases', async (ctx) => {
   assert.match(await page('help', 'billing', 'invoice'), 'Usage: gridnode billing invoice ')
   assert.equal(await page('sites', 'peers', '-h'), await page('help', 'sites', 'peers'))
   assert.equal(await page('help', 'people'), await page('help', 'users'))
-  const submit = await page('submit', '--help')
+  const submit = await page('submit', '--help', '--all')
   assert.match(submit, /^Resources:\n {2}-c, --cores[^]*^Cost:\n[^]*--max-price LIST/m)
   assert.match(submit, /^ {6}--at-most +same as --max-price$/m)
+  for (const [name, advanced] of [
+    ['token', '--may'],
+    ['users', 'people'],
+    ['ledger', 'ledger rotate'],
+    ['open', '--as'],
+    ['compat', 'GRIDNODE_SHORT_IDS'],
+  ] as const) {
+    assert.match(await page('help', name, '--all'), advanced)
+    assert.ok(!(await page('help', name)).includes(advanced), name)
+  }
 })
 
 const aliases = suite('command aliases')
@@ -151,6 +184,9 @@ aliases(
     const pairs = [
       ['sites', 'offers'],
       ['sites list', 'offers'],
+      ['sites offers', 'offers'],
+      ['job hold 3f2a', 'hold 3f2a'],
+      ['admin drain', 'drain'],
       ['sites peers', 'peers'],
       ['billing ledger entries', 'ledger entries'],
       ['audit site b.example', 'audit b.example'],

@@ -26,6 +26,6 @@ t('contains everything that the program needs, including Node.js', async (ctx) =
     env: { PATH: '/usr/bin:/bin', HOME: temporary, TMPDIR: temporary },
   })
   assert.equal(demo.status, 0, demo.stdout + demo.stderr)
-  assert.match(demo.stdout, /all holds: 3 ledgers/)
+  assert.match(demo.stdout, /Verified: 3 ledgers/)
   assert.match(demo.stdout, /^ {2}gridnode demo --keep$/m)
 })

@@ -1,7 +1,7 @@
 // Generates docs/reference/commands.md from the tables behind `gridnode help`.
 
 import type { OptionSpec, OptionTable } from '../../../cli/base/arguments.ts'
-import { aliasRows, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, usageLines, withAdvanced, type Command } from '../../../cli/base/command.ts'
+import { aliasRows, listedCommands, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, titleOf, usageLines, withAdvanced, type Command } from '../../../cli/base/command.ts'
 import { commandTable } from '../../../cli/command-table.ts'
 import { helpPages } from '../../../cli/help-pages.ts'
 import { apiStatus } from '../../../node/http/refusal.ts'
@@ -15,15 +15,24 @@ export async function commandsPage(): Promise<string> {
   for (const [name, entry] of entries) sections.push(section(name, withAdvanced(await entry.load()), seen))
   return page([
     '# Commands',
-    'The output of `gridnode help COMMAND` for every command. `npm run docs` generates this page.',
-    ...roles.map((role) => `**For ${role}s:** ${entries.filter(([, entry]) => entry.role === role)
-      .map(([name]) => `[${name}](#gridnode-${name})`).join(' · ')}`),
+    'The output of `gridnode help COMMAND --all` for every command. `npm run docs` generates this page.',
+    ...roles.map((role) => `**For ${role}s:** ${listedCommands(commandTable)
+      .filter((name) => commandTable[name]!.role === role).map(link).join(' · ')}`),
+    `**Advanced:** ${entries.filter(([, entry]) => entry.isAdvanced).map(([name]) => link(name)).join(' · ')}`,
     'Every command also accepts these options:',
     optionTable(sharedOptions),
     ...sections,
     ...Object.entries(helpPages).flatMap(([name, { text }]) =>
       [text.replace(/^(.*)\n\n([^]*)$/, '## $1\n\n```\n$2```'), beside[name] ?? (false as const)]),
   ])
+}
+
+function link(name: string): string {
+  return `[${titleOf(commandTable, name)}](${anchor(name)})`
+}
+
+function anchor(name: string): string {
+  return `#gridnode-${titleOf(commandTable, name).replace(' ', '-')}`
 }
 
 /** Additions to help topics that the help prints elsewhere or only in part. */
@@ -46,20 +55,23 @@ function section(name: string, command: Command, seen: Seen): string {
   const subcommands = subcommandRows(commandTable, name)
   const others = otherNames(commandTable, name)
   const aliases = aliasRows(command)
+  const title = titleOf(commandTable, name)
+  const { replacedBy } = commandTable[name]!
   return page([
-    `## \`gridnode ${name}\``,
-    block(usageLines(name, commandTable[name]!, command)),
+    `## \`gridnode ${title}\``,
+    block(usageLines(title, commandTable[name]!, command)),
     plain(about),
+    replacedBy !== undefined && `${link(replacedBy)} replaces this command.`,
     others.length > 0 && `Aliases: ${others.map(code).join(', ')}.`,
     subcommands.length > 0 && table(['subcommand', 'description'], subcommands.map((row) => {
       const [word, text] = row
       const { command: target } = commandTable[name]!.subcommands![word]!
-      return [`[${word}](#gridnode-${target})`, plain(text)]
+      return [`[${word}](${anchor(target)})`, plain(text)]
     })),
     ...optionSections(Object.fromEntries(own)).map(([heading, group]) =>
       `${heading === 'Options' ? '' : `**${heading}**\n\n`}${optionTable(group)}`),
     ...groups.filter(isDescribedThere).map(([other, shared]) =>
-      `Options shared with [${other}](#gridnode-${other}): ` +
+      `Options shared with ${link(other)}: ` +
         `${shared.map(([key, spec]) => code(`--${spec.shownAs ?? key}`)).join(', ')}.`),
     aliases.length > 0 && table(['alias', 'description'],
       aliases.map(([alias, text]) => [code(alias), plain(text)])),

@@ -229,7 +229,10 @@ t(
     assert.equal(await logIn(ctx, laptop, approve), 'You are bob')
     const token = await addToken('portal', '--user', 'bob')
     assert.match(await output(token, 'account'), 'bob at a.example')
-    assert.match(await output(head, 'admin-log'), /ada +gridnode token add portal --user bob/)
+    assert.match(
+      await output(head, 'admin-log'),
+      /ada +gridnode account token add portal --user bob/,
+    )
     await output(head, 'users', 'remove', 'bob')
     for (const env of [token, laptop])
       assert.match(await refusal(env, 'status'), 'user was removed')

@@ -115,14 +115,14 @@ t('the administrator and an auditor see the cost of a job at another site', asyn
   await hasNoFaults(page)
   await page.click(section('Audit'))
   await page.click(tab('Audit log'))
-  await page.waitForSelector("text=gridnode drain --reason 'new disks'")
-  await page.waitForSelector(`text=gridnode ledger accept ${sid.slice(0, 12)}`)
+  await page.waitForSelector("text=gridnode admin drain --reason 'new disks'")
+  await page.waitForSelector(`text=gridnode billing ledger accept ${sid.slice(0, 12)}`)
   await page.waitForSelector('text=ada, Chrome on Linux')
   await page.waitForSelector('td a[href^="#/ledger/"]')
   await page.waitForSelector('text=gridnode open --admin')
   await hasNoFaults(page)
   await page.click('th >> text=command')
-  await page.waitForSelector('tbody tr:first-child :text("gridnode drain")')
+  await page.waitForSelector('tbody tr:first-child :text("gridnode admin drain")')
   await mailsOfAllJobs(ctx, page, site!, as)
 
   // On another port, the browser has a separate identity.

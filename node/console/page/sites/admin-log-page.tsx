@@ -1,6 +1,7 @@
 // The audit log page: site-wide administrative actions, with their time and user.
 
 import { useState } from 'preact/hooks'
+import { adminCommand } from '../../../../protocol/api/admin-command.ts'
 import type { ActRow } from '../../../../protocol/api/console.ts'
 import { CommandFooter, Table, type Column } from '../shared/components.tsx'
 import { CsvButton, LinkButton } from '../shared/controls.tsx'
@@ -82,7 +83,7 @@ const columns: readonly Column<ActRow>[] = [
     title: 'Command',
     sort: 'what',
     wide: true,
-    cell: ({ what }) => <code>gridnode {plain(what)}</code>,
+    cell: ({ what }) => <code>{plain(adminCommand(what))}</code>,
   },
   {
     title: 'Ledger',

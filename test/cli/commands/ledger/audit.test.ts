@@ -75,7 +75,7 @@ t('passes for two honest sites', async (ctx) => {
   assert.equal(ran.code, 0, ran.err)
   assert.match(ran.out, /home\.example +\d+ +0/)
   assert.match(ran.out, /host\.example +\d+ +0/)
-  assert.match(ran.out, /all holds: 2 ledgers/)
+  assert.match(ran.out, /Verified: 2 ledgers/)
   assert.match(ran.out, /^home\.example +host\.example .* \d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ$/m)
   const order = asked.filter(({ query }) => query['path'] === 'checkpoint').map(({ path }) => path)
   assert.equal(order, ['/v1/sites/home.example/log', '/v1/sites/host.example/log'])

@@ -1,14 +1,14 @@
 // `gridnode admin reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
-import type { BackupResponse } from '../../protocol/api/site.ts'
-import { plural } from '../../protocol/base/units.ts'
-import { readTime } from '../../protocol/scripts/options/begin-time.ts'
-import { rejectWords } from '../base/arguments.ts'
-import { printResult, type Command, type Context } from '../base/command.ts'
-import { hasCode, usageFailure } from '../base/failure.ts'
-import { inLocalTime } from '../base/output.ts'
-import { futureTime } from '../submit/constraints.ts'
+import type { BackupResponse } from '../../../protocol/api/site.ts'
+import { plural } from '../../../protocol/base/units.ts'
+import { readTime } from '../../../protocol/scripts/options/begin-time.ts'
+import { rejectWords } from '../../base/arguments.ts'
+import { printResult, type Command, type Context } from '../../base/command.ts'
+import { hasCode, usageFailure } from '../../base/failure.ts'
+import { inLocalTime } from '../../base/output.ts'
+import { futureTime } from '../../submit/constraints.ts'
 
 export const reload: Command = {
   usage: ['[options]'],

@@ -4,15 +4,15 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { rejectWords } from '../base/arguments.ts'
-import { infoIfRunning } from '../base/client.ts'
-import type { Command, Context } from '../base/command.ts'
-import { exitCodes, failure } from '../base/failure.ts'
+import { rejectWords } from '../../base/arguments.ts'
+import { infoIfRunning } from '../../base/client.ts'
+import type { Command, Context } from '../../base/command.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
 
 export const start: Command = {
   usage: ['[options]'],
   about:
-    'Runs the daemon for the data directory until it receives SIGTERM or Ctrl-C, and then ' +
+    "Runs the daemon for the data directory until 'gridnode stop', SIGTERM or Ctrl-C, and then " +
     'shuts down gracefully. Running jobs continue and are recovered at the next start. SIGHUP ' +
     'reloads the configuration. The log is written to standard error, as JSON lines unless ' +
     'that is a terminal. When the site is up, the daemon prints one line to standard output ' +
@@ -44,7 +44,7 @@ interface Standby {
   readonly leader: string
 }
 
-const program = fileURLToPath(new URL('../main.ts', import.meta.url))
+const program = fileURLToPath(new URL('../../main.ts', import.meta.url))
 const waitMsMax = 600_000
 const pollIntervalMs = 200
 
@@ -74,15 +74,18 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
     stopping.abort()
     ended.resolve(exitCodes.done)
   })
+  // A second `gridnode stop` must not abort the shutdown. A second Ctrl-C still does.
+  const ignore = (): void => undefined
+  process.on('SIGTERM', ignore)
   const undoHangup = terminal.onHangup(() => reload.now())
   try {
-    const { openServiceManager } = await import('../../node/service-manager.ts')
+    const { openServiceManager } = await import('../../../node/service-manager.ts')
     const manager = openServiceManager(process.env)
     const notify = async (...lines: readonly string[]): Promise<void> => {
       const problem = await manager.notify(...lines)
       if (problem !== undefined) await terminal.err.write(`cannot notify systemd: ${problem}\n`)
     }
-    const { start: startNode } = await import('../../node/start.ts')
+    const { start: startNode } = await import('../../../node/start.ts')
     const announceStandby = async ({ site, leader }: Standby): Promise<void> => {
       const text = standbyText({ site, leader })
       manager.watchStandby()
@@ -129,6 +132,7 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
   } finally {
     undoStop()
     undoHangup()
+    process.off('SIGTERM', ignore)
   }
 }
 
@@ -142,10 +146,10 @@ function standbyText({ site, leader }: Standby): string {
  */
 async function startAndWait(context: Context): Promise<number> {
   const { directory, json, terminal } = context
-  const { isLocked } = await import('../../node/site/lock.ts')
+  const { isLocked } = await import('../../../node/site/lock.ts')
   const deadlineEpochMs = terminal.nowEpochMs() + waitMsMax
   let child: ChildProcess | undefined
-  const { localRole, siteNameOf } = await import('../../node/site/failover/local-role.ts')
+  const { localRole, siteNameOf } = await import('../../../node/site/failover/local-role.ts')
   for (;;) {
     const role = localRole(directory)
     if (role.kind === 'standby') {
