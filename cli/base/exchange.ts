@@ -3,7 +3,7 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ApiError } from '../../protocol/api/jobs.ts'
-import type { Route } from '../../protocol/api/route-request.ts'
+import { listingCoding, type Route } from '../../protocol/api/route-request.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {
@@ -87,7 +87,15 @@ export async function requestStream(carrier: Carrier, call: Call): Promise<Incom
 }
 
 export async function requestBody(carrier: Carrier, call: Call): Promise<Buffer> {
-  return bodyOf(await requestStream(carrier, call))
+  const headers = { ...call.headers, 'accept-encoding': listingCoding }
+  const response = await requestStream(
+    carrier,
+    call.route === 'GET /v1/batch' ? { ...call, headers } : call,
+  )
+  const body = await bodyOf(response)
+  if (response.headers['content-encoding'] !== listingCoding) return body
+  const options = { maxOutputLength: responseBytesMax }
+  return process.getBuiltinModule('node:zlib').inflateRawSync(body, options)
 }
 
 export async function requestUpgrade(carrier: Carrier, call: Call): Promise<Duplex> {

@@ -7,9 +7,11 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ApiError } from '../../protocol/api/jobs.ts'
+import { listingCoding } from '../../protocol/api/route-request.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'
+import { deflated } from '../system/precompressed.ts'
 import { movePiece } from './body-buffers.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
@@ -173,6 +175,10 @@ async function writeFile(
         options,
       )
     }
+  }
+  if (sizeBytes === undefined && response.req.headers['accept-encoding'] === listingCoding) {
+    response.writeHead(200, { 'content-encoding': listingCoding, vary: 'accept-encoding' })
+    return writeStream(response, deflated(bytes), (one) => one, options)
   }
   response.writeHead(200, sizeBytes === undefined ? {} : { 'content-length': sizeBytes })
   return writeStream(response, bytes, (one) => one, options)

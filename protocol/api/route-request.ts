@@ -120,3 +120,9 @@ export function requestFor<R extends Route>(route: R, args: AnyArgs = {}): Route
     isRepeatable: method !== 'POST' || repeatablePosts.has(route),
   }
 }
+
+/**
+ * The content coding of long listings: DEFLATE without a wrapper. The standard codings end with a
+ * checksum, which the daemon would have to compute over the whole listing for each user.
+ */
+export const listingCoding = 'x-deflate-raw'

@@ -1,14 +1,16 @@
 // Measures a site whose 500 users each send the requests of `squeue` every ten seconds, and the delay
-// that this causes for other requests. The clients do not parse the responses.
+// that this causes for other requests. The clients do not decompress or parse the responses.
 //
 //   GRIDNODE_BENCH_OPEN=20000   the number of open jobs
 
 import { join } from 'node:path'
-import { json } from 'node:stream/consumers'
+import { buffer } from 'node:stream/consumers'
 import { finished } from 'node:stream/promises'
 import { setTimeout as pause } from 'node:timers/promises'
+import { inflateRawSync } from 'node:zlib'
 import { cursorAt } from '../../cli/jobs/job-filter.ts'
 import type { BatchRow } from '../../protocol/api/batch.ts'
+import { listingCoding } from '../../protocol/api/route-request.ts'
 import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import type { Identity } from '../e2e/remote/callers.ts'
 import { siteAt, type Site } from '../e2e/site.ts'
@@ -34,7 +36,8 @@ export async function pollingFigures(): Promise<Figure[]> {
     const path = '/v1/batch?state=open&limit=10000'
     const pages = [path]
     for (;;) {
-      const rows = (await json(await request(site, users[0]!, pages.at(-1)!))) as BatchRow[]
+      const body = await buffer(await request(site, users[0]!, pages.at(-1)!))
+      const rows = JSON.parse(inflateRawSync(body).toString()) as BatchRow[]
       if (rows.length < 5_000) break
       pages.push(`${path}&before=${cursorAt(rows.at(-1)!)}`)
     }
@@ -50,7 +53,10 @@ export async function pollingFigures(): Promise<Figure[]> {
 async function request(site: Site, { user, signer }: Identity, path: string) {
   const caller = signCaller(user, signer.key, { target: `GET ${path}`, nowMs: Date.now() })
   const socketPath = join(site.directory, 'node.sock')
-  const via = () => ({ socketPath, headers: { 'x-gridnode-caller': caller } })
+  const via = () => ({
+    socketPath,
+    headers: { 'x-gridnode-caller': caller, 'accept-encoding': listingCoding },
+  })
   const response = await send(via, `GET ${path}`)
   assert.equal(response.statusCode, 200)
   return response

@@ -6,7 +6,9 @@
 
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { clock } from '../../../system/clock.ts'
+import { precompress } from '../../../system/precompressed.ts'
 import { newestFirst, type Ordered } from './job-order.ts'
+import { takeTurn } from './take-turn.ts'
 
 /** A job's row as JSON, followed by `separator`. */
 export interface SerializedRow extends Ordered {
@@ -70,7 +72,9 @@ async function collect(
     if (end > bytesMax) return undefined
     pieces.push(Buffer.from(batch.map(({ text }) => text).join('')))
   }
-  return { rows, bytes: Buffer.concat(pieces) }
+  const bytes = Buffer.concat(pieces)
+  await precompress(bytes, takeTurn)
+  return { rows, bytes }
 }
 
 /** Yields a page of the listing with the rows of `signers` replaced by `own`, both newest first. */

@@ -1,7 +1,10 @@
 // The listing of open jobs that the users of a busy site share.
 
-import { json } from 'node:stream/consumers'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { inflateRawSync } from 'node:zlib'
 import { clock } from '../../../../node/system/clock.ts'
+import { deflated, precompress } from '../../../../node/system/precompressed.ts'
 import { batchText, type BatchQuery } from '../../../../node/views/jobs/batch-view.ts'
 import { sharedListingMs } from '../../../../node/views/jobs/lists/shared-listing.ts'
 import { takeTurn } from '../../../../node/views/jobs/lists/take-turn.ts'
@@ -48,15 +51,17 @@ function busySite(ctx: Context, jobs: number) {
   let passedMs = 0
   Object.assign(clock, { now: () => world.nowMs, monotonicMs: () => passedMs })
   ctx.after(() => void Object.assign(clock, real))
-  const list = async (reader: Reader, more: Partial<BatchQuery> = {}): Promise<BatchRow[]> => {
+  const sent = (reader: Reader, more: Partial<BatchQuery> = {}): Promise<Buffer> => {
     const query = { jobs: undefined, state: 'open', user: undefined, limit: 10_000 } as const
-    return (await json(batchText({ tables, self }, { ...query, ...more }, reader))) as BatchRow[]
+    return buffer(deflated(batchText({ tables, self }, { ...query, ...more }, reader)))
   }
+  const list = async (reader: Reader, more: Partial<BatchQuery> = {}): Promise<BatchRow[]> =>
+    JSON.parse(inflateRawSync(await sent(reader, more)).toString()) as BatchRow[]
   /** No job has finished, so this selects the same rows without the shared listing. */
   const current = (reader: Reader, more: Partial<BatchQuery> = {}) =>
     list(reader, { ...more, state: 'all' })
   const remove = (at: number): void => write([{ table: 'jobs', key: idOf(at), value: undefined }])
-  return { write, put, remove, list, current, pass: (ms: number) => (passedMs += ms) }
+  return { write, put, remove, sent, list, current, pass: (ms: number) => (passedMs += ms) }
 }
 
 const names = (rows: readonly BatchRow[], ...jobs: number[]) =>
@@ -146,6 +151,20 @@ t(
     assert.equal([rows.length, new Set(rows.map(({ job }) => job)).size], [1_201, 1_201])
   },
 )
+
+t('the rows of other users are sent compressed', async (ctx) => {
+  const body = await busySite(ctx, 1_200).sent(readerOf(3))
+  assert.ok(body.length * 10 < inflateRawSync(body).length, `${body.length} bytes`)
+})
+
+t('any part of a precompressed buffer decompresses to the original bytes', async () => {
+  const whole = Buffer.from(Array.from({ length: 40_000 }, (_, at) => at).join())
+  await precompress(whole.subarray(7, 100_000), takeTurn)
+  const edges = [0, 7, 16_390, 16_391, 16_392, 32_775, 99_999, whole.length]
+  const parts = edges.flatMap((start) => edges.map((end) => whole.subarray(start, end)))
+  const body = await buffer(deflated(Readable.from(parts)))
+  assert.ok(inflateRawSync(body).equals(Buffer.concat(parts)))
+})
 
 t('the event loop runs between the pages of concurrent listings', async () => {
   const order: string[] = []
