@@ -37,7 +37,17 @@ export function openUser(terminal: SiteTerminal): User {
 
 /** Reads a key file, creating it if necessary. */
 export function openKey(path: string): KeyPair {
-  return keyPairFromSeed(readSeed(path) ?? createSeed(path))
+  const seed = readSeed(path)
+  try {
+    return keyPairFromSeed(seed ?? createSeed(path))
+  } catch (error) {
+    if (error instanceof CommandFailure) throw error
+    throw failure(
+      'unwritable',
+      `cannot create the key ${path} (${(error as NodeJS.ErrnoException).code}). Make its directory ` +
+        'writable, or set XDG_CONFIG_HOME to another one.',
+    )
+  }
 }
 
 /** Signs requests. An account that cannot create a key, such as a monitor's, stays anonymous. */
@@ -49,7 +59,7 @@ export function callerSigner(terminal: Terminal): (target: string) => string | u
     } = openUser(terminal)
     return (target) => signCaller(name, key, { target, nowMs: terminal.nowEpochMs() })
   } catch (error) {
-    if (error instanceof CommandFailure) throw error
+    if (error instanceof CommandFailure && error.code !== 'unwritable') throw error
     return () => undefined
   }
 }

@@ -25,6 +25,7 @@ import type { TreeListing } from '../../../protocol/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { failure } from '../../base/failure.ts'
 import { isStale, lock } from '../../base/lock-file.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { Destination, Share } from '../../submit/share/share.ts'
@@ -140,7 +141,15 @@ export function openRecords(terminal: Terminal): Records {
     scanDirectory,
     appendDirectory,
   ]) {
-    mkdirSync(one, { recursive: true, mode: 0o700 })
+    try {
+      mkdirSync(one, { recursive: true, mode: 0o700 })
+    } catch (error) {
+      throw failure(
+        'unwritable',
+        `cannot create ${one}, where the batch commands record your jobs (${(error as NodeJS.ErrnoException).code}). ` +
+          'Set XDG_STATE_HOME to a directory that you can write to.',
+      )
+    }
   }
   const read = <Kind = JobRecord>(path: string): Kind | undefined => {
     try {
