@@ -43,12 +43,12 @@ sets an environment variable; any other name sets an option:
   #GRID-ASK cores "How many cores?" 4 1-64
   #GRID-ASK MODEL "Which model?" small small,large
 
-'gridnode explain job.sh' shows the resulting options and the line that set each one.
+'gridnode quote job.sh' shows the resulting options and the line that set each one.
 `
 
 const expressions = `Expressions over site attributes
 
-'submit --require' and 'offers --where' take a Boolean expression, and 'submit --rank' takes an
+'submit --require' and 'sites --where' take a Boolean expression, and 'submit --rank' takes an
 integer expression. Expressions are written in CEL (Common Expression Language):
 
   cores_total >= 64 && speed_permille > 1000
@@ -80,7 +80,7 @@ schedulers, the administrator can configure them.
 const exitCodesPage = `Exit codes
 
     0  success
-    1  the request was rejected or failed; for 'verify' and 'audit', verification failed
+    1  the request was rejected or failed; for 'audit', verification failed
     2  invalid usage; nothing was changed
     3  the daemon is not running or does not respond
   130  interrupted by Ctrl-C; a job being waited for keeps running
@@ -95,7 +95,7 @@ With --json, an error is one line on stderr: {"error":{"code":"...","message":".
 const json = `JSON output
 
 With --json, a command prints one JSON document; 'submit --wait' and 'logs' print one per line.
-'metrics' rejects --json because it prints only the Prometheus text format. Amounts are strings
+'admin metrics' rejects --json because it prints only the Prometheus text format. Amounts are strings
 in microcredits, timestamps are milliseconds since the Unix epoch, and sizes are in bytes.
 
   submit           {"job":"7ff273a03337","already":false}
@@ -108,13 +108,13 @@ in microcredits, timestamps are milliseconds since the Unix epoch, and sizes are
   fetch            {"job":...,"directory":...,"files":...,"sizeBytes":...}; with --list, a
                    list of result files
   cancel           the details of the job, or a list for several jobs
-  offers, peers    a list with one object per site
-  ledger           a summary; entries: a list of entries; export: the result of the export;
+  sites [peers]    a list with one object per site
+  billing ledger   a summary; entries: a list of entries; export: the result of the export;
                    credit: {"sid":...}
-  verify, audit    verdict, logs, pairs, openHolds, findings, unusable, notes
-  balance          {"site":...,"balances":[...],"total":...}; with --netting, the debt cycles
-  invoice          the invoice and its period
-  reputation       a list with one score per observer
+  audit [verify]   verdict, logs, pairs, openHolds, findings, unusable, notes
+  billing balance  {"site":...,"balances":[...],"total":...}; with --netting, the debt cycles
+  billing invoice  the invoice and its period
+  sites reputation  a list with one score per observer
   version          {"version":...,"node_js":...,"node":...}; "node" describes the daemon
 
 An error is one line on stderr: {"error":{"code":"...","message":"..."}}. The client's own error
@@ -187,15 +187,15 @@ By default, prices rise with the load, from the [tariff] prices up to load_facto
 prices. To apply your own pricing policy, write a bidder program in any language:
 
 #!/usr/bin/env python3
-# Lowers the price at night and while the cluster is idle, and raises it with the load.
+# Lowers the price at night, and raises it with the load.
 import json, sys, time
 
-friends = {"b.example": 0.5}                                  # half the price
+friends = {"b.example": 0.5}  # half the price
 
 for line in sys.stdin:
     call = json.loads(line)
     used = 1 - call["cores_free"] / call["cores_total"]
-    factor = 0.8 + used                                       # 0.8 when idle, 1.8 when full
+    factor = 0.8 + used  # 0.8 when idle, 1.8 when full
     if not 7 <= time.localtime().tm_hour < 20:
         factor *= 0.75
     factor *= friends.get(call["home"], 1)
@@ -221,10 +221,11 @@ The daemon starts the program once, under the daemon's account. For each call fo
 site is able to serve, it writes a one-line request and reads a one-line response. To test your
 program, send it a request such as this one, on a single line:
 
-  {"id":7,"kind":"call","home":"a.example","tasks":16,"cores":1,"memory_mib":1024,"gpus":0,
-   "walltime_s":3600,"slots":3,"row":"default","core_hour":"1000000","factor":1.25,
-   "cores_free":3,"cores_total":4,"waiting":0,"owes":"107499","may_owe":"100000000",
-   "reputation":830,"answer_ms":500}
+  {"id":7,"kind":"call","home":"a.example","tasks":16,"cores":1,
+   "memory_mib":1024,"gpus":0,"walltime_s":3600,"slots":3,"row":"default",
+   "core_hour":"1000000","factor":1.25,"cores_free":3,"cores_total":4,
+   "waiting":0,"owes":"107499","may_owe":"100000000","reputation":830,
+   "answer_ms":500}
 
 Cores, memory and walltime are per task. 'slots' is the number of tasks that could start
 immediately, and 'waiting' is the number of tasks pending at this site. A request for a rental

@@ -124,7 +124,7 @@ help('has a page for each command and topic, within 80 columns', async (ctx) => 
     assert.match(overview.out, `  ${name} `)
     const page = await run(ctx, ['help', name])
     assert.equal([name, page.code], [name, 0])
-    assert.equal([name, page.out.split('\n').filter((line) => line.length > 100)], [name, []])
+    assert.equal([name, page.out.split('\n').filter((line) => line.length > 80)], [name, []])
   }
 })
 

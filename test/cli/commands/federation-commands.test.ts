@@ -159,6 +159,7 @@ const ledger = suite('gridnode billing ledger')
 const summary: LedgerSummary = {
   site: 'a.example',
   federation: 'ab'.repeat(32),
+  federationName: 'campus',
   entries: 1_234,
   rootHash: 'cd'.repeat(32),
   pairs: [
@@ -192,7 +193,7 @@ ledger('shows balances', async (ctx) => {
     err: '',
     out: `\
 ledger of a.example: 1234 entries
-  federation ${'ab'.repeat(32)}
+  federation campus
   root hash  ${'cd'.repeat(32)}
 
 WITH       BALANCE  WE RESERVE  THEY RESERVE  WE CLAIM  THEY CLAIM
