@@ -1,6 +1,8 @@
 // Defines the requirement of a script that runs Apptainer or Singularity itself. It is an ordinary
 // term on the site's software, so released homes evaluate it and `alter --require` can remove it.
 
+import { withTerm } from './gpu-model.ts'
+
 export const containerPrograms = ['apptainer', 'singularity'] as const
 
 const term = /"((?:apptainer|singularity)\w*)" in software/
@@ -8,7 +10,7 @@ const term = /"((?:apptainer|singularity)\w*)" in software/
 /** Appends the term for `software`, a name as in `software["NAME"]`. */
 export function withContainerProgram(requirement: string | undefined, software: string): string {
   const own = `"${software}" in software`
-  return requirement ? `(${requirement}) && ${own}` : own
+  return withTerm(requirement, own)
 }
 
 /** Returns the container program that the requirement names and the site lacks, if any. */

@@ -16,6 +16,15 @@ export function withGpuModel(requirement: string | undefined, model: string): st
   return requirement === undefined ? own : `(${requirement}) && ${own}`
 }
 
+/** Adds a term to `requirement`, before its GPU model term if it has one. */
+export function withTerm(requirement: string | undefined, term: string): string {
+  if (!requirement) return term
+  const model = requiredGpuModel(requirement)
+  if (model === undefined) return `(${requirement}) && ${term}`
+  const rest = requirement.slice(0, requirement.lastIndexOf('gpu_model == '))
+  return withGpuModel(rest + term, model)
+}
+
 /** Returns the model in the last term, or undefined if the requirement has no such term. */
 export function requiredGpuModel(requirement: string): string | undefined {
   const [, model] = /(?:^|\) && )gpu_model == "([A-Za-z0-9_. -]{1,64})"$/.exec(requirement) ?? []

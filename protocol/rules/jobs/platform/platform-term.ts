@@ -2,7 +2,7 @@
 // `"platform: libc=2.28 module=gcc/9" != ""`. As an expression the term is always true, so released
 // homes and hosts accept the job. A home of this version extracts the term and checks it.
 
-import { requiredGpuModel, withGpuModel } from '../gpu-model.ts'
+import { withTerm } from '../gpu-model.ts'
 import { selectorOf, selectorWord, type NodeSelector } from './node-selectors.ts'
 
 /** The fields of `JobOptions` from which the term is created. */
@@ -93,7 +93,7 @@ export function withPlatform(
   const shell = words('loaded', platform.shellModules)
   while (first.length + shell.length > 0) {
     const term = `"platform: ${[...first, ...shell].join(' ')}" != ""`
-    const text = requirement ? `(${requirement}) && ${term}` : term
+    const text = withTerm(requirement, term)
     if (text.length <= lengthMax) return text
     if (shell.shift() === undefined) first.pop()
   }
@@ -134,12 +134,5 @@ export function withoutPlatform(requirement: string): string {
 export function keepingPlatform(altered: string, signed: string): string {
   const platform = altered === '' ? undefined : platformOf(signed)
   if (!platform) return altered
-  // The GPU model must remain the last term.
-  const model = requiredGpuModel(altered)
-  const rest =
-    model === undefined
-      ? altered
-      : altered.slice(1, Math.max(1, altered.lastIndexOf(') && gpu_model')))
-  const kept = withPlatform(rest, platform)
-  return model === undefined ? (kept ?? altered) : withGpuModel(kept, model)
+  return withPlatform(altered, platform) ?? altered
 }

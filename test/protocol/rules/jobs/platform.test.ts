@@ -1,5 +1,6 @@
 // Tests the platform term of a requirement, module lists, and the reasons that exclude a site.
 
+import { withContainerProgram } from '../../../../protocol/rules/jobs/container-program.ts'
 import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { requiredCpuFeatures } from '../../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { distributionOf } from '../../../../protocol/rules/jobs/platform/distribution.ts'
@@ -136,4 +137,15 @@ t('[PLATFORM-2] os-release maps to a distribution name, and Rocky Linux maps to 
     'ID=arch',
   ]
   assert.equal(releases.map(distributionOf), ['rhel-8', 'debian-12', 'ubuntu-22.04', 'arch'])
+})
+
+t('a GPU model in --require remains the last term when other terms are added', () => {
+  const site = { gpu_models: 'v100,a100', arch: 'a', software_apptainer: '1' }
+  for (const rest of ['', '(arch == "a" || false) && ', 'arch.contains("a") && ']) {
+    const stated = withContainerProgram(`${rest}gpu_model == "a100"`, 'apptainer')
+    const text = withPlatform(stated, { ...none, programs: ['python3'] })!
+    assert.equal([requiredGpuModel(text), withoutPlatform(text)], ['a100', stated])
+    const compiled = compileRequirement(text)
+    assert.equal(compiled.ok && compiled.value(site), { ok: true, value: true })
+  }
 })
