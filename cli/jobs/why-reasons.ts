@@ -3,11 +3,12 @@
 import type { ExclusionReason } from '../../protocol/machine/model/home-records.ts'
 import type { IneligibleReason } from '../../protocol/rules/market/announce.ts'
 import type { BidRefusalReason } from '../../protocol/rules/market/bid.ts'
+import { reasonName } from '../../protocol/rules/market/standard-names.ts'
 
 type Reason = IneligibleReason | BidRefusalReason | ExclusionReason | 'withdrew'
 
 const reasons: Readonly<Record<Reason, string>> = {
-  placement: 'excluded by --place, --sites or move, or has no scheduler',
+  placement: 'excluded by --sites or job move, or has no scheduler',
   requirements: 'the site does not satisfy the --require expression',
   cores: "the task exceeds the site's core limit",
   memory: "the task exceeds the site's memory limit",
@@ -29,7 +30,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   not_shortlisted: 'enough better candidates were invited to bid',
   gave_back: 'the site returned tasks of this job; others are preferred',
   frozen: 'the site is proven to have misbehaved (gridnode audit evidence)',
-  too_late: 'according to the bid, --deadline or --start-by is missed',
+  too_late: 'according to the bid, the job would start or finish too late',
   too_dear: 'the bid exceeds --max-price',
   slow_transfer: 'other sites finish before this one has the inputs',
   too_many_sites: 'the job already uses as many sites as --max-sites allows',
@@ -38,7 +39,7 @@ const reasons: Readonly<Record<Reason, string>> = {
 
 export function reasonsHelp(): string {
   const rows = Object.entries(reasons).map(
-    ([name, description]) => `  ${name.padEnd(19)}${description}\n`,
+    ([name, description]) => `  ${reasonName(name).padEnd(17)}${description}\n`,
   )
   return `Why a site does not run a job\n
 'gridnode why JOB' shows one of these for each site that did not bid or win:\n

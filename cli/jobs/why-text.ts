@@ -2,6 +2,7 @@
 
 import type { WhyRow } from '../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
+import { reasonName } from '../../protocol/rules/market/standard-names.ts'
 import { credits } from '../base/output.ts'
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
@@ -36,7 +37,7 @@ function inSeconds(seconds: number): string {
 }
 
 export function reasonText(row: WhyRow): string {
-  const code = row.reason === undefined ? '' : ` (${row.reason})`
+  const code = row.reason === undefined ? '' : ` (${reasonName(row.reason)})`
   return `${code}${row.detail === undefined ? '' : `: ${row.detail}`}`
 }
 

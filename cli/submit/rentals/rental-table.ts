@@ -5,6 +5,7 @@ import type { QuotedSite, RentalPlan, RentalQuoteResponse } from '../../../proto
 import { formatDuration, plural } from '../../../protocol/base/units.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { reasonPhrase } from '../../../protocol/rules/market/standard-names.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, type CommandFailure } from '../../base/failure.ts'
 import { inLocalTime, printable, styleFor, table } from '../../base/output.ts'
@@ -124,7 +125,7 @@ function reasonOf(search: Search, row: QuotedSite): string {
   const { verdict, reason, detail = '', slots = 0, limit, nextEpochMs } = row
   const next = nextEpochMs && exactClockText(nextEpochMs, search.quote.madeEpochMs)
   const more = next ? `; ${verdict === 'bid' ? 'more' : 'try'} from ${next}` : ''
-  if (reason !== undefined) return `${reason}: ${detail}${more}`
+  if (reason !== undefined) return `${reasonPhrase(reason)}: ${detail}${more}`
   if (verdict !== 'bid') return verdictText(row)
   const count = wanted(search, row)
   if (slots < count) return `busy: ${limit ?? `${slots} of ${count} machines are free`}${more}`

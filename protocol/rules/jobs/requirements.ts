@@ -14,7 +14,14 @@ import { serialize } from '@marcbachmann/cel-js/serialize'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { nearest } from '../../base/nearest.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { attributeName } from '../market/standard-names.ts'
 import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
+import {
+  glueSynonym,
+  renamed,
+  synonymValues,
+  type AttributeKind,
+} from './platform/attribute-synonyms.ts'
 import { compareVersions } from './platform/version-order.ts'
 
 /** A string, a number, a list of strings, or a map. */
@@ -24,18 +31,6 @@ export type Attribute =
   | readonly string[]
   | Readonly<Record<string, number | string>>
 export type Attributes = Readonly<Record<string, Attribute>>
-
-interface AttributeKind {
-  /** `texts` is a map of strings, as in software["gcc"]; `integers` is a map of numbers. */
-  readonly kind: 'integer' | 'text' | 'texts' | 'integers' | 'list'
-  readonly help: string
-  /** For a GLUE 2 name, the attribute that it is an alias of. */
-  readonly synonymOf?: string
-}
-
-function glueSynonym(kind: AttributeKind['kind'], synonymOf: string): AttributeKind {
-  return { kind, help: `GLUE 2 alias of ${synonymOf}`, synonymOf }
-}
 
 /** Every name that an expression may use, with its unit. */
 export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
@@ -77,11 +72,11 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   gpus_total: { kind: 'integer', help: 'total GPUs' },
   gpus_free: { kind: 'integer', help: 'free GPUs at the time of the offer' },
   nodes_total: { kind: 'integer', help: 'total nodes' },
-  licences: { kind: 'integers', help: 'license counts: licences["matlab"] >= 2' },
+  ...renamed('licences', 'integers', 'license counts: licenses["matlab"] >= 2'),
   queues: { kind: 'list', help: 'queue names: "long" in queues' },
-  abilities: { kind: 'list', help: 'capabilities: "gpus" in abilities' },
+  ...renamed('abilities', 'list', 'supported features: "gpus" in capabilities'),
   sandbox: { kind: 'text', help: 'task sandbox: bubblewrap, pod, none' },
-  memory_kept_by: { kind: 'text', help: 'limiter: cgroups, sampling, scheduler, none' },
+  ...renamed('memory_kept_by', 'text', 'cgroups, sampling, scheduler or none'),
   processes_per_task_max: { kind: 'integer', help: 'maximum processes and threads per task' },
   open_files_max: { kind: 'integer', help: 'maximum open files per process' },
   file_mib_max: { kind: 'integer', help: 'maximum file size, in MiB' },
@@ -103,21 +98,10 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   network_info: glueSynonym('text', 'interconnect'),
 }
 
-/** Aliases from the GLUE 2 information model (GFD.147). */
-const synonyms: readonly (readonly [glue: string, own: string])[] = Object.entries(
+/** Aliases from the GLUE 2 information model (GFD.147), and renamed attributes. */
+const synonyms: readonly (readonly [synonym: string, own: string])[] = Object.entries(
   requirementAttributes,
 ).flatMap(([name, { synonymOf }]) => (synonymOf === undefined ? [] : [[name, synonymOf] as const]))
-
-/** Maps GLUE 2 values to the corresponding gridnode values. */
-const glueValues: Readonly<Record<string, ReadonlyMap<unknown, string>>> = {
-  platform: new Map([['amd64', 'x86_64']]),
-  product_name: new Map([
-    ['condor', 'htcondor'],
-    ['fork', 'embedded'],
-    ['openpbs', 'pbs'],
-    ['sungridengine', 'grid-engine'],
-  ]),
-}
 
 /** The attribute `software_gcc` of an offer is `software["gcc"]` in an expression. */
 const textsPrefixes = Object.entries(requirementAttributes)
@@ -330,8 +314,8 @@ function withOwnValues({ op, args }: Tree): unknown {
   if (op !== '==' && op !== '!=' && op !== 'in') return args
   const operands = args as readonly Tree[]
   const names = operands.flatMap((one) => (one.op === 'id' ? [one.args as string] : []))
-  const name = names.find((one) => Object.hasOwn(glueValues, one))
-  const values = name === undefined ? undefined : glueValues[name]
+  const name = names.find((one) => Object.hasOwn(synonymValues, one))
+  const values = name === undefined ? undefined : synonymValues[name]
   if (!values) return args
   const own = (one: Tree): Tree => {
     if (one.op === 'list') return { ...one, args: (one.args as readonly Tree[]).map(own) }
@@ -370,7 +354,7 @@ function contextOf(attributes: Attributes): Record<string, unknown> {
   }
   const { datasets = {} } = attributes
   if (typeof datasets === 'object') context['datasets'] = new Map(Object.entries(datasets))
-  for (const [glue, own] of synonyms) if (own in context) context[glue] = context[own]
+  for (const [synonym, own] of synonyms) if (own in context) context[synonym] = context[own]
   return context
 }
 
@@ -485,7 +469,7 @@ function describeError(error: unknown, text: string): { position: number; detail
   if (Object.hasOwn(requirementAttributes, name)) {
     return { position, detail: `the site does not publish ${name}` }
   }
-  const near = nearest(name, Object.keys(requirementAttributes))
+  const near = nearest(name, Object.keys(requirementAttributes).map(attributeName))
   return {
     position,
     detail: `unknown name '${name}'${near === undefined ? '' : `; did you mean ${near}?`}`,

@@ -2,6 +2,7 @@
 
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { QuotedSite } from '../../../../protocol/api/quotes.ts'
+import { reasonPhrase } from '../../../../protocol/rules/market/standard-names.ts'
 import { age, capitalized, clockText, hundredths, plural, sentence } from '../shared/format.ts'
 
 const verdicts: Readonly<Record<string, string>> = {
@@ -15,7 +16,7 @@ export function siteReason(row: QuotedSite, wanted: number): string {
   const { verdict, reason, detail, slots = 0, tasksMax = slots, limit, nextEpochMs } = row
   const next = nextEpochMs === undefined ? '' : ` Try from ${clockText(nextEpochMs)}.`
   if (reason !== undefined)
-    return `${capitalized(sentence(detail ?? reason)).replace(/\.$/, '')}.${next}`
+    return `${capitalized(sentence(detail ?? reasonPhrase(reason))).replace(/\.$/, '')}.${next}`
   if (verdict !== 'bid') return verdicts[verdict] ?? 'The site declined.'
   if (slots < wanted) {
     return `${limit === undefined ? `${slots} of ${wanted} machines are free` : sentence(limit)}.${next}`

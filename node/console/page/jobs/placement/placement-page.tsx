@@ -6,6 +6,7 @@ import type { JobDetail, WhyResponse, WhyRow } from '../../../../../protocol/api
 import { noRoundYetText } from '../../../../../protocol/api/scheduling-text.ts'
 import { formatDuration } from '../../../../../protocol/base/units.ts'
 import { toMoveText } from '../../../../../protocol/rules/market/locality/transfer-text.ts'
+import { reasonPhrase } from '../../../../../protocol/rules/market/standard-names.ts'
 import { Money, Table, type Column } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import {
@@ -129,7 +130,7 @@ const reason: Column<WhyRow> = {
 
 function RoundOf({ round }: { round: Round }): Rendered {
   const unnamed = (round.unnamed ?? [])
-    .map((one) => `${plural(one.sites, 'other site')}: ${plain(one.reason)}`)
+    .map((one) => `${plural(one.sites, 'other site')}: ${plain(reasonPhrase(one.reason))}`)
     .join(', ')
   const title = `Round ${round.round}${round.isRevision ? ': search for an earlier start' : ''}`
   const hasBids = round.rows.some(({ verdict }) => verdict === 'bid')
