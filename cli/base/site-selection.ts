@@ -1,7 +1,7 @@
 // Selects the site on which a command acts [GATE-4]. In order of precedence: --dir, GRIDNODE_TOKEN,
 // GRIDNODE_TOKEN_FILE, GRIDNODE_DIR, ~/.gridnode if it is a site, and the most recent login.
 
-import { existsSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
@@ -29,8 +29,16 @@ export interface SelectedSite {
   readonly remote?: RemoteSite
 }
 
-/** Equals `remoteSiteFile`, whose module local commands do not load. */
-const remoteFile = 'door.toml'
+/**
+ * Returns the path of the file that describes a remote site, which may not exist. A regular file
+ * with the released name takes precedence, because released versions update only that file.
+ */
+export function siteFileIn(directory: string): string {
+  // Local commands do not load the module of `releasedSiteFile` and `remoteSiteFile`.
+  const [released, standard] = [join(directory, 'door.toml'), join(directory, 'remote.toml')]
+  if (!existsSync(released)) return standard
+  return existsSync(standard) && lstatSync(released).isSymbolicLink() ? standard : released
+}
 
 export async function selectSite(
   chosen: string | undefined,
@@ -50,9 +58,9 @@ export async function selectSite(
   if ((chosen ?? env['GRIDNODE_DIR']) === undefined && !isSite(directory)) {
     directory = loginDirectories(terminal)[0] ?? directory
   }
-  if (!existsSync(join(directory, remoteFile))) return { directory, terminal, isLocal: true }
+  if (!existsSync(siteFileIn(directory))) return { directory, terminal, isLocal: true }
   const { readRemoteSite, loginKeyPath } = await import('./remote/site-files.ts')
-  const remote = readRemoteSite(join(directory, remoteFile))
+  const remote = readRemoteSite(siteFileIn(directory))
   const { user } = remote
   if (user === undefined) return { directory, terminal, isLocal: hasDaemon(directory), remote }
   const credentials = { user, key: loginKeyPath(directory) }
@@ -83,7 +91,7 @@ export function requireLocal(directory: string, command: string): void {
   if (process.platform !== 'linux') {
     throw failure('local_only', `${command} requires Linux; use 'gridnode login' to reach a site`)
   }
-  if (hasDaemon(directory) || !existsSync(join(directory, remoteFile))) return
+  if (hasDaemon(directory) || !existsSync(siteFileIn(directory))) return
   throw failure(
     'local_only',
     `${command} works only on the machine of the daemon, and ${directory} is a remote site`,
@@ -105,8 +113,8 @@ export function loginDirectories(terminal: Terminal): readonly string[] {
   if (!existsSync(parent)) return []
   return readdirSync(parent)
     .map((name) => join(parent, name))
-    .filter((path) => existsSync(join(path, remoteFile)))
-    .map((path) => ({ path, epochMs: statSync(join(path, remoteFile)).mtimeMs }))
+    .filter((path) => existsSync(siteFileIn(path)))
+    .map((path) => ({ path, epochMs: statSync(siteFileIn(path)).mtimeMs }))
     .toSorted((a, b) => b.epochMs - a.epochMs)
     .map(({ path }) => path)
 }
@@ -116,7 +124,7 @@ function tokensDirectory(terminal: Terminal): string {
 }
 
 function isSite(directory: string): boolean {
-  return hasDaemon(directory) || existsSync(join(directory, remoteFile))
+  return hasDaemon(directory) || existsSync(siteFileIn(directory))
 }
 
 function hasDaemon(directory: string): boolean {

@@ -1,5 +1,5 @@
 // Describes how commands on other machines reach this site: whether the gateway is enabled, and the
-// addresses for door.toml and for tokens [GATE-4].
+// addresses for remote.toml and for tokens [GATE-4].
 
 import { networkInterfaces } from 'node:os'
 import { toHex } from '../../protocol/base/crypto.ts'
@@ -71,7 +71,7 @@ function hostAndPort(multiaddr: string): string {
   return kind === 'ip6' ? `[${host}]:${port}` : `${host}:${port}`
 }
 
-/** Removes duplicates and invalid addresses, and applies the limit of tokens and door.toml. */
+/** Removes duplicates and invalid addresses, and applies the limit of tokens and remote.toml. */
 export function usableAddresses(addresses: readonly string[]): readonly string[] {
   return [...new Set(addresses)]
     .filter((one) => parseRemoteAddress(one))

@@ -1,17 +1,25 @@
-// Writes door.toml, through which commands on other machines find the site [GATE-4].
+// Writes remote.toml, through which commands on other machines find the site [GATE-4].
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { formatRemoteSite, remoteSiteFile } from '../../protocol/rules/jobs/users/remote-site.ts'
+import {
+  formatRemoteSite,
+  releasedSiteFile,
+  remoteSiteFile,
+} from '../../protocol/rules/jobs/users/remote-site.ts'
 import { codeOf } from '../system/failure.ts'
 import { replaceFile } from '../system/files.ts'
 import { hasGeneration } from '../system/generation.ts'
+import { linkReleasedSiteFile } from '../web/site-file-link.ts'
 import { usableAddresses, type GatewayInfo } from './gateway-info.ts'
 
 /** Creates or updates the file, or removes it if the gateway is disabled. */
 export function updateSiteFile(directory: string, gateway: GatewayInfo): void {
   const path = join(directory, remoteSiteFile)
-  if (!gateway.isEnabled) return rmSync(path, { force: true })
+  if (!gateway.isEnabled) {
+    rmSync(join(directory, releasedSiteFile), { force: true })
+    return rmSync(path, { force: true })
+  }
   const address = gateway.address()
   // The announced addresses include the standby's, which the limit must not remove.
   const first = hasGeneration() ? address.addresses : []
@@ -20,10 +28,15 @@ export function updateSiteFile(directory: string, gateway: GatewayInfo): void {
     throw new Error('the site has no address; set network.listen or console.url')
   }
   const text = formatRemoteSite({ ...address, addresses })
+  if (!hasText(path, text)) replaceFile(path, text, 0o644)
+  linkReleasedSiteFile(directory)
+}
+
+function hasText(path: string, text: string): boolean {
   try {
-    if (readFileSync(path, 'utf8') === text) return
+    return readFileSync(path, 'utf8') === text
   } catch (error) {
     if (codeOf(error) !== 'ENOENT') throw error
+    return false
   }
-  replaceFile(path, text, 0o644)
 }

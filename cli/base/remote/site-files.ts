@@ -1,4 +1,4 @@
-// Reads the description of a remote site from door.toml or from a token. No error quotes a token.
+// Reads the description of a remote site from remote.toml or from a token. No error quotes a token.
 
 import { join, resolve } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'

@@ -5,11 +5,11 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Route } from '../../../protocol/api/route-request.ts'
 import { signCaller } from '../../../protocol/rules/jobs/users/caller.ts'
-import { remoteSiteFile, type RemoteSite } from '../../../protocol/rules/jobs/users/remote-site.ts'
+import type { RemoteSite } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import type { Call, Exchange, Transport } from '../exchange.ts'
 import { CommandFailure, failure, hasCode, isUnreachable, unreachable } from '../failure.ts'
 import type { Progress, Reconnection } from '../reconnect.ts'
-import type { SelectedSite } from '../site-selection.ts'
+import { siteFileIn, type SelectedSite } from '../site-selection.ts'
 import { connectSocket } from '../socket-transport.ts'
 import type { Terminal } from '../terminal.ts'
 import { openUser, type User } from '../user-key.ts'
@@ -129,10 +129,10 @@ function poolFinder(remote: RemoteSite, terminal: Terminal, directory: string) {
   }
 }
 
-/** A new leader writes the addresses of its own machine to door.toml. The key stays pinned. */
+/** A new leader writes the addresses of its own machine to remote.toml. The key stays pinned. */
 function currentAddresses(remote: RemoteSite, directory: string): readonly string[] {
   try {
-    const { key, addresses } = readRemoteSite(join(directory, remoteSiteFile))
+    const { key, addresses } = readRemoteSite(siteFileIn(directory))
     return key === remote.key ? addresses : remote.addresses
   } catch {
     // A token has no such file.

@@ -1,12 +1,13 @@
 // `gridnode login` and `gridnode logout`: create and revoke this machine's key for a remote site
 // [LOGIN-1].
 //
-// A login is a directory with the key and door.toml. Until the site has accepted the key, the file
+// A login is a directory with the key and remote.toml. Until the site has accepted the key, the file
 // is named pending.toml, so that a later attempt continues with the same key and the same site key.
 
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
+import { linkReleasedSiteFile } from '../../../node/web/site-file-link.ts'
 import type { KeyInfo } from '../../../protocol/api/tokens.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
@@ -33,7 +34,7 @@ import { day, printable } from '../../base/output.ts'
 import { connectToAny, describeGateway } from '../../base/remote/connection.ts'
 import { loginKeyPath, readRemoteSite } from '../../base/remote/site-files.ts'
 import { runBySsh } from '../../base/remote/ssh.ts'
-import { loginDirectories, loginsDirectory } from '../../base/site-selection.ts'
+import { loginDirectories, loginsDirectory, siteFileIn } from '../../base/site-selection.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { openKey } from '../../base/user-key.ts'
 import { logOut, requestOwnKey, vouchForAdder } from '../../jobs/key-requests.ts'
@@ -80,7 +81,7 @@ async function runLogin(context: Context): Promise<number> {
   if (args.value('dir') !== undefined) throw usageFailure('login does not take --dir')
   const remote = await findSite(addressesOf(args.words), terminal)
   const directory = join(loginsDirectory(terminal), remote.site)
-  const [complete, pending] = [join(directory, remoteSiteFile), join(directory, pendingFile)]
+  const [complete, pending] = [siteFileIn(directory), join(directory, pendingFile)]
   const known = [complete, pending].find((path) => existsSync(path))
   if (known !== undefined && readRemoteSite(known).key !== remote.key) {
     throw failure(
@@ -104,7 +105,8 @@ async function runLogin(context: Context): Promise<number> {
     await vouchForAdder(contextAt(context, directory, { ...remote, user }), accepted)
   }
   writeFileSync(pending, formatRemoteSite({ ...remote, user }), { mode: 0o600, flush: true })
-  renameSync(pending, complete)
+  renameSync(pending, join(directory, remoteSiteFile))
+  linkReleasedSiteFile(directory)
   const until = untilEpochMs === undefined ? '' : ` until ${day(untilEpochMs)}`
   await printResult(
     context,
@@ -217,7 +219,7 @@ async function warnOfPrecedence(terminal: Terminal, directory: string): Promise<
 async function runLogout(context: Context): Promise<number> {
   const { terminal, args } = context
   const directory = loginToEnd(context)
-  const file = [remoteSiteFile, pendingFile].map((name) => join(directory, name)).find(existsSync)
+  const file = [siteFileIn(directory), join(directory, pendingFile)].find(existsSync)
   const site = basename(directory)
   let isRevoked = true
   try {

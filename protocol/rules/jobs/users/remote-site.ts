@@ -1,11 +1,13 @@
-// Formats and parses door.toml, the file that describes a remote site [GATE-4]. The format
+// Formats and parses remote.toml, the file that describes a remote site [GATE-4]. The format
 // is the subset of TOML in which every value is a string or a list of strings, so that commands
 // need no TOML library. Unknown keys are ignored.
 
 import { parseSiteName } from '../../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 
-export const remoteSiteFile = 'door.toml'
+export const remoteSiteFile = 'remote.toml'
+/** The name under which versions up to 0.3.0 read and write the file. */
+export const releasedSiteFile = 'door.toml'
 export const remoteSiteBytesMax = 16 * 1024
 export const remoteAddressesMax = 16
 
