@@ -15,7 +15,7 @@ import { usageFailure } from '../base/failure.ts'
 export const init: Command = {
   usage: ['[options] --found FEDERATION SITE', '[options] SITE'],
   about:
-    'Creates the data directory of a site, with private keys and a commented configuration ' +
+    'Creates the data directory of a site, with private keys and a short configuration ' +
     'file. With --found, it also creates the ledger of a new federation; otherwise, use ' +
     "'gridnode join' to join an existing one. The batch scheduler and environment modules are " +
     'detected and configured automatically. A directory that is not empty is never modified. ' +
@@ -88,7 +88,8 @@ async function runInit(context: Context): Promise<number> {
   if (created.federation !== undefined) {
     next.push(`${context.suggest('invite')}   to create a token for another site`)
   }
-  const founded = created.federation === undefined ? '' : `\nfederation ${created.federation}`
+  const name = args.value('found')
+  const founded = name === undefined ? '' : `\nfederation ${name} founded`
   const lines = [
     `site ${created.site} created in ${created.directory}${founded}`,
     `configuration: ${created.configPath}`,

@@ -1,6 +1,6 @@
 // Compares two versions of a config key by key, and determines which changes a reload can apply.
 
-import { parseTree } from './toml.ts'
+import { parseTree, withStandardNames } from './toml.ts'
 
 /** Sections and individual keys that a reload applies. All others require a restart. */
 const liveSections = new Set([
@@ -18,8 +18,8 @@ const liveSections = new Set([
   'queues',
   'queue',
   'notify',
-  'people',
-  'person',
+  'users',
+  'user',
   'project',
   'billing',
   'data',
@@ -48,7 +48,7 @@ export interface ConfigChanges {
   readonly restart: readonly string[]
 }
 
-/** Lists the changed keys. Both configs must be valid. */
+/** Lists the changed keys by their standard names. Both configs must be valid. */
 export function configChanges(before: string, after: string): ConfigChanges {
   const [old, now] = [valuesOf(before), valuesOf(after)]
   const keys = [...new Set([...old.keys(), ...now.keys()])].toSorted()
@@ -61,7 +61,7 @@ export function configChanges(before: string, after: string): ConfigChanges {
 
 function valuesOf(text: string): Map<string, string> {
   const values = new Map<string, string>()
-  for (const [section, table] of Object.entries(parseTree(text))) {
+  for (const [section, table] of Object.entries(withStandardNames(parseTree(text)).tree)) {
     for (const [key, value] of Object.entries(table as object)) {
       values.set(
         `${section}.${key}`,

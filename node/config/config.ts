@@ -1,5 +1,5 @@
 // Reads and validates a site's config, `gridnode.toml` in its data directory. schema.ts defines the
-// keys, and text.ts generates the commented file that init writes.
+// keys, and text.ts generates the file that init writes.
 //
 // Invariants: a parsed config is complete and within its limits. Up to 20 errors are reported
 // together, each with the file, line, key, and the expected and actual value. No key is silently
@@ -10,6 +10,7 @@ import { availableParallelism, totalmem } from 'node:os'
 import { dirname } from 'node:path'
 import { TomlError } from 'smol-toml'
 import * as v from 'valibot'
+import { releasedPath, standardPath } from '../../protocol/api/config-aliases.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
@@ -39,7 +40,7 @@ import { buildScheduler, schedulerKeys, type SchedulerConfig } from './scheduler
 import { schemaFor, sections, type ConfigRead } from './schema.ts'
 import { buildSignOn, signOnIssues, type SignOnConfig } from './sign-on.ts'
 import { tomlLines } from './toml-lines.ts'
-import { openedBefore, parseTree } from './toml.ts'
+import { openedBefore, parseTree, withStandardNames } from './toml.ts'
 import { buildUsers, projectIssues } from './users.ts'
 
 export const configFileName = 'gridnode.toml'
@@ -216,13 +217,21 @@ export function readText(path: string): string {
 
 /** Parses and validates a config. This function is pure: the caller supplies `machine`. */
 export function parseConfig(text: string, file: string, machine: Machine): Config {
-  const tree = parseToml(text, file)
+  const { tree, duplicates, asWritten } = withStandardNames(parseToml(text, file))
   const lines = tomlLines(text)
   const kind = isTable(tree['scheduler']) ? tree['scheduler']['kind'] : undefined
   const schema = schemaFor(kind, machine)
-  const issues: ConfigIssue[] = []
+  const issueAt = (path: readonly string[], message: string): ConfigIssue => ({
+    line: lines.lineOf(path),
+    key: path.join('.'),
+    message,
+  })
+  const issues = duplicates.map(([first, second]) => {
+    const other = `${first.join('.')} on line ${lines.lineOf(first)}`
+    return issueAt(second, `same as ${other}; use only the name ${standardPath(first).at(-1)}`)
+  })
   const addIssue = (path: readonly string[], message: string): void => {
-    issues.push({ line: lines.lineOf(path), key: path.join('.'), message })
+    issues.push(issueAt(asWritten(path), message))
   }
   for (const [path, message] of unknownKeys(tree, kind, machine)) {
     addIssue(path, message)
@@ -287,7 +296,9 @@ function* unknownKeys(tree: Record<string, unknown>, kind: unknown, machine: Mac
     for (const key of Object.keys(value)) {
       if (known.includes(key)) continue
       const others = schedulerKinds.filter((one) => schedulerKeys(one, machine).includes(key))
-      const elsewhere = names.find((one) => one !== section && keysOf(one)?.includes(key))
+      const elsewhere = names.find(
+        (one) => one !== section && keysOf(one)?.includes(standardPath([one, key])[1]!),
+      )
       if (section === 'scheduler' && others.length > 0) {
         const validKinds = others.map((one) => JSON.stringify(one)).join(', ')
         const own = schedulerKinds.find((one) => one === kind) ?? 'embedded'
@@ -383,7 +394,7 @@ function build(read: ConfigRead): Config {
       arbiter: market.arbiter,
       shortlistSites: market.shortlist,
       queueAheadPermille: market.queue_ahead,
-      bidderFails: market.bidder === '' ? undefined : market.bidder_fails,
+      bidderFails: market.bidder === '' ? undefined : market.bidder_fallback,
       roundRetryMsMin,
       roundRetryMsMax,
     },
@@ -401,10 +412,10 @@ function build(read: ConfigRead): Config {
       usageRecords: read.ledger.usage_records,
     },
     notify: {
-      run: read.notify.run,
+      run: read.notify.program,
       mail: read.notify.mail,
       mailDomains: read.notify.mail_domains,
-      site: read.notify.site,
+      site: read.notify.admin_addresses,
       from: read.notify.from,
       backupAgeSecondsMax: read.notify.backup_age,
     },
@@ -413,7 +424,10 @@ function build(read: ConfigRead): Config {
       tokenFile: read.metrics.token_file,
       peersMax: read.metrics.peers,
     },
-    attributes: new Map(read.attributes),
+    // Offers keep the released names.
+    attributes: new Map(
+      read.attributes.map(([name, value]) => [releasedPath(['attributes', name])[1]!, value]),
+    ),
     accounts: accountsConfig(read.accounts),
     operators: new Map(read.operators.map(([name, key]) => [key, name])),
     queues: buildQueues(read),
@@ -425,7 +439,7 @@ function build(read: ConfigRead): Config {
     },
     data: buildData(read),
     platform: read.platform,
-    failover: { afterSeconds: read.failover.after },
+    failover: { afterSeconds: read.failover.timeout },
     limits: {
       jobsOpenMax: read.limits.jobs_open,
       defaultBudgetMax: read.limits.default_budget,

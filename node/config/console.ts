@@ -57,19 +57,19 @@ export const consoleSchema = v.object({
     fields.listenAddress(),
     'off',
   ),
-  stay: key(
+  session_lifetime: key(
     'Lifetime of a browser session over https. Sessions over http and administrator sessions ' +
       'last at most 12 hours.',
     fields.seconds({ min: 600, max: 366 * daySeconds }),
     '30d',
   ),
-  others: key(
+  job_visibility: key(
     'Visibility of other users\' jobs, in the console and on a shared socket. "summary": name, ' +
       'state, resources and cost. "all": also scripts, logs and results. "none": nothing.',
     fields.word('summary', 'none', 'all'),
     'summary',
   ),
-  frames: key(
+  frame_ancestors: key(
     'Origins that may embed the console in a frame, such as ["https://portal.uni.example"].',
     origins,
     [],
@@ -79,11 +79,15 @@ export const consoleSchema = v.object({
 type ConsoleRead = v.InferOutput<typeof consoleSchema>
 
 /** @param apiMode the file mode of node.sock */
-export function buildConsole(
-  { stay, socket_mode: socketMode, ...read }: ConsoleRead,
-  apiMode: number,
-): ConsoleConfig {
-  return { ...read, socketMode: socketMode ?? apiMode, staySeconds: stay }
+export function buildConsole(read: ConsoleRead, apiMode: number): ConsoleConfig {
+  return {
+    socketMode: read.socket_mode ?? apiMode,
+    url: read.url,
+    listen: read.listen,
+    staySeconds: read.session_lifetime,
+    others: read.job_visibility,
+    frames: read.frame_ancestors,
+  }
 }
 
 export function* consoleIssues({

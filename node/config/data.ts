@@ -117,7 +117,7 @@ export const datasetSchema = v.strictObject({
 
 export const dataSections = {
   data: v.object({
-    from: key(
+    allow: key(
       'Origins that this site contacts to download inputs and images and to upload outputs. ' +
         '"public" is HTTPS on port 443 at public addresses. Any other entry is one exact origin, ' +
         'such as "http://store.example:9000". The list is advertised to other sites. ' +
@@ -125,7 +125,7 @@ export const dataSections = {
       fields.lines('origins', parseOrigin),
       [],
     ),
-    never: key(
+    deny: key(
       'Networks that "public" excludes, such as "192.0.2.0/24". List the local networks that ' +
         'have public addresses.',
       fields.lines('networks', parseNetwork),
@@ -133,18 +133,18 @@ export const dataSections = {
     ),
     proxy: key(
       'Outgoing HTTP proxy for these transfers. The URL may contain a user and a password, and ' +
-        'is never logged or advertised. The keys from and never still apply.',
+        'is never logged or advertised. The keys allow and deny still apply.',
       proxyField,
       '',
     ),
     no_proxy: key(
-      'Exact origins of from that are reached directly, such as a store in the local network.',
+      'Exact origins in allow that are reached directly, such as a store in the local network.',
       fields.lines('origins', parseOrigin),
       [],
     ),
     proxy_resolves: key(
       'Whether a host name that this machine cannot resolve is passed to the proxy. Its address ' +
-        'then cannot be checked against "public" and never, so enable this only if the proxy ' +
+        'then cannot be checked against "public" and deny, so enable this only if the proxy ' +
         'itself denies access to internal networks.',
       fields.flag(),
       false,
@@ -196,8 +196,8 @@ type DataRead = {
 
 export function buildData({ data, dataset }: DataRead): DataConfig {
   return {
-    from: [...new Set(data.from)],
-    never: data.never,
+    from: [...new Set(data.allow)],
+    never: data.deny,
     proxy: data.proxy === '' ? undefined : data.proxy,
     noProxy: data.no_proxy,
     proxyResolves: data.proxy_resolves,
@@ -223,19 +223,19 @@ export function dataRulesOf({ from, datasets }: DataConfig): DataRules {
 export function* dataIssues(read: DataRead): fields.Issues {
   const rules = dataRulesOf(buildData(read))
   if (rules.from.length > originsMax) {
-    yield [['data', 'from'], `expected at most ${originsMax} origins, got ${rules.from.length}`]
+    yield [['data', 'allow'], `expected at most ${originsMax} origins, got ${rules.from.length}`]
   }
   const { no_proxy: noProxy, proxy, proxy_resolves: proxyResolves } = read.data
   const unlisted = noProxy.find((one) => one === publicOrigins || !rules.from.includes(one))
   if (unlisted !== undefined) {
-    yield [['data', 'no_proxy'], `expected exact origins of data.from, got "${unlisted}"`]
+    yield [['data', 'no_proxy'], `expected exact origins of data.allow, got "${unlisted}"`]
   }
   if (proxyResolves && proxy === '') yield [['data', 'proxy_resolves'], 'requires data.proxy']
   const largest = offeredData(rules, { cacheBytesMax: 2 ** 50, images: 'gpu', missingDatasets: [] })
   const size = Buffer.byteLength(encode(unshape(largest)))
   if (size <= offeredDataBytesMax) return
   yield [
-    read.dataset.length > 0 ? ['dataset'] : ['data', 'from'],
+    read.dataset.length > 0 ? ['dataset'] : ['data', 'allow'],
     `the origins and data sets take ${formatBytes(size)} in an offer, but the limit is ` +
       `${formatBytes(offeredDataBytesMax)}; use fewer or shorter names`,
   ]

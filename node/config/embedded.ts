@@ -39,16 +39,17 @@ export function embeddedKeys(machine: Machine) {
     ),
     sandbox_view: key(
       'Files that a sandboxed task can read. "system": /usr, /etc, /opt, common software ' +
-        'directories such as /apps and /cvmfs, and sandbox_show. "all": also all other file ' +
+        'directories such as /apps and /cvmfs, and sandbox_paths. "all": also all other file ' +
         "systems, including any copy of the site's keys stored there. 'gridnode init' sets it to " +
         '"system".',
       fields.word('system', 'all'),
       'all',
     ),
-    sandbox_show: key(
+    sandbox_paths: key(
       'Additional directories that sandboxed tasks may read, such as software installed in /home.',
       fields.absolutePaths(),
       [],
+      { example: '["/home/software"]' },
     ),
     sandbox_network: key('Whether sandboxed tasks have network access.', fields.flag(), true),
     processes_max: key(

@@ -11,7 +11,7 @@ export interface FailoverConfig {
 }
 
 export const failoverSchema = v.object({
-  after: key(
+  timeout: key(
     'Time for which the leader may be silent before a standby takes over. With a time, the data ' +
       "directory must be on a shared file system, and 'gridnode start' on a second machine " +
       'runs a standby.',

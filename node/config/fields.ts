@@ -1,7 +1,6 @@
 // The value types of the config, as schemas that convert TOML values (with integers as bigint) to
 // what the daemon uses. Errors state the expected and the actual value. Amounts and sizes require a
-// unit. `key` attaches a description, which appears in the reference and in the file that init
-// writes.
+// unit. `key` attaches a description, which appears in the reference.
 
 import { isIPv4, isIPv6 } from 'node:net'
 import * as v from 'valibot'
@@ -25,7 +24,7 @@ export type Field<T> = v.GenericSchema<unknown, T>
 /** Errors that the schema of a single key cannot detect. */
 export type Issues = Iterable<readonly [path: readonly string[], message: string]>
 
-/** Documentation of a key, for the reference and the file that init writes. */
+/** Documentation of a key, for the reference. */
 export interface KeyNotes {
   readonly means: string
   /** The accepted values; only the range, if the type has one. */
@@ -36,9 +35,11 @@ export interface KeyNotes {
   readonly otherwise?: string
   /** Example in TOML for a key without a default. For a table it is an entire line. */
   readonly example?: string
+  /** Set if few sites need the key, so that only `help config --all` describes it. */
+  readonly advanced?: true
 }
 
-type MoreNotes = Pick<KeyNotes, 'otherwise' | 'example'>
+type MoreNotes = Pick<KeyNotes, 'otherwise' | 'example' | 'advanced'>
 
 /** Defines a required key, or a section whose keys the administrator chooses. */
 export function requiredKey<T>(
@@ -63,7 +64,7 @@ export function key<T>(
 export function optionalKey<T>(
   description: string,
   value: Field<T>,
-  notes: Required<MoreNotes>,
+  notes: Required<Omit<MoreNotes, 'advanced'>>,
 ): Field<T | undefined> {
   return v.optional(requiredKey(description, value, notes)) as Field<T | undefined>
 }
@@ -242,11 +243,11 @@ export function socketMode(): Field<number> {
 const absolutePathPattern = /^\/[^\u0000]{0,4000}$/
 
 export function absolutePath(): Field<string> {
-  return text('an absolute path such as "/etc/slurm/slurm.conf"', absolutePathPattern)
+  return text('an absolute path', absolutePathPattern)
 }
 
 export function absolutePaths(): Field<readonly string[]> {
-  return words('absolute paths such as ["/opt/software"]', absolutePathPattern)
+  return words('absolute paths', absolutePathPattern)
 }
 
 export interface ListenAddress {

@@ -28,7 +28,7 @@ export function exposureOf(
       : {
           text: "tasks can read any copy of this site's keys that the daemon's account can read",
           todo:
-            'set scheduler.sandbox_view = "system" and list software in scheduler.sandbox_show, ' +
+            'set scheduler.sandbox_view = "system" and list software in scheduler.sandbox_paths, ' +
             'or accept the risk with accounts.shared = true',
         }
   }
@@ -52,7 +52,7 @@ export function whyFailoverUnsafe(config: Config, isSandboxed: boolean): string 
   const isEmbedded = config.scheduler.kind === 'embedded'
   if (isEmbedded && isSandboxed) return undefined
   return (
-    "failover.after: tasks would run under the daemon's account without a sandbox, and could " +
+    "failover.timeout: tasks would run under the daemon's account without a sandbox, and could " +
     "read this site's keys on the shared file system. " +
     `${isEmbedded ? 'Install or fix bubblewrap' : 'Set up job accounts in accounts.map'}, or ` +
     'accept the risk with accounts.shared = true'

@@ -45,7 +45,7 @@ export const kubernetesKeys = {
     'Directory at which the daemon sees the root of that volume. Pods can read data sets only ' +
       'if they are below it.',
     fields.absolutePath(),
-    { otherwise: 'staging.jobs', example: '"/srv/gridnode"' },
+    { otherwise: 'staging.jobs', example: '"/mnt/gridnode"' },
   ),
   labels: key(
     'Labels of every Job, for example to select a queue of Kueue.',

@@ -22,11 +22,12 @@ const addresses = fields.lines('mail addresses', (text) =>
 )
 
 export const notifySchema = v.object({
-  run: key(
+  program: key(
     'Program to run for each notification, which it receives as one line of JSON on standard ' +
       'input. The timeout is 30 seconds. If it exits with a non-zero status, delivery is retried.',
     program(),
     '',
+    { example: '"/usr/local/libexec/gridnode-notify"' },
   ),
   mail: key(
     'Program used to send mail, such as "/usr/sbin/sendmail". It is called with -i and the ' +
@@ -48,7 +49,7 @@ export const notifySchema = v.object({
     domains,
     [],
   ),
-  site: key(
+  admin_addresses: key(
     "Addresses to notify of problems found by 'gridnode health', once a problem has lasted 5 " +
       'minutes and again when it is resolved.',
     addresses,

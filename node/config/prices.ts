@@ -32,7 +32,7 @@ const asTariff = { otherwise: 'as in [tariff]' }
 const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
 
 export const priceSchema = v.strictObject({
-  for: optionalKey(
+  job_type: optionalKey(
     'Restricts this price to rentals ("rentals"), or to jobs submitted with --interruptible, ' +
       'whose tasks this site may then interrupt ("interruptible"). Such sections take precedence ' +
       'over all others.',
@@ -40,7 +40,7 @@ export const priceSchema = v.strictObject({
     { otherwise: 'all jobs', example: '"interruptible"' },
   ),
   notice: optionalKey(
-    'With for = "interruptible": time between SIGTERM and SIGKILL when a task is interrupted.',
+    'With job_type = "interruptible": time between SIGTERM and SIGKILL when a task is interrupted.',
     fields.seconds({ min: 10, max: 3_600 }),
     { otherwise: '2m', example: '"2m"' },
   ),
@@ -205,8 +205,8 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
   const { gpus, memory_min: memory, cores_min: cores, walltime_max: walltime } = read
   return {
     name,
-    ...(read.for !== undefined && { for: read.for }),
-    ...(read.for === 'interruptible' && { notice_s: read.notice ?? noticeSecondsDefault }),
+    ...(read.job_type !== undefined && { for: read.job_type }),
+    ...(read.job_type === 'interruptible' && { notice_s: read.notice ?? noticeSecondsDefault }),
     ...(read.hours.length > 0 && { hours: read.hours.map(({ text }) => text) }),
     ...(read.whole_walltime && { whole_walltime: {} }),
     ...(read.homes.length > 0 && { homes: read.homes }),
@@ -235,14 +235,14 @@ export function* priceIssues(read: PricesRead): fields.Issues {
     if (row.whole_walltime && row.hours.length === 0) {
       yield [['price', name, 'whole_walltime'], 'this key requires hours in the same section']
     }
-    if (row.notice !== undefined && row.for !== 'interruptible') {
+    if (row.notice !== undefined && row.job_type !== 'interruptible') {
       yield [
         ['price', name, 'notice'],
-        'this key requires for = "interruptible" in the same section',
+        'this key requires job_type = "interruptible" in the same section',
       ]
     }
-    if (row.for === 'interruptible' && !allowsInterruptible) {
-      yield [['price', name, 'for'], `a ${title} site cannot run interruptible tasks`]
+    if (row.job_type === 'interruptible' && !allowsInterruptible) {
+      yield [['price', name, 'job_type'], `a ${title} site cannot run interruptible tasks`]
     }
     if (row.queue !== undefined && !hasQueues) {
       yield [['price', name, 'queue'], `${title} has no queues`]

@@ -45,7 +45,7 @@ export const timeZoneKey = key(
 
 /** Not a key of `[queues]`, so that this section can be appended to the file that `init` writes. */
 export const fairShareKey = key(
-  "Whether users and projects with less usage go first; see queues.fair_points. 'gridnode init' " +
+  "Whether users and projects with less usage go first; see queues.fair_share_weight. 'gridnode init' " +
     'turns it on.',
   fields.flag(),
   false,
@@ -107,12 +107,12 @@ export const queuesSections = {
       fields.text('a queue name', namePattern),
       'normal',
     ),
-    age_points: key(
+    age_weight: key(
       'Priority points that a job gains per hour of waiting, for at most one week.',
       fields.integer({ min: 0, max: 1_000_000 }),
       10,
     ),
-    fair_points: optionalKey(
+    fair_share_weight: optionalKey(
       'Fair-share weight: priority points deducted from a user who accounts for all recent and ' +
         'current usage. Other users and projects lose points in proportion to their share.',
       fields.integer({ min: 0, max: 1_000_000 }),
@@ -121,18 +121,18 @@ export const queuesSections = {
         example: String(fairPointsDefault),
       },
     ),
-    fair_half_life: key(
+    fair_share_half_life: key(
       'Half-life of past usage in the fair-share calculation.',
       fields.seconds({ min: 60, max: yearSeconds }),
       '7d',
     ),
-    urgent: key(
+    urgent_threshold: key(
       'Priority threshold for urgent jobs. While a job is pending whose queue and owner points ' +
         'reach this value, no other job is placed. 0 disables this.',
       fields.integer({ min: 0, max: 2_000_000 }),
       0,
     ),
-    urgent_for: key(
+    urgent_timeout: key(
       'Maximum time for which an urgent job that makes no progress blocks other jobs.',
       fields.seconds({ min: 1, max: yearSeconds }),
       '10m',
@@ -142,10 +142,10 @@ export const queuesSections = {
       fields.textAs('an offset such as "+01:00" (use site.time_zone for a zone name)', parseOffset),
       { otherwise: 'as in site.time_zone', example: '"+00:00"' },
     ),
-    owners: key(
+    user_priority: key(
       'Priority points of individual users.',
       fields.tableOf(
-        'owners',
+        'users',
         {
           expected: 'a user name',
           ok: (one) => /^[A-Za-z0-9._-]{1,64}$/.test(one),
@@ -180,7 +180,7 @@ interface QueuesRead extends ZoneRead {
 
 /** Returns undefined without queues and fair share, in which case all jobs have equal priority. */
 export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | undefined {
-  const fairPoints = queues.fair_points ?? (site.fair_share ? fairPointsDefault : 0)
+  const fairPoints = queues.fair_share_weight ?? (site.fair_share ? fairPointsDefault : 0)
   if (queue.length === 0 && fairPoints === 0) return undefined
   return {
     byDefault: queues.default,
@@ -198,12 +198,12 @@ export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | u
       hours: read.hours.flatMap(({ spans }) => spans),
       ...(read.urgent_after !== undefined && { urgentAfterSeconds: read.urgent_after }),
     })),
-    owners: new Map(queues.owners as readonly (readonly [string, number])[]),
-    agePoints: queues.age_points,
+    owners: new Map(queues.user_priority as readonly (readonly [string, number])[]),
+    agePoints: queues.age_weight,
     fairPoints,
-    fairHalfLifeSeconds: queues.fair_half_life,
-    urgent: queues.urgent,
-    urgentSeconds: queues.urgent_for,
+    fairHalfLifeSeconds: queues.fair_share_half_life,
+    urgent: queues.urgent_threshold,
+    urgentSeconds: queues.urgent_timeout,
     ...buildZone({ site, queues }),
   }
 }

@@ -2,6 +2,7 @@
 // schemas that parse the config. `gridnode help config` prints it.
 
 import * as v from 'valibot'
+import { keyAliases, releasedPath, valueAliases } from '../../protocol/api/config-aliases.ts'
 import {
   schedulerKinds,
   traitsOf,
@@ -35,14 +36,11 @@ const named: Readonly<Record<string, v.GenericSchema>> = {
   price: priceSchema,
   dataset: datasetSchema,
   queue: queueSchema,
-  person: userSchema,
+  user: userSchema,
   project: projectSchema,
 }
 
-/**
- * Returns all keys in the order of the file that init writes. The keys of a named table are in a
- * section such as `queue.NAME`.
- */
+/** Returns all keys. The keys of a named table are in a section such as `queue.NAME`. */
 export function configKeys(machine: Machine = anyMachine): readonly ConfigKey[] {
   const keys = new Map<string, ConfigKey>()
   const kindsOf = new Map<string, SchedulerKind[]>()
@@ -94,19 +92,64 @@ export function reloadText(keys: readonly ConfigKey[]): string {
   return `Changes to ${names} take effect on 'gridnode admin reload', others after a restart.`
 }
 
-/** Formats all keys by section for a terminal. */
-export function configHelp(): string {
-  const parts = ['Keys of gridnode.toml', configFormat]
-  for (const [section, keys] of Map.groupBy(configKeys(), (key) => key.section)) {
+/** Formats the keys by section for a terminal. `isFull` adds the advanced keys and the aliases. */
+export function configHelp(isFull = false): string {
+  const keys = configKeys()
+  const common = sectionTexts(keys.filter(({ advanced }) => !advanced))
+  const rest = isFull
+    ? [
+        'Advanced keys\n',
+        wrapped(aboutAdvanced, ''),
+        ...sectionTexts(keys.filter(({ advanced }) => advanced)),
+        'Aliases\n',
+        wrapped(aboutAliases, ''),
+        aliasRows()
+          .map(([alias, name]) => `  ${alias.padEnd(29)} ${name}\n`)
+          .join(''),
+      ]
+    : ["'gridnode help config --all' adds advanced keys, such as contract terms.\n"]
+  return ['Keys of gridnode.toml\n', wrapped(configFormat, ''), ...common, ...rest].join('\n')
+}
+
+function sectionTexts(all: readonly ConfigKey[]): string[] {
+  return [...Map.groupBy(all, (key) => key.section)].map(([section, keys]) => {
     const lines = keys.map((key) => {
-      const facts = [kindsText(key), key.takes, defaultText(key)].filter((fact) => fact !== '')
-      const text = [key.means, `(${facts.join('; ')})`].map((part) => wrapped(part, '      ', 96))
+      const facts = [kindsText(key), valuesText(key), defaultText(key)].filter((one) => one !== '')
+      const text = [key.means, `(${facts.join('; ')})`].map((part) => wrapped(part, '      '))
       return `  ${key.name === '' ? 'NAME' : key.name}\n${text.join('')}`
     })
-    parts.push(`[${section}]\n${wrapped(reloadText(keys), '', 96)}\n${lines.join('')}`)
-  }
-  return parts.join('\n\n').replaceAll('\n\n\n', '\n\n')
+    return `[${section}]\n${wrapped(reloadText(keys), '')}\n${lines.join('')}`
+  })
 }
+
+/** Describes the valid values, with an example unless the text has one or lists them all. */
+export function valuesText({ section, name, means, takes, example, table }: ConfigKey): string {
+  if (example === undefined) return takes
+  if (table) return `${takes}, such as ${example}${name === '' ? '' : ` in [${section}.${name}]`}`
+  const isEvident = /^-?\d|^true|"/.test(takes) || means.includes(example)
+  return isEvident ? takes : `${takes}, such as ${example}`
+}
+
+/** Returns each released name with its standard name, sorted by the former. */
+export function aliasRows(): (readonly [alias: string, standard: string])[] {
+  const released = (path: string): string => releasedPath(path.split('.')).join('.')
+  const keys = keyAliases.map(([table, alias, name]): [string, string] => {
+    if (table !== '') return [released(`${table}.${name}`), `${table}.${name}`]
+    const rest = name in named ? '.NAME' : ''
+    return [`[${alias}${rest}]`, `[${name}${rest}]`]
+  })
+  const values = valueAliases.map(
+    ([key, alias, name]) => [`${released(key)} = "${alias}"`, `${key} = "${name}"`] as const,
+  )
+  return [...keys, ...values].toSorted(([a], [b]) => (a < b ? -1 : 1))
+}
+
+export const aboutAdvanced =
+  'Contract terms and the tuning of auctions. The defaults suit most federations.'
+
+export const aboutAliases =
+  'These former names remain valid. Using both names of one key or section is an error. ' +
+  "'gridnode admin reload --json' reports keys under their former names."
 
 export const configFormat =
   'Durations ("90s", "1h30m", "200ms"), sizes ("4GiB") and amounts ("12.5 cr") require a unit.'
@@ -120,8 +163,10 @@ export function defaultText({ otherwise, byDefault, table }: ConfigKey): string 
       : `default ${otherwise ?? byDefault}`
 }
 
-/** Wraps text to at most `columns`, prefixing each line with `margin`. */
-export function wrapped(text: string, margin: string, columns: number): string {
+const columns = 80
+
+/** Wraps text for a terminal, prefixing each line with `margin`. */
+function wrapped(text: string, margin: string): string {
   const lines: string[] = []
   let line = ''
   for (const word of text.split(' ')) {

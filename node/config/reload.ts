@@ -2,6 +2,7 @@
 // reported and changes nothing. Otherwise reloadable keys are applied, and keys that require a
 // restart are listed.
 
+import { releasedKey } from '../../protocol/api/config-aliases.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -53,7 +54,11 @@ export function openReload(parts: Reloading, text: string): Reload {
       loop.configure(now)
       apply(config, restart, now)
       const { bidder } = config
-      return ok({ live, restart, ...(bidder !== '' && { programs: [bidder] }) })
+      return ok({
+        live: released(live),
+        restart: released(restart),
+        ...(bidder !== '' && { programs: [bidder] }),
+      })
     } catch (error) {
       return refuse({ detail: messageOf(error) })
     }
@@ -64,4 +69,9 @@ export function openReload(parts: Reloading, text: string): Reload {
     else logger.error('invalid config; the previous config remains in effect', { ...done.refusal })
     return done
   }
+}
+
+/** Programs read the response, so it keeps the released names. */
+function released(keys: readonly string[]): string[] {
+  return keys.map(releasedKey).toSorted()
 }

@@ -69,10 +69,11 @@ export const gatewayKeys = {
     false,
   ),
   shared: key(
-    'Directory that all login nodes share with this machine. The daemon maintains door.toml and ' +
+    'Directory that all login nodes share with this machine. The daemon maintains remote.toml and ' +
       'people/ in it, and users set GRIDNODE_DIR to it. Requires api.remote.',
     fields.text('an absolute path', /^(\/[^\u0000]{1,4000})?$/),
     '',
+    { example: '"/shared/gridnode-login"' },
   ),
 }
 

@@ -18,12 +18,12 @@ export const rentalsSection = v.object({
     fields.integer({ min: 0, max: 10_000_000 }),
     0,
   ),
-  soonest: key(
+  lead_time_min: key(
     'Minimum time between the booking of a rental and its start.',
     fields.seconds({ min: 1, max: aheadSecondsMax }),
     '10m',
   ),
-  ahead: key(
+  lead_time_max: key(
     'Maximum time between the booking of a rental and its start.',
     fields.seconds({ min: 1, max: aheadSecondsMax }),
     '14d',
@@ -54,8 +54,8 @@ export function buildRentals({ rentals }: RentalsRead): RentalRules | undefined 
   if (rentals.cores === 0) return undefined
   return {
     cores: rentals.cores,
-    soonestSeconds: rentals.soonest,
-    aheadSeconds: rentals.ahead,
+    soonestSeconds: rentals.lead_time_min,
+    aheadSeconds: rentals.lead_time_max,
     bookedCoreHoursMax: rentals.booked_max,
   }
 }
@@ -66,19 +66,22 @@ export function* rentalIssues({
   price,
   scheduler: { kind = 'embedded' },
 }: RentalsRead & PricesRead): fields.Issues {
-  if (rentals.soonest >= rentals.ahead) {
-    const [soonest, ahead] = [rentals.soonest, rentals.ahead].map(formatDuration)
-    yield [['rentals', 'ahead'], `expected more than rentals.soonest (${soonest}), got ${ahead}`]
+  if (rentals.lead_time_min >= rentals.lead_time_max) {
+    const [soonest, ahead] = [rentals.lead_time_min, rentals.lead_time_max].map(formatDuration)
+    yield [
+      ['rentals', 'lead_time_max'],
+      `expected more than the minimum lead time (${soonest}), got ${ahead}`,
+    ]
   }
   if (rentals.cores === 0) return
   const { title, rentals: support } = traitsOf(kind)
-  const hasQueue = price.some(([, row]) => row.for === 'rentals' && row.queue !== undefined)
+  const hasQueue = price.some(([, row]) => row.job_type === 'rentals' && row.queue !== undefined)
   if (support === 'none') {
     yield [['rentals', 'cores'], `${title} cannot rent out cores`]
   } else if (support === 'queue' && !hasQueue) {
     yield [
       ['rentals', 'cores'],
-      `${title} makes no reservations here; name a queue in a price row with for = "rentals"`,
+      `${title} makes no reservations here; name a queue in a price row with job_type = "rentals"`,
     ]
   }
 }

@@ -173,6 +173,7 @@ const batch = {
       '(--may-submit). The embedded executor does not need it.',
     fields.text('an absolute path', /^(\/[^\u0000\n]{1,4000})?$/),
     '',
+    { example: '"/opt/gridnode/bin/gridnode"' },
   ),
   bubblewrap: key(
     'Whether bubblewrap is installed and usable by jobs on every compute node. Required to run ' +
@@ -227,7 +228,7 @@ const gridEngineSchema = v.object({
     otherwise: 'none',
     example: '"gpu"',
   }),
-  licence_complexes: key('Complexes that track licenses.', complexes, []),
+  license_complexes: key('Complexes that track licenses.', complexes, []),
   per_job_complexes: key(
     "Complexes defined as consumable JOB, which are not multiplied by a task's slot count.",
     complexes,
@@ -239,7 +240,7 @@ const pbsSchema = v.object({
   ...batch,
   queue,
   gpus,
-  licences: licenses,
+  licenses,
   server: optionalKey('Name of the PBS server.', name('a server name'), {
     otherwise: 'the default server',
     example: '"pbs.example"',
@@ -257,7 +258,7 @@ const lsfSchema = v.object({
   conf,
   queue: severalQueues,
   gpus,
-  licences: licenses,
+  licenses,
   memory_per_slot: key(
     'Whether memory is reserved per slot instead of per host.',
     fields.flag(),
@@ -265,7 +266,7 @@ const lsfSchema = v.object({
   ),
 })
 
-const htcondorSchema = v.object({ ...batch, conf, queue, gpus, licences: licenses })
+const htcondorSchema = v.object({ ...batch, conf, queue, gpus, licenses })
 
 const kubernetesSchema = v.object({
   ...shared,
@@ -337,7 +338,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
     bubblewrap: read.bubblewrap ?? false,
   }
   const extraArguments = read.arguments ?? []
-  const counted = { gpus: read.gpus ?? false, licences: read.licences ?? [] }
+  const counted = { gpus: read.gpus ?? false, licences: read.licenses ?? [] }
   switch (kind) {
     case 'federation':
       return buildGatewaySite(read, speedPermille)
@@ -350,7 +351,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         memoryBytes: read.memory!,
         walltimeSecondsMax: read.walltime_max!,
         sandbox: read.sandbox!,
-        sandboxShow: read.sandbox_show!,
+        sandboxShow: read.sandbox_paths!,
         sandboxView: read.sandbox_view!,
         sandboxNetwork: read.sandbox_network!,
         limits: {
@@ -386,7 +387,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
           ...given('parallelEnvironment', read.parallel_environment),
           ...given('memoryComplex', read.memory_complex),
           ...given('gpuComplex', read.gpu_complex),
-          licenceComplexes: read.licence_complexes ?? [],
+          licenceComplexes: read.license_complexes ?? [],
           perJobComplexes: read.per_job_complexes ?? [],
         },
       }

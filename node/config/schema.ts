@@ -1,5 +1,5 @@
 // Defines all config keys: one schema per section, with the description, default and limits of each
-// key. The parser, the file that init writes and the reference are generated from it.
+// key. The parser and the reference are generated from it.
 //
 // config.ts converts the parsed values for the daemon. changes.ts lists the keys that `gridnode
 // reload` applies. docs/CONTRIBUTING.md explains how to add a key.
@@ -161,11 +161,13 @@ export const sections = {
         'window.',
       fields.seconds({ min: 1, max: daySeconds }),
       '30s',
+      { advanced: true },
     ),
     award_within: key(
       'Time allowed for a host to respond to an award before its tasks are placed elsewhere.',
       fields.seconds({ min: 1, max: daySeconds }),
       '30s',
+      { advanced: true },
     ),
     lease: key(
       "Minimum time without contact from a host before the tasks of this site's jobs are placed " +
@@ -178,35 +180,41 @@ export const sections = {
       "Contract term: time allowed for this site to respond to a host's final claim.",
       fields.seconds({ min: 10, max: 365 * daySeconds }),
       '1d',
+      { advanced: true },
     ),
     interim: key(
       "Contract term: interval between a host's interim claims for running tasks.",
       fields.seconds({ min: 1, max: 30 * daySeconds }),
       '15m',
+      { advanced: true },
     ),
     exposure: key(
       "Contract term: fraction of a tranche's cost that may be claimed but not yet accepted " +
         'before the host stops the tranche.',
       fields.permille({ min: 1, max: 1_000 }),
       0.5,
+      { advanced: true },
     ),
     auto_accept: key(
       "Contract term: fraction of a tranche's cost that is accepted automatically if this site " +
         'does not respond within accept_within. 0 disables this.',
       fields.permille({ min: 0, max: 1_000 }),
       0,
+      { advanced: true },
     ),
     arbiter: key(
       'Contract term: site whose ruling resolves a dispute. Without an arbiter, a dispute can ' +
         'be resolved only by agreement of both sites.',
       fields.siteNameOrNone(),
       '',
+      { advanced: true },
     ),
     shortlist: key(
       'Number of sites invited to bid in one auction. For an array with more tasks than these ' +
         'sites have free slots, further sites with free slots are invited, up to 64 per round.',
       fields.integer({ min: 1, max: limits.shortlistSites }),
       8,
+      { advanced: true },
     ),
     queue_ahead: key(
       'Number of array tasks that a bid may include beyond the free cores, as a fraction of ' +
@@ -214,6 +222,7 @@ export const sections = {
         'A single task may always be queued, unless this is 0.',
       fields.permille({ min: 0, max: 100_000 }),
       1,
+      { advanced: true },
     ),
     bidder: key(
       "Absolute path of this site's pricing program. For each call for bids from another site, " +
@@ -221,8 +230,9 @@ export const sections = {
         'prices depend on the load.',
       fields.text('the absolute path of an executable', /^(\/[^\u0000]{1,4000})?$/),
       '',
+      { example: '"/usr/local/libexec/gridnode-bidder"' },
     ),
-    bidder_fails: key(
+    bidder_fallback: key(
       'Action to take when the pricing program does not respond to a call for bids. "refuse": ' +
         'do not bid. "posted": bid the price given by the tariff and the load.',
       fields.word('refuse', 'posted'),
@@ -234,6 +244,7 @@ export const sections = {
         'least half a second per member.',
       fields.milliseconds({ min: 2_000, max: 3_600_000 }),
       '30s',
+      { advanced: true },
     ),
     offer_validity: key(
       "Time for which other sites treat this site's offer as valid. Must be longer than " +
@@ -241,6 +252,7 @@ export const sections = {
         'is four times that interval.',
       fields.seconds({ min: 5, max: daySeconds }),
       '2m',
+      { advanced: true },
     ),
   }),
   credit: v.object({
@@ -303,6 +315,7 @@ export const sections = {
         'is required.',
       fields.text('an absolute path', /^(\/[^\u0000]{1,4000})?$/),
       '',
+      { example: '"/etc/gridnode/metrics.token"' },
     ),
     peers: key(
       'Maximum number of other sites with their own time series, selected by trade volume. The ' +
@@ -438,8 +451,8 @@ export function schemaFor(kind: unknown, machine: Machine) {
     queues: optional(sections.queues),
     queue: optional(sections.queue),
     notify: optional(sections.notify),
-    people: optional(sections.people),
-    person: optional(sections.person),
+    users: optional(sections.users),
+    user: optional(sections.user),
     project: optional(sections.project),
     platform: optional(sections.platform),
     failover: optional(sections.failover),

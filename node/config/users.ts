@@ -1,4 +1,4 @@
-// The allowance sections of the config: `[people]` for all users, `[person.NAME]` and
+// The allowance sections of the config: `[users]` for all users, `[user.NAME]` and
 // `[project.NAME]`.
 
 import * as v from 'valibot'
@@ -19,21 +19,21 @@ import { key, optionalKey, requiredKey } from './fields.ts'
 const memberPattern = /^([A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?|%(?! )[^\p{Cc}:]{1,320}(?<! ))$/u
 
 const allowance = {
-  gets: optionalKey(
+  allocation: optionalKey(
     'Allocation per period, such as "100 cr a month"; the period may also be "a quarter" or "a ' +
-      'year". Jobs that run at this site are free, unless `people.own_work` is set.',
+      'year". Jobs that run at this site are free, unless users.local_price_factor is set.',
     fields.textAs('an amount and a period, such as "100 cr a month"', parseAllowanceAmount),
     { otherwise: 'no limit', example: '"100 cr a month"' },
   ),
-  beyond: key(
+  on_exhaustion: key(
     'Action to take when the allocation is exhausted. "stop": jobs wait for the next period. ' +
-      '"slow": jobs get the lowest priority and may spend up to `over` more. "warn": jobs ' +
+      '"deprioritize": jobs get the lowest priority and may use the overdraft. "warn": jobs ' +
       'continue.',
-    fields.word('stop', 'slow', 'warn'),
+    fields.word('stop', 'deprioritize', 'warn'),
     'stop',
   ),
-  over: optionalKey(
-    'Amount by which the allocation may be exceeded with beyond = "slow".',
+  overdraft: optionalKey(
+    'Amount by which the allocation may be exceeded with on_exhaustion = "deprioritize".',
     fields.credits(microcreditsMax),
     {
       otherwise: 'one tenth of the allocation',
@@ -52,13 +52,13 @@ const ownWork = key(
 
 export const userSchema = v.strictObject(allowance)
 export const projectSchema = v.strictObject({
-  of: optionalKey(
+  authority: optionalKey(
     "Authority that owns the project. It defines the project's members and grants this site " +
       'slices of the allocation.',
     fields.siteName(),
     { otherwise: 'this site', example: '"council.example"' },
   ),
-  people: key(
+  members: key(
     'Users who may charge jobs to the project: user names, local groups as %name, and users of ' +
       'other sites as user@site.',
     fields.lines('users', (text) =>
@@ -69,7 +69,7 @@ export const projectSchema = v.strictObject({
     [],
   ),
   ...allowance,
-  each: optionalKey(
+  per_user_limit: optionalKey(
     'Maximum amount that one user may spend per period.',
     fields.credits(microcreditsMax),
     {
@@ -80,10 +80,10 @@ export const projectSchema = v.strictObject({
 })
 
 export const usersSections = {
-  people: v.object({ ...allowance, own_work: ownWork }),
-  person: requiredKey(
-    'Allocations of individual users, each defined in a [person.NAME] section. They override ' +
-      '[people].',
+  users: v.object({ ...allowance, local_price_factor: ownWork }),
+  user: requiredKey(
+    'Allocations of individual users, each defined in a [user.NAME] section. They override ' +
+      '[users].',
     fields.tableOf(
       'users',
       {
@@ -91,7 +91,7 @@ export const usersSections = {
         ok: (one) => userPattern.test(one),
         max: 10_000,
       },
-      fields.section('person.NAME', userSchema),
+      fields.section('user.NAME', userSchema),
     ),
   ),
   project: requiredKey(
@@ -111,22 +111,22 @@ export const usersSections = {
 
 type AllowanceRead = v.InferOutput<typeof userSchema>
 interface UsersRead {
-  readonly people: AllowanceRead & { readonly own_work: number }
-  readonly person: readonly (readonly [string, AllowanceRead])[]
+  readonly users: AllowanceRead & { readonly local_price_factor: number }
+  readonly user: readonly (readonly [string, AllowanceRead])[]
   readonly project: readonly (readonly [string, v.InferOutput<typeof projectSchema>])[]
 }
 
 /** Returns undefined if no allowance, project or charge for local work is configured. */
-export function buildUsers({ people, person, project }: UsersRead): UsersRules | undefined {
-  const everybody = allowanceOf(people)
-  const { own_work: ownWorkPermille } = people
+export function buildUsers({ users, user, project }: UsersRead): UsersRules | undefined {
+  const everybody = allowanceOf(users)
+  const { local_price_factor: ownWorkPermille } = users
   const isFree = ownWorkPermille === 0
-  if (!everybody && person.length === 0 && project.length === 0 && isFree) return undefined
+  if (!everybody && user.length === 0 && project.length === 0 && isFree) return undefined
   return {
     ...(!isFree && { ownWorkPermille }),
     ...(everybody && { everybody }),
     people: new Map(
-      person.flatMap(([name, read]) => {
+      user.flatMap(([name, read]) => {
         const own = allowanceOf(read)
         return own ? [[name, own] as const] : []
       }),
@@ -134,11 +134,11 @@ export function buildUsers({ people, person, project }: UsersRead): UsersRules |
     projects: new Map(
       project.map(([name, read]): [string, Project] => {
         const own = allowanceOf(read)
-        const { each, of } = read
+        const { per_user_limit: each, authority: of } = read
         return [
           name,
           {
-            people: read.people,
+            people: read.members,
             ...(own && { allowance: own }),
             ...(each !== undefined && { each }),
             ...(of !== undefined && { of }),
@@ -155,25 +155,29 @@ export function buildUsers({ people, person, project }: UsersRead): UsersRules |
  */
 export function* projectIssues({ project }: UsersRead): fields.Issues {
   for (const [name, read] of project) {
-    const { people, beyond, of } = read
-    for (const key of of === undefined ? [] : (['gets', 'each', 'over'] as const)) {
+    const { members, on_exhaustion: action, authority } = read
+    for (const key of authority === undefined
+      ? []
+      : (['allocation', 'per_user_limit', 'overdraft'] as const)) {
       if (read[key] !== undefined)
         yield [['project', name, key], "only the project's authority can set this key"]
     }
-    if (of !== undefined && beyond !== 'stop') {
-      yield [['project', name, 'beyond'], "only the project's authority can set this key"]
+    if (authority !== undefined && action !== 'stop') {
+      yield [['project', name, 'on_exhaustion'], "only the project's authority can set this key"]
     }
-    if (beyond === 'warn' && people.some((one) => /^[^%].*@/.test(one))) {
+    if (action === 'warn' && members.some((one) => /^[^%].*@/.test(one))) {
       yield [
-        ['project', name, 'beyond'],
+        ['project', name, 'on_exhaustion'],
         '"warn" is not allowed for a project with users of other sites',
       ]
     }
   }
 }
 
-function allowanceOf({ gets, beyond, over }: AllowanceRead): Allowance | undefined {
-  return gets && { ...gets, beyond, over: over ?? tenth(gets.gets) }
+function allowanceOf(read: AllowanceRead): Allowance | undefined {
+  const { allocation, on_exhaustion: action, overdraft } = read
+  const beyond = action === 'deprioritize' ? 'slow' : action
+  return allocation && { ...allocation, beyond, over: overdraft ?? tenth(allocation.gets) }
 }
 
 function tenth(amount: Microcredits): Microcredits {

@@ -99,7 +99,7 @@ async function takeoverFigure(ctx: Context, name: string, size: SiteSize): Promi
   console.log(`${name}: ${ours.toFixed(1)} s`)
   standby.child.kill('SIGTERM')
   await once(standby.child, 'exit')
-  return timeFigure(name, 'failover.after', [{ ours, peer: afterSeconds }])
+  return timeFigure(name, 'failover.timeout', [{ ours, peer: afterSeconds }])
 }
 
 /** Adds small chunks, and random records to a table that, like the ledger, is not loaded. */

@@ -194,7 +194,7 @@ t.slow(
 
     const config = join(home().directory, 'gridnode.toml')
     const before = readFileSync(config, 'utf8')
-    writeFileSync(config, before.replace(/^\[operators\]$/m, `[operators]\n${line}`))
+    writeFileSync(config, `${before}\n[operators]\n${line}\n`)
     assert.match(await done(home(), 'reload'), 'operators.eve')
     const owner = await gridnode(site('c'), ['release', job], 'eve')
     assert.equal(owner.code, 1, 'an operator must pass --operator')

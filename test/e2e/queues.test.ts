@@ -11,7 +11,7 @@ import type { ReloadResponse } from '../../protocol/api/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { ended, jobOf, openFederation, untilJob, whyOf, type Federation } from './federation.ts'
 import { newUser, submit } from './jobs.ts'
-import type { Site } from './site.ts'
+import { setKey, type Site } from './site.ts'
 
 const t = suite('queues, config reloads and draining')
 let federation: Federation
@@ -56,8 +56,7 @@ t(
   async (ctx) => {
     const path = configPath(home())
     const before = readFileSync(path, 'utf8')
-    const bare = before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n')
-    writeFileSync(path, bare + queues)
+    writeFileSync(path, before + queues)
     const { live, restart } = await reload(home())
     assert.ok(live.includes('queue.normal') && live.includes('queues.default'), live.join())
     assert.equal(restart, [])
@@ -120,12 +119,8 @@ t(
     const tellsOwners = async (): Promise<boolean> =>
       (await home().client.get<DaemonInfo>('/v1/info')).tellsOwners === true
     assert.equal(await tellsOwners(), false)
-    writeFileSync(
-      path,
-      good
-        .replace(/^#?run = .*$/m, 'run = "/bin/true"')
-        .replace(/^#?core_hour = .*$/m, 'core_hour = "7 cr"'),
-    )
+    setKey(path, 'notify.program', '"/bin/true"')
+    setKey(path, 'tariff.core_hour', '"7 cr"')
     assert.equal((await reload(home())).live, ['notify.run', 'tariff.core_hour'])
     assert.equal(await tellsOwners(), true)
     await eventually(async () => {
@@ -154,7 +149,7 @@ t(
     const before = readFileSync(path, 'utf8')
     writeFileSync(program, bidder, { mode: 0o755 })
     ctx.after(() => writeFileSync(path, before))
-    writeFileSync(path, before.replace(/^#?bidder = .*$/m, `bidder = "${program}"`))
+    setKey(path, 'market.bidder', JSON.stringify(program))
     assert.equal((await reload(site)).programs, [program])
     const there = { sites: ['b.example' as never] }
     const first = await submit(home(), { script: nap, options: there })

@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { endpoints } from '../../node/api/endpoints/table.ts'
 import { decodeAttachment, encodeAttachment } from '../../node/attachments/format.ts'
 import { ConfigProblem, parseConfig } from '../../node/config/config.ts'
-import { configText } from '../../node/config/text.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
 import { readUsageReport, usagePrefix } from '../../node/home/usage-reports.ts'
 import { parseBidderResponse } from '../../node/host/bidder-protocol.ts'
@@ -48,6 +47,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { encode } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
+import { configWithEveryKey } from '../node/config/every-key.ts'
 import type { Random } from '../sim/random.ts'
 import type { Corpus } from './corpus.ts'
 import { mutateBytes, mutateText } from './mutate.ts'
@@ -301,14 +301,12 @@ function escaped(text: string, random: Random): string {
 }
 
 const machine = { cores: 8, memoryBytes: 2 ** 34 }
-const config = configText(
-  {
-    site: 'site-a.example',
-    scheduler: 'embedded',
-    listen: ['/ip4/127.0.0.1/tcp/0'],
-  } as never,
-  machine,
-)
+const config = `${configWithEveryKey(machine)}
+[people]
+[person.eve]
+gets = "9 cr a month"
+beyond = "slow"
+`
 const slurm = (name: string): string =>
   readFileSync(join(import.meta.dirname, '..', 'fixtures', 'slurm', name), 'utf8')
 

@@ -127,13 +127,13 @@ function readSteps(): Step[] {
     })
 }
 
-/** Sets each key in its table, as in an editor. A new table goes before [tariff]. */
+/** Sets each key in its table, as in an editor. */
 function withKeys(config: string, keys: string): string {
   const tables = config.split(/^(?=\[)/m)
   const indexOf = (header: string): number => tables.findIndex((one) => one.startsWith(header))
   for (const table of keys.split(/^(?=\[)/m)) {
     const header = table.slice(0, table.indexOf(']') + 1)
-    if (indexOf(header) < 0) tables.splice(indexOf('[tariff]'), 0, `${header}\n`)
+    if (indexOf(header) < 0) tables.push(`${header}\n`)
     const at = indexOf(header)
     for (const [line, key] of table.matchAll(/^(\w+) = .*\n/gm)) {
       tables[at] = tables[at]!.replace(new RegExp(`^${key} = .*\n`, 'm'), '') + line

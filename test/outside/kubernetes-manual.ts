@@ -70,7 +70,8 @@ t.before(async (ctx) => {
 })
 
 async function setKey(key: string, value: string): Promise<void> {
-  const edit = `sed -i '0,/^#\\?${key} = .*/s||${key} = ${value}|' ${configPath}`
+  const section = { listen: 'network', jobs: 'staging' }[key] ?? 'scheduler'
+  const edit = `sed -i '/^${key} = /d; /^\\[${section}]/a ${key} = ${value}' ${configPath}`
   await site.quietly('gridnode', edit)
 }
 

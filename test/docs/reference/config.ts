@@ -1,19 +1,29 @@
 // Generates docs/reference/config.md from the schemas of gridnode.toml.
 
-import { configFormat, configKeys, defaultText, kindsText, reloadText, type ConfigKey } from '../../../node/config/reference.ts'
+import { aboutAdvanced, aboutAliases, aliasRows, configFormat, configKeys, defaultText, kindsText, reloadText, valuesText, type ConfigKey } from '../../../node/config/reference.ts'
 import { code, page, plain, table } from './markdown.ts'
 
 export function configPage(): string {
-  const sections = [...Map.groupBy(configKeys(), ({ section }) => section)]
+  const keys = configKeys()
   return page([
     '# Configuration',
-    'The keys of `gridnode.toml`, as printed by `gridnode help config`. ' +
+    'The keys of `gridnode.toml`, as printed by `gridnode help config --all`. ' +
       '`npm run docs` generates this page from the source code.',
     plain(configFormat),
-    ...sections.map(([section, keys]) => page([
-      `## \`[${section}]\``, plain(reloadText(keys)), keyTable(keys),
-    ]).trimEnd()),
+    ...sections('##', keys.filter(({ advanced }) => !advanced)),
+    '## Advanced keys',
+    plain(aboutAdvanced),
+    ...sections('###', keys.filter(({ advanced }) => advanced)),
+    '## Aliases',
+    plain(aboutAliases),
+    table(['alias', 'standard name'], aliasRows().map((row) => row.map(code))),
   ])
+}
+
+function sections(level: string, all: readonly ConfigKey[]): string[] {
+  return [...Map.groupBy(all, ({ section }) => section)].map(([section, keys]) => page([
+    `${level} \`[${section}]\``, plain(reloadText(keys)), keyTable(keys),
+  ]).trimEnd())
 }
 
 function keyTable(keys: readonly ConfigKey[]): string {
@@ -23,6 +33,6 @@ function keyTable(keys: readonly ConfigKey[]): string {
     key.name === '' ? 'any name' : code(key.name), ...(isForSome ? [kindsText(key)] : []),
     key.otherwise === undefined && key.byDefault !== undefined && !key.table
       ? code(key.byDefault) : defaultText(key).replace(/^default /, ''),
-    plain(key.takes), plain(key.means),
+    plain(valuesText(key)), plain(key.means),
   ]))
 }

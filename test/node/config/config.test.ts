@@ -5,10 +5,10 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ConfigProblem, parseConfig, readConfig, type Config } from '../../../node/config/config.ts'
 import { configKeys, defaultText, kindsText } from '../../../node/config/reference.ts'
-import { schedulerKeys } from '../../../node/config/scheduler.ts'
 import { configText } from '../../../node/config/text.ts'
 import { schedulerKinds } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { assert, suite } from '../../harness.ts'
+import { configWithEveryKey } from './every-key.ts'
 
 const machine = { cores: 8, memoryBytes: 16 * 2 ** 30 }
 const choices = {
@@ -52,30 +52,15 @@ t('has a default for every key except the name and the addresses', () => {
   assert.equal(config.api.socketMode, 0o600)
 })
 
-t('the file that init writes shows every key with its default value', () => {
+t('the documented defaults are the actual ones', () => {
+  assert.equal(read(configWithEveryKey(machine)), read(smallest))
+})
+
+t('the file that init writes has only the keys that it sets, and names the reference', () => {
   const text = configText(choices, machine)
   const written = read(text)
-  const own = new Set(schedulerKeys('embedded', machine))
-  const others = schedulerKinds
-    .flatMap((kind) => schedulerKeys(kind, machine))
-    .filter((key) => !own.has(key))
-  const examples = ['arch', 'ada', 'file_max', 'gets', 'over', 'cache_max', 'bandwidth']
-  examples.push(
-    'relay_rate',
-    'via',
-    'libc',
-    'distribution',
-    'cpu_features',
-    'programs',
-    'modules_file',
-    'reserved',
-    'exclusive',
-  )
-  const forOthers = new RegExp(`^(${[...others, ...examples].join('|')}) = `)
-  const uncommented = text.replace(/^#(?=("?[a-z_.-]+"?|[a-z_]+) = )/gm, '')
-  const lines = uncommented.split('\n').filter((line) => !forOthers.test(line))
-  const all = lines.filter((line) => !line.startsWith('"site-b.example"')).join('\n')
-  assert.equal(read(all), written)
+  assert.equal(text.match(/ = /g)?.length, 13)
+  assert.match(text, "'gridnode help config'")
   const defaults = read(smallest)
   // New sites get larger limits. A config without these keys keeps the values that it always had.
   const limitsOf = ({ credit, limits, scheduler }: typeof written) => [
@@ -87,15 +72,14 @@ t('the file that init writes shows every key with its default value', () => {
   assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
   assert.equal([written.queues?.fairPoints, defaults.queues], [10_000, undefined])
   const unset = text
-    .replace(/^(default_limit|default_budget|walltime_max|from|fair_share) = .*\n/gm, '')
+    .replace(/^(default_limit|default_budget|walltime_max|allow|fair_share) = .*\n/gm, '')
     .replace('\nshared = false\n', '\n')
     .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)
-  for (const key of ['conf', 'bin', 'partition']) assert.match(text, new RegExp(`^#${key} = `, 'm'))
 })
 
-t('the file that init writes omits no key', () => {
-  const text = configText(choices, machine)
+t('the reference omits no key', () => {
+  const documented = configKeys(machine).map(({ section, name }) => `${section}.${name}`)
   for (const section of [
     'site',
     'network',
@@ -115,7 +99,7 @@ t('the file that init writes omits no key', () => {
     for (const kind of kinds) {
       const known = / expected one of (.*)/.exec(faults(`[${section}]\n${kind}zzzzzzzz = 1\n`))?.[1]
       for (const key of known?.split(', ') ?? assert.fail(`no keys of ${section}`)) {
-        assert.match(text, new RegExp(`^(#?${key} = |\\[${section}\\.${key}\\]$)`, 'm'))
+        assert.ok(documented.includes(`${section}.${key}`), key)
       }
     }
   }
@@ -450,7 +434,7 @@ t('init can set any key', () => {
 })
 
 t('any input yields either a config or a list of errors with line numbers', () => {
-  const template = configText(choices, machine).replace(/^#(?=[a-z])/gm, '')
+  const template = configWithEveryKey(machine)
   const pieces = [
     '[',
     ']',

@@ -102,18 +102,18 @@ t('[rentals] limits are parsed, and rejected if the scheduler cannot reserve cor
   assert.match(fault('[rentals]\nahead = "120d"\n'), /^rentals\.ahead: .* to 90d, got "120d"$/)
   assert.equal(
     fault('[rentals]\nahead = "5m"\n'),
-    'rentals.ahead: expected more than rentals.soonest (10m), got 5m',
+    'rentals.ahead: expected more than the minimum lead time (10m), got 5m',
   )
   assert.equal(
     fault('[price.rent]\nfor = "rent"\n'),
     'price.rent.for: expected "rentals" or "interruptible", got "rent"',
   )
-  assert.match(fault('[price.rent]\nnotice = "1m"\n'), /requires for = "interruptible"/)
+  assert.match(fault('[price.rent]\nnotice = "1m"\n'), /requires job_type = "interruptible"/)
   const on = (kind: string): string => `[scheduler]\nkind = "${kind}"\n[rentals]\ncores = 8\n`
   assert.equal(
     fault(on('lsf')),
     'rentals.cores: LSF makes no reservations here; name a queue in a price row with ' +
-      'for = "rentals"',
+      'job_type = "rentals"',
   )
   assert.equal(read(`${on('lsf')}[price.rent]\nfor = "rentals"\nqueue = "r"\n`).rentals?.cores, 8)
   assert.equal(fault(on('htcondor')), 'rentals.cores: HTCondor cannot rent out cores')

@@ -171,7 +171,7 @@ t(
     const login = { name: 'r', origin, repository: 'a', username: 'u', password: 'p' }
     assert.match(
       await submit([s3, { kind: 'registry', ...login, realm: 'http://127.0.0.1:1/token' }]),
-      /add http:\/\/127.0.0.1:1 to data.from/,
+      /add http:\/\/127.0.0.1:1 to data.allow/,
     )
   },
 )

@@ -1,6 +1,7 @@
 // Formats the text of the site pages: site states, queue summaries, the results of administrative
 // actions, and the equivalent command.
 
+import { standardKey } from '../../../../protocol/api/config-aliases.ts'
 import type {
   DrainPreview,
   PromisesRow,
@@ -83,8 +84,10 @@ export function describeDrain({
 
 export function describeReload({ live, restart }: ReloadResponse): string {
   const parts = [
-    ...(live.length > 0 ? [`Applied: ${live.join(', ')}.`] : []),
-    ...(restart.length > 0 ? [`Takes effect after a restart: ${restart.join(', ')}.`] : []),
+    ...(live.length > 0 ? [`Applied: ${live.map(standardKey).join(', ')}.`] : []),
+    ...(restart.length > 0
+      ? [`Takes effect after a restart: ${restart.map(standardKey).join(', ')}.`]
+      : []),
   ]
   return parts.length === 0 ? 'The configuration is unchanged.' : parts.join(' ')
 }

@@ -1,7 +1,7 @@
 // Gives a site two weeks of activity for the administrator's pages: price and load history, queues,
 // and pending jobs of several users.
 
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { historyName, openHistory } from '../../../../node/views/site/history.ts'
 import { newUser, submit } from '../../../e2e/jobs.ts'
@@ -53,8 +53,6 @@ export async function fillDays(site: Site, names: readonly string[]): Promise<vo
 /** `night` opens in two days, so it stays closed in a test that runs past midnight. */
 function setQueues({ directory }: Site): void {
   const path = join(directory, 'gridnode.toml')
-  const before = readFileSync(path, 'utf8')
-  writeFileSync(path, before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n'))
   const day = weekdays[(new Date().getUTCDay() + 2) % 7]!
   appendFileSync(
     path,
