@@ -1,9 +1,9 @@
 // Describes the reason codes of `gridnode why`, for `gridnode help reasons`.
 
+import { reasonName } from '../../protocol/base/standard-names.ts'
 import type { ExclusionReason } from '../../protocol/machine/model/home-records.ts'
 import type { IneligibleReason } from '../../protocol/rules/market/announce.ts'
 import type { BidRefusalReason } from '../../protocol/rules/market/bid.ts'
-import { reasonName } from '../../protocol/rules/market/standard-names.ts'
 
 type Reason = IneligibleReason | BidRefusalReason | ExclusionReason | 'withdrew'
 

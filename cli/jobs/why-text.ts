@@ -1,8 +1,8 @@
 // Formats a site's response to a call for bids as one line.
 
 import type { WhyRow } from '../../protocol/api/jobs.ts'
+import { reasonName } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
-import { reasonName } from '../../protocol/rules/market/standard-names.ts'
 import { credits } from '../base/output.ts'
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {

@@ -2,10 +2,10 @@
 
 import { localZoneText } from '../../../node/system/local-zone.ts'
 import type { QuotedSite, RentalPlan, RentalQuoteResponse } from '../../../protocol/api/quotes.ts'
+import { reasonPhrase } from '../../../protocol/base/standard-names.ts'
 import { formatDuration, plural } from '../../../protocol/base/units.ts'
 import type { Rental } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { reasonPhrase } from '../../../protocol/rules/market/standard-names.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, type CommandFailure } from '../../base/failure.ts'
 import { inLocalTime, printable, styleFor, table } from '../../base/output.ts'

@@ -14,7 +14,7 @@ import { serialize } from '@marcbachmann/cel-js/serialize'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { nearest } from '../../base/nearest.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { attributeName } from '../market/standard-names.ts'
+import { attributeName } from '../../base/standard-names.ts'
 import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
 import {
   glueSynonym,

@@ -2,7 +2,7 @@
 
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { QuotedSite } from '../../../../protocol/api/quotes.ts'
-import { reasonPhrase } from '../../../../protocol/rules/market/standard-names.ts'
+import { reasonPhrase } from '../../../../protocol/base/standard-names.ts'
 import { age, capitalized, clockText, hundredths, plural, sentence } from '../shared/format.ts'
 
 const verdicts: Readonly<Record<string, string>> = {

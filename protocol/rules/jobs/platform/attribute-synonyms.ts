@@ -1,7 +1,7 @@
 // Defines further names of site attributes in expressions: those of GLUE 2, and the standard names
 // of attributes that sites publish under a released name.
 
-import { attributeName } from '../../market/standard-names.ts'
+import { attributeName } from '../../../base/standard-names.ts'
 
 export interface AttributeKind {
   /** `texts` is a map of strings, as in software["gcc"]; `integers` is a map of numbers. */

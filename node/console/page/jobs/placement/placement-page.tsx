@@ -4,9 +4,9 @@
 import { useState } from 'preact/hooks'
 import type { JobDetail, WhyResponse, WhyRow } from '../../../../../protocol/api/jobs.ts'
 import { noRoundYetText } from '../../../../../protocol/api/scheduling-text.ts'
+import { reasonPhrase } from '../../../../../protocol/base/standard-names.ts'
 import { formatDuration } from '../../../../../protocol/base/units.ts'
 import { toMoveText } from '../../../../../protocol/rules/market/locality/transfer-text.ts'
-import { reasonPhrase } from '../../../../../protocol/rules/market/standard-names.ts'
 import { Money, Table, type Column } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import {

@@ -1,9 +1,9 @@
 // Tests the standard names of reason codes and site attributes.
 
-import { reasonsHelp } from '../../../../cli/jobs/why-reasons.ts'
-import { compileRequirement, valuesNamed } from '../../../../protocol/rules/jobs/requirements.ts'
-import { renamedReasons } from '../../../../protocol/rules/market/standard-names.ts'
-import { assert, suite } from '../../../harness.ts'
+import { reasonsHelp } from '../../../cli/jobs/why-reasons.ts'
+import { renamedReasons } from '../../../protocol/base/standard-names.ts'
+import { compileRequirement, valuesNamed } from '../../../protocol/rules/jobs/requirements.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('standard names')
 
