@@ -54,8 +54,8 @@ integer expression. Expressions are written in CEL (Common Expression Language):
   cores_total >= 64 && speed_permille > 1000
   os == "linux" && arch in ["x86_64", "aarch64"]
   "gcc" in software && software["gcc"] >= "12.2"
-  kernel >= "2.6.32" && licences["matlab"] >= 2
-  sandbox == "bubblewrap" && memory_kept_by == "cgroups"
+  kernel >= "2.6.32" && licenses["matlab"] >= 2
+  sandbox == "bubblewrap" && memory_enforcement == "cgroups"
   price_core_hour <= 50000     (the current price, in microcredits: millionths of a credit)
 
   && || ! == != < <= > >= + - * / % in ?: ( ) [ ]
@@ -215,7 +215,7 @@ restarts it even if only the program has changed:
 
   [market]
   bidder = "/etc/gridnode/bid"
-  bidder_fails = "refuse"          or "posted": the fallback if the program does not respond
+  bidder_fallback = "refuse"       or "posted": the fallback if the program does not respond
 
 The daemon starts the program once, under the daemon's account. For each call for bids that this
 site is able to serve, it writes a one-line request and reads a one-line response. To test your
@@ -251,14 +251,14 @@ export const tablePages: Readonly<
     string,
     {
       readonly summary: string
-      readonly load: () => Promise<string>
+      readonly load: (isFull?: boolean) => Promise<string>
     }
   >
 > = {
   ...jobTopics,
   config: {
     summary: 'configuration keys in gridnode.toml',
-    load: async () => (await import('../node/config/reference.ts')).configHelp(),
+    load: async (isFull) => (await import('../node/config/reference.ts')).configHelp(isFull),
   },
   counters: {
     summary: "the daemon's counters",

@@ -95,7 +95,7 @@ async function pageText(
   if (more.length > 0) throw usageFailure(`expected one command or topic, got '${words.join(' ')}'`)
   if (word === 'advanced') return advancedPage(commands)
   if (word === 'demo') return (await import('./demo.ts')).demoHelp
-  if (Object.hasOwn(tablePages, word)) return fitTopic(await tablePages[word]!.load())
+  if (Object.hasOwn(tablePages, word)) return fitTopic(await tablePages[word]!.load(isFull))
   if (Object.hasOwn(helpPages, word)) return fitTopic(helpPages[word]!.text)
   const near = intendedCommand(commands, word, Object.keys(helpTopics))
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`

@@ -54,7 +54,11 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
   write(
     'gridnode.toml',
     5,
-    textPage('gridnode.toml', tablePages['config']!.summary, await tablePages['config']!.load()),
+    textPage(
+      'gridnode.toml',
+      tablePages['config']!.summary,
+      await tablePages['config']!.load(true),
+    ),
   )
   const { summary, text } = helpPages['expressions']!
   write('gridnode-expressions', 7, textPage('gridnode-expressions', summary, text))

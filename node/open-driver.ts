@@ -34,7 +34,7 @@ export function checkConfigUsable(
     bidder,
     notify: { run, mail },
   } = config
-  const programs = { 'market.bidder': bidder, 'notify.run': run, 'notify.mail': mail }
+  const programs = { 'market.bidder': bidder, 'notify.program': run, 'notify.mail': mail }
   for (const [key, program] of Object.entries(programs)) {
     const why = checkProgram(program, key)
     if (why !== undefined) return why

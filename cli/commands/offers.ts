@@ -4,6 +4,7 @@
 import { formatMultiplier, rentalsText } from '../../protocol/accounting/price-list.ts'
 import type { OfferRow } from '../../protocol/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
+import { attributeName, renamedAttributes } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
@@ -155,7 +156,9 @@ function offerText(context: Context, row: OfferRow): string {
     ...dataFacts(row),
     ['scheduler', row.scheduler],
     ['offer', `number ${row.sequence}, expires in ${formatDuration(row.expiresInSeconds)}`],
-    ...Object.entries(row.attributes).map(([name, value]) => [name, String(value)] as const),
+    ...Object.entries(row.attributes).map(
+      ([name, value]) => [attributeName(name), String(value)] as const,
+    ),
   ]
   for (const reason of row.reasons ?? []) facts.push(['note', reason])
   if (row.frozen) facts.push(['evidence', 'proven misbehavior; excluded from auctions'])
@@ -194,7 +197,9 @@ function mib(count: number): string {
 
 async function listAttributes(context: Context): Promise<number> {
   const { requirementAttributes } = await import('../../protocol/rules/jobs/requirements.ts')
-  const entries = Object.entries(requirementAttributes)
+  const entries = Object.entries(requirementAttributes).filter(
+    ([name]) => !renamedAttributes.has(name),
+  )
   return printResult(context, requirementAttributes, () =>
     itemTable(context, entries, [
       { title: 'NAME', cell: ([name]) => name },

@@ -19,7 +19,7 @@ export const report: Command = {
     'Reports the usage and cost of jobs by month (UTC). A task that ran is counted in the ' +
     'month in which it finished, and a job is counted once, with its first such task. Credits ' +
     'are counted in the month in which they were accepted, so the amounts for a month and site ' +
-    "match 'gridnode billing invoice'. With people.own_work, credits also include charges to users for " +
+    "match 'gridnode billing invoice'. With users.local_price_factor, credits also include charges to users for " +
     'jobs run at the home site.',
   options: {
     period: {

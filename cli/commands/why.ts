@@ -7,6 +7,7 @@ import {
   schedulingFacts,
 } from '../../protocol/api/scheduling-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
+import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
 import { formatDuration, plural } from '../../protocol/base/units.ts'
 import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { numberOption } from '../base/arguments.ts'
@@ -148,7 +149,9 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
 function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][number]): string {
   if (unnamed.length === 0) return ''
   const sites = unnamed.reduce((sum, row) => sum + row.sites, 0)
-  const reasons = unnamed.map((row) => `${printable(row.reason)} (${row.sites})`).join(', ')
+  const reasons = unnamed
+    .map((row) => `${printable(reasonName(row.reason))} (${row.sites})`)
+    .join(', ')
   return listed(`${plural(sites, 'more site')}: ${reasons}`, context.terminal.out.columns())
 }
 
@@ -161,7 +164,7 @@ function startText(seconds: number | undefined): string {
 function excludedText({ terminal }: Context, { site, reason, detail }: WhyRow): string {
   if (reason === undefined || detail === undefined) return ''
   const message = inLocalTime(detail, terminal.nowEpochMs())
-  return listed(`${site}, ${reason.replaceAll('_', ' ')}: ${message}`, terminal.out.columns())
+  return listed(`${site}, ${reasonPhrase(reason)}: ${message}`, terminal.out.columns())
 }
 
 function otherText(row: WhyRow, width: number): string {

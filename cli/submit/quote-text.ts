@@ -1,6 +1,7 @@
 // Formats a quote as a table of plans.
 
 import type { PlanRow, QuotedSite, QuoteResponse } from '../../protocol/api/quotes.ts'
+import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatCredits, formatDuration, plural } from '../../protocol/base/units.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -134,7 +135,7 @@ function excludedLines(
   if (all || (others.length <= sitesNamed && unnamed.length === 0)) {
     return [
       ...others.map((row) => inLocalTime(siteText(row), madeEpochMs)),
-      ...unnamed.map(({ reason, sites: count }) => `${count} more: ${reason}`),
+      ...unnamed.map(({ reason, sites: count }) => `${count} more: ${reasonName(reason)}`),
     ]
   }
   if (others.length + unnamed.length === 0) return []
@@ -147,7 +148,7 @@ function excludedLines(
 function siteText(row: QuotedSite): string {
   const { site, verdict, reason = '', detail = '' } = row
   return verdict === 'bid'
-    ? `${site}, ${reason.replaceAll('_', ' ')}: ${detail}`
+    ? `${site}, ${reasonPhrase(reason)}: ${detail}`
     : `${site} ${verdictText(row)}${reasonText(row)}`
 }
 

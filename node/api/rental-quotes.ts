@@ -32,7 +32,7 @@ const roundsMax = { all: 256, fromFirstPlan: 16 } as const
 /** [RENT-16] For hosts that are still reading their scheduler's calendar. */
 const repeats = { max: 20, pauseMs: 500 } as const
 const searchMsMax = 60_000
-/** The limit of `rentals.ahead`. */
+/** The limit of `rentals.lead_time_max`. */
 const aheadMsMax = 90 * 86_400_000
 /** A quote for "now" must still be in the future when the hosts receive it. */
 const probeMs = 5_000

@@ -54,7 +54,7 @@ export function listsOrigin(origins: readonly string[], url: URL): boolean {
   return origins.some((origin) => URL.parse(origin)?.origin === url.origin)
 }
 
-/** @param excluded networks in CIDR notation or single addresses: `never` and this machine's */
+/** @param excluded networks in CIDR notation or single addresses: `data.deny` and this machine's */
 export function isPublicAddress(address: string, excluded: readonly string[]): boolean {
   const value = parseAddress(address)
   if (value === undefined || !excluded.every(isNetwork)) return false

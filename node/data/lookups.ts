@@ -129,7 +129,7 @@ async function attempt<Value>(
   } catch (error) {
     if (!(error instanceof DataError)) throw error
     if (error.code !== 'forbidden_address') return refuse({ text: error.message })
-    const text = `${error.message}; its administrator can allow the server with data.from`
+    const text = `${error.message}; its administrator can allow the server with data.allow`
     return refuse({ text, isForbidden: true })
   } finally {
     timer.stop()

@@ -290,7 +290,7 @@ async function pullGrant(
     if (code === 'forbidden_address') {
       return denied(
         `${site} does not allow connections to the registry's token service; ask its ` +
-          `administrator to add ${origin} to data.from, or pull the image yourself`,
+          `administrator to add ${origin} to data.allow, or pull the image yourself`,
       )
     }
     return code === 'unavailable'

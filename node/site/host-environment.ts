@@ -128,8 +128,8 @@ export async function survey(
   }
   const roots = scheduler === 'embedded' ? await detectSoftwareRoots(process.env) : []
   if (roots.length > 0) {
-    set['scheduler.sandbox_show'] = JSON.stringify(roots)
-    notes.push(`Tasks can read the software in ${roots.join(', ')} (scheduler.sandbox_show).`)
+    set['scheduler.sandbox_paths'] = JSON.stringify(roots)
+    notes.push(`Tasks can read the software in ${roots.join(', ')} (scheduler.sandbox_paths).`)
   }
   return { scheduler, set, notes }
 }

@@ -25,7 +25,7 @@ const pollMs = 500
 
 /**
  * Returns the viewer for a key whose possession the caller has proved. `others` is the configured
- * `console.others`; a token never sees the jobs of other users.
+ * `console.job_visibility`; a token never sees the jobs of other users.
  */
 export function remoteViewer(
   tables: Tables,

@@ -100,7 +100,7 @@ export interface HealthResponse {
   readonly findings: readonly Finding[]
   /** The checks that passed. Older daemons omit it. */
   readonly holding?: readonly HealthCheck[]
-  /** Present if `failover.after` is set. */
+  /** Present if `failover.timeout` is set. */
   readonly failover?: FailoverStatus
   /** Older daemons omit it. */
   readonly network?: NetworkStatus

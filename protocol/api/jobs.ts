@@ -53,9 +53,9 @@ export interface DaemonInfo {
   readonly acceptsImageUrls?: true
   /** Present if the daemon can book rentals for its users. */
   readonly acceptsRentals?: true
-  /** Present if `failover.after` is set. */
+  /** Present if `failover.timeout` is set. */
   readonly failover?: FailoverStatus
-  /** All users may read all jobs: `console.others` is "all". */
+  /** All users may read all jobs: `console.job_visibility` is "all". */
   readonly showsAllJobs?: true
   /** Why the daemon has stopped issuing statements, and what the operator must do. */
   readonly quarantine?: string

@@ -75,7 +75,7 @@ async function startedSite(ctx: Context): Promise<Started> {
   const listen = ['--listen', '/ip4/127.0.0.1/tcp/0']
   const made = await alice.run('init', '--found', 'trial', ...listen, '--cores', '2', 'a.example')
   assert.equal([made.code, made.err], [0, ''])
-  assert.match(made.out, /^site a\.example created in .*\nfederation [0-9a-f]{64}\n/)
+  assert.match(made.out, /^site a\.example created in .*\nfederation [a-z]{1,20} founded\n/)
   const node = alice.begin('start')
   await eventually(async () => (await alice.run('status')).code === 0, {
     unless: exitOf(node.child),

@@ -32,7 +32,7 @@ end() { as status "$job"; as logs "$job"; tail -n 30 /srv/log; echo o >/proc/sys
 soon() { for _ in $(seq 20); do eval "$1" && return; sleep 3; done; end; }
 install -d -o nobody -g nogroup /srv/gridnode /srv/cache
 as init --found f --cores 1 --memory 512MiB --listen /ip4/127.0.0.1/tcp/7700 a.example >/dev/null
-sed -i 's/^#*sandbox = .*/sandbox = "bubblewrap"/' /srv/gridnode/gridnode.toml
+sed -i '/^sandbox = /d; /^kind = /a sandbox = "bubblewrap"' /srv/gridnode/gridnode.toml
 systemctl start gridnode && as offers >/dev/null && echo 'SEEN it answers when start returns'
 systemctl reload gridnode && echo 'SEEN it reads its config again'
 job=$(as submit --quiet --memory 64MiB -- sh -c \\

@@ -16,7 +16,7 @@ export const start: Command = {
     'shuts down gracefully. Running jobs continue and are recovered at the next start. SIGHUP ' +
     'reloads the configuration. The log is written to standard error, as JSON lines unless ' +
     'that is a terminal. When the site is up, the daemon prints one line to standard output ' +
-    'and notifies systemd (Type=notify). If failover.after is set and another daemon leads ' +
+    'and notifies systemd (Type=notify). If failover.timeout is set and another daemon leads ' +
     'the site, this one waits as its standby and takes over when the leader stops or is silent.',
   options: {
     wait: {

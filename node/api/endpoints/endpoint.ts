@@ -39,7 +39,7 @@ function socketReader({ logins, requests }: Services, { isAdmin, signed }: Socke
   return { user, key, isAdmin: requests.isOperator(key), others }
 }
 
-/** A token never sees the jobs of other users, whatever `console.others` says [TOKEN-2]. */
+/** A token never sees the jobs of other users, whatever `console.job_visibility` says [TOKEN-2]. */
 function remoteReader({ requests }: Services, viewer: Viewer): Reader {
   if (viewer.token) return { ...viewer, isAdmin: false, others: 'none' }
   return { ...viewer, isAdmin: viewer.isAdmin || requests.isOperator(viewer.key) }

@@ -69,7 +69,10 @@ export const signOnEndpoints = [
     ),
     async ({ logins }, { user, role, valid_s, access_s }, caller) => {
       if (role === 'user' && access_s !== undefined) {
-        return refused('malformed', "access_s applies only to auditors; a user's is console.stay")
+        return refused(
+          'malformed',
+          "access_s applies only to auditors; a user's is console.session_lifetime",
+        )
       }
       const access = role === 'auditor' && { accessSeconds: access_s ?? accessSecondsDefault }
       const fields = { user, role, issuedBy: callerName(caller), ...access }

@@ -147,7 +147,7 @@ function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints
 export function addressNotes({ self, mailDomains }: Site, to: string): PreflightNote[] {
   const domains = mailDomains()
   const { rejected } = recipientsOf({ user: '', to }, domains)
-  // A site with only `notify.run` delivers notifications by its own rules.
+  // A site with only `notify.program` delivers notifications by its own rules.
   const isOwnRules = domains.length === 0 && self.notifiesOwners === true
   return rejected.length === 0 || isOwnRules ? [] : [noMail(rejected, mailRuleText(domains))]
 }

@@ -130,7 +130,7 @@ function checkRental(
   if (submission.startsEpochMs === undefined) return undefined
   if (!dialect.defersJobs) return `rentals are not supported on ${dialect.title}`
   if (reservations || !needsReservation(submission)) return undefined
-  return `rentals on ${dialect.title} require a queue in a price row with for = "rentals"`
+  return `rentals on ${dialect.title} require a queue in a price row with job_type = "rentals"`
 }
 
 /** Multi-node tasks, interruptible tasks and the machines of a rental each have their own job. */

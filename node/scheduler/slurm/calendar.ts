@@ -40,7 +40,7 @@ interface SlurmReservation {
 
 export const topologyCommand = ['sinfo', '--all', '-h', '-e', '-o', '%R %c %X %Y']
 const jobFields = 'NodeList:|,NumCPUs:|,EndTime:|,Reservation:|'
-/** The limit of `rentals.ahead`. */
+/** The limit of `rentals.lead_time_max`. */
 const aheadMs = 90 * 86_400_000
 const periodsMax = 100
 

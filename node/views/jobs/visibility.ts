@@ -1,10 +1,11 @@
 // Decides how much of a job a reader may see [NAME-7]. Browsers and the users of a shared socket
-// follow the same rules, which `console.others` selects.
+// follow the same rules, which `console.job_visibility` selects.
 //
 // Invariant: a summary has no free text from a job, its host or its owner's requests, because such
 // text can quote file names and arguments. The job's name is the exception.
 
 import type { JobDetail, JobSummary, TaskRow, WhyResponse } from '../../../protocol/api/jobs.ts'
+import { reasonPhrase } from '../../../protocol/base/standard-names.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
 import type { Viewer } from '../../http/caller.ts'
@@ -68,7 +69,7 @@ function rentalFor(
 }
 
 function publicNote({ wait }: Pick<JobSummary, 'wait'>): string {
-  return wait ? `pending: ${wait.reason.replaceAll('_', ' ')}` : ''
+  return wait ? `pending: ${reasonPhrase(wait.reason)}` : ''
 }
 
 /** Removes the free text. The reason code and the exit code remain. */
@@ -100,9 +101,7 @@ export function publicWhy({ givenBack: _, ...why }: WhyResponse): WhyResponse {
   const rounds = why.rounds.map((round) => ({
     ...round,
     rows: round.rows.map(({ detail, ...row }) =>
-      detail === undefined
-        ? row
-        : { ...row, detail: (row.reason ?? row.verdict).replaceAll('_', ' ') },
+      detail === undefined ? row : { ...row, detail: reasonPhrase(row.reason ?? row.verdict) },
     ),
   }))
   return { ...why, note: publicNote(why), rounds }

@@ -196,7 +196,7 @@ function checkPrice(
   const price = priceForTask(turn, calledTask(call), row)
   if (row !== undefined && price.row.name !== row) {
     const purpose = turn.self.prices?.rows.find(({ name }) => name === row)?.for
-    return `price list row "${row}" ${purpose ? `has for = "${purpose}"` : 'does not exist'}`
+    return `price list row "${row}" ${purpose ? `has job_type = "${purpose}"` : 'does not exist'}`
   }
   const max = price.rates.factor_permille_max
   if (factorPermille <= max) return undefined

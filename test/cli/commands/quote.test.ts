@@ -160,7 +160,7 @@ t('explains why there is no plan, and suggests a fix', async (ctx) => {
   const dear = { ...bid('c.example', 2), reason: 'too_dear', detail: 'asks 2.40 a core-hour' }
   assert.match(
     (await quote(ctx, { ...none, sites: [dear] })).err,
-    '1 site is too expensive\n  c.example, too dear: asks 2.40 a core-hour', // verbatim
+    '1 site is too expensive\n  c.example, too expensive: asks 2.40 a core-hour',
   )
   const few = await quote(ctx, { ...none, sites: [bid('b.example', 3), bid('c.example', 2)] })
   assert.match(

@@ -1,5 +1,6 @@
 // Generates docs/reference/commands.md from the tables behind `gridnode help`.
 
+import { renamedReasons } from '../../../protocol/base/standard-names.ts'
 import type { OptionSpec, OptionTable } from '../../../cli/base/arguments.ts'
 import { aliasRows, listedCommands, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, titleOf, usageLines, withAdvanced, type Command } from '../../../cli/base/command.ts'
 import { commandTable } from '../../../cli/command-table.ts'
@@ -37,6 +38,7 @@ function anchor(name: string): string {
 
 /** Additions to help topics that the help prints elsewhere or only in part. */
 const beside: Readonly<Record<string, string>> = {
+  reasons: table(['reason', 'code in JSON and metrics'], [...renamedReasons].map(([old, name]) => [code(name), code(old)])),
   expressions: table(['name', 'type', 'description'], Object.entries(requirementAttributes)
     .map(([name, { kind, help }]) => [code(name), kind, plain(help)])),
   json: `Error codes of the daemon: ${Object.keys(apiStatus).map(code).join(', ')}.`,

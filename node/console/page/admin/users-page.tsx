@@ -114,9 +114,8 @@ function UserList({ search }: { search: string }): Rendered {
       </Card>
       <LoginLinks ask={ask} />
       <p class="note">
-        Allocations are set in <code>gridnode.toml</code>, in <code>[people]</code> and{' '}
-        <code>[person.NAME]</code>. Then reload the config on <a href={linkTo('site')}>This site</a>
-        .
+        Allocations are set in <code>gridnode.toml</code>, in <code>[users]</code> and{' '}
+        <code>[user.NAME]</code>. Then reload the config on <a href={linkTo('site')}>This site</a>.
       </p>
       <CommandFooter line="gridnode users" />
     </>

@@ -129,7 +129,7 @@ export function FailoverCard({ failover }: { failover: FailoverStatus | undefine
       <Card title="Failover" actions={<Badge>Off</Badge>}>
         <p class="note">
           This site runs on one machine. To add a standby that takes over if it fails, set{' '}
-          <code>failover.after</code>; see “Failover” in the operator’s manual.
+          <code>failover.timeout</code>; see “Failover” in the operator’s manual.
         </p>
       </Card>
     )

@@ -2,6 +2,7 @@
 // the user select one.
 
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
+import { reasonPhrase } from '../../../../protocol/base/standard-names.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, hundredths, sentence } from '../shared/format.ts'
@@ -135,7 +136,7 @@ export function Plans({
       )}
       {excluded.slice(0, 5).map(({ site, detail = '', reason = '' }) => (
         <p class="note" key={site}>
-          {site}: {sentence(detail || reason.replaceAll('_', ' '))}
+          {site}: {sentence(detail || reasonPhrase(reason))}
         </p>
       ))}
     </>

@@ -166,7 +166,7 @@ export function openReservations(
         text: `rentals fail: ${title} does not allow ${user} to create reservations`,
         todo:
           `as an administrator of ${title}, run: ${dialect.grantCommand(user)}; or name a queue ` +
-          'in a price row with for = "rentals". Then run: gridnode admin reload',
+          'in a price row with job_type = "rentals". Then run: gridnode admin reload',
       }
       const words = `the site may not create reservations in ${title} (${refusal.message})`
       return refuse({ reason: 'refused', words })

@@ -243,7 +243,7 @@ function bookedProfile(turn: Turn, free: TaskNeed, bookings: readonly Booking[])
 
 /**
  * [RENT-1] Returns the next whole minute at which more than `free` machines can start, or at least
- * one at another price. Returns undefined if there is none within `rentals.ahead`.
+ * one at another price. Returns undefined if there is none within `rentals.lead_time_max`.
  */
 function nextStart(
   search: Search,

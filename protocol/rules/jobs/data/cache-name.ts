@@ -10,7 +10,7 @@ interface CacheScope {
   readonly ownerKey: string
   /** The nonce of the job. */
   readonly nonce: string
-  /** The host's `data.from`. */
+  /** The host's `data.allow`. */
   readonly from: readonly string[]
 }
 
