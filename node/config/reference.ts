@@ -126,7 +126,7 @@ function sectionTexts(all: readonly ConfigKey[]): string[] {
 export function valuesText({ section, name, means, takes, example, table }: ConfigKey): string {
   if (example === undefined) return takes
   if (table) return `${takes}, such as ${example}${name === '' ? '' : ` in [${section}.${name}]`}`
-  const isEvident = /^-?\d|^true|"/.test(takes) || means.includes(example)
+  const isEvident = /^-?\d|^true|^"|such as/.test(takes) || means.includes(example)
   return isEvident ? takes : `${takes}, such as ${example}`
 }
 
