@@ -1,6 +1,7 @@
 // `gridnode admin reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
+import { standardKey } from '../../../protocol/api/config-aliases.ts'
 import type { BackupResponse } from '../../../protocol/api/site.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { readTime } from '../../../protocol/scripts/options/begin-time.ts'
@@ -28,8 +29,9 @@ async function runReload(context: Context): Promise<number> {
   const response = await context.client().call('POST /v1/reload', { body: {} })
   const { live, restart, programs = [] } = response
   let text = ''
-  if (live.length > 0) text += `applied: ${live.join(', ')}\n`
-  if (restart.length > 0) text += `requires a restart of the daemon: ${restart.join(', ')}\n`
+  if (live.length > 0) text += `applied: ${live.map(standardKey).join(', ')}\n`
+  if (restart.length > 0)
+    text += `requires a restart of the daemon: ${restart.map(standardKey).join(', ')}\n`
   if (programs.length > 0) text += `restarted: ${programs.join(', ')}\n`
   return printResult(context, { live, restart, programs }, () => text || 'no changes\n')
 }
