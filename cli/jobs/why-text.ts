@@ -1,9 +1,9 @@
 // Formats a site's response to a call for bids as one line.
 
 import type { WhyRow } from '../../protocol/api/jobs.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { reasonName } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
-import { credits } from '../base/output.ts'
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
   bid: 'bids',
@@ -19,7 +19,7 @@ export function bidText(row: WhyRow): string {
   if (row.verdict !== 'bid') return `${row.site} ${verdicts[row.verdict]}${reasonText(row)}`
   const parts: string[] = []
   if (row.slots !== undefined) parts.push(plural(row.slots, 'slot'))
-  if (row.taskPrice !== undefined) parts.push(`${credits(row.taskPrice)} cr per task`)
+  if (row.taskPrice !== undefined) parts.push(`${amountText(row.taskPrice)} per task`)
   if (row.transferSeconds) parts.push(`${formatBytes(row.transferBytes ?? 0)} to move`)
   if (row.startInSeconds !== undefined) parts.push(`start ${inSeconds(row.startInSeconds)}`)
   if (row.completionInSeconds !== undefined) {

@@ -249,7 +249,7 @@ export interface Routes {
 
   // Jobs
   'GET /v1/jobs': {
-    query: Page & { state?: 'open' | 'ended' | 'all'; is?: string } & {
+    query: Page & { state?: 'open' | 'ended' | 'all'; is?: string; shown?: string } & {
       [
         Name in 'user' | 'before' | 'name' | 'like' | 'owner' | 'site' | 'queue' | 'project'
       ]?: string

@@ -59,6 +59,7 @@ export const operations = {
       before:
         'Selects the next page: `submittedEpochMs`, a hyphen and the id of the last job of the preceding one.',
       is: 'Selects the jobs in this state.',
+      shown: 'Selects by displayed state. `pending` includes all jobs that have not started.',
       name: "The job's exact name.",
       like: 'A name pattern with `*` and `?`.',
       owner: "The owner's public key.",

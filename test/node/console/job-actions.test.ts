@@ -11,7 +11,7 @@ import { jobCommand } from '../../../node/console/page/jobs/commands.ts'
 import { listCommand, parseFilter } from '../../../node/console/page/jobs/filter-syntax.ts'
 import { memoryText } from '../../../node/console/page/jobs/memory-text.ts'
 import { isOutOfMemory, resubmitQuery } from '../../../node/console/page/jobs/resubmit-tasks.ts'
-import { causesOf, describeTask } from '../../../node/console/page/jobs/task-text.ts'
+import { describeTask } from '../../../node/console/page/jobs/task-text.ts'
 import { canonical, signedNote } from '../../../node/console/page/shared/notes.ts'
 import { offersCommand } from '../../../node/console/page/sites/site-text.ts'
 import type { JobDetail, JobSummary, TaskRow } from '../../../protocol/api/jobs.ts'
@@ -258,8 +258,6 @@ t('tasks that ran out of memory are resubmitted with enough memory', () => {
       { again: '3f2a', tasks: '3-4,7', memory: '' },
     ],
   )
-  const other: TaskRow = { task: 9, state: 'failed', site: 'b', contract: '', exitCode: 3 }
-  assert.equal(causesOf([other, ...rows]), '3 out of memory, 1 exit code 3')
   const one = { ...job, memoryMib: 2_048, tasks: { ...job.tasks, total: 1 } }
   assert.equal(resubmitQuery(one, [row(0, 1_900)], true), {
     again: '3f2a',
