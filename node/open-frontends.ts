@@ -42,6 +42,7 @@ import { openLogins } from './users/logins.ts'
 import { openUserMaintenance } from './users/maintenance.ts'
 import { openSharedDirectory } from './users/shared-directory.ts'
 import { openUsers } from './users/users.ts'
+import { adviceLineOf } from './views/jobs/job-usage.ts'
 import { historyName, historySamples, openHistory } from './views/site/history.ts'
 import { openTrade } from './views/site/trade.ts'
 
@@ -139,6 +140,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       config: () => current.config.notify,
       health: () => health.check(),
       lastLines: (job) => lastLines(loop.tables, chunks, job),
+      advice: (job) => adviceLineOf(loop.tables, job),
     }),
     (one) => one.stop(),
   )

@@ -56,6 +56,7 @@ export const commandSets: Readonly<Record<Flavor, CommandSet>> = {
     sbatch: async () => (await import('./slurm/submit.ts')).sbatch,
     squeue: async () => (await slurmQueries()).squeue,
     sacct: async () => (await slurmQueries()).sacct,
+    seff: async () => (await import('./slurm/seff.ts')).seff,
     scancel: async () => (await slurmControl()).scancel,
     scontrol: async () => (await slurmControl()).scontrol,
     sinfo: async () => (await import('./slurm/sinfo.ts')).sinfo,

@@ -6,6 +6,7 @@
 // size, rate and duration of requests and responses are bounded.
 
 import type { AskArgs, AskBody, AskResponse } from '../../protocol/api/requests.ts'
+import { withRunning } from '../../protocol/api/usage-text.ts'
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
@@ -23,6 +24,7 @@ import {
   type JobRequest,
 } from '../../protocol/rules/jobs/request.ts'
 import { inputsOwner, retainInputs } from '../home/home-work.ts'
+import { liveMetrics } from '../home/live-metrics.ts'
 import { taskRequestPrefix } from '../host/task-access.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
@@ -217,15 +219,13 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
   switch (request.verb) {
     case 'locate':
       return ok(value({ site, job: job.value.id }))
-    case 'status':
-      return ok(
-        value(
-          await withFailures(
-            { tables, chunks: parts.chunks },
-            shortDetail(parts, job.value, request.tasks),
-          ),
-        ),
-      )
+    case 'status': {
+      const stored = shortDetail(parts, job.value, request.tasks)
+      const detail = request.tasks
+        ? stored
+        : withRunning(stored, (await liveMetrics(parts, job.value.id)).tasks, clock.now())
+      return ok(value(await withFailures({ tables, chunks: parts.chunks }, detail)))
+    }
     case 'why':
       return ok(
         value({

@@ -25,6 +25,8 @@ export interface HealthNotice {
 /** A job notice with the last output lines of the failed task. */
 export interface FailNotice extends JobNotice {
   readonly lines?: string
+  /** What to request next time. Only mail includes it. */
+  readonly advice?: string
 }
 
 export type AnyNotice = FailNotice | HealthNotice
@@ -223,7 +225,8 @@ function bodyOf(notice: AnyNotice, consoleUrl: string): string {
           `${formatDuration(Math.max(0, Math.floor((notice.epochMs - sinceEpochMs) / 1_000)))}`
     return notice.isOver ? `Resolved${lasted}: ${text}\n` : `${text}\n  ${todo}\n`
   }
-  const { job, name, lines = '' } = notice
+  const { job, name, lines = '', advice = '' } = notice
+  const sizing = advice && `${advice[0]!.toUpperCase()}${advice.slice(1)}\n`
   const written =
     lines === ''
       ? ''
@@ -237,7 +240,7 @@ function bodyOf(notice: AnyNotice, consoleUrl: string): string {
   // The owner chooses the recipients and the job's name, so the mail must identify the owner.
   const title = `Job ${job}, ${printable(name)}\nSubmitted by ${notice.user}.`
   return (
-    `${title}\n${sentence(notice)}\n${causeOf(notice)}${written}` +
+    `${title}\n${sentence(notice)}\n${causeOf(notice)}${sizing}${written}` +
     `${link}  gridnode status ${job}\n  gridnode ${more} ${job}\n`
   )
 }

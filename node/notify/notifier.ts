@@ -34,6 +34,8 @@ export interface NoticesParts {
   health(): Promise<HealthResponse>
   /** Returns the last output lines of the job's first failed task. */
   lastLines(job: JobId): Promise<string>
+  /** Returns one line about a badly sized request, or ''. */
+  advice(job: JobId): string
 }
 
 export interface Notices {
@@ -125,7 +127,7 @@ export function openNotices(parts: NoticesParts): Notices {
     sentTimes.set(user, [...(sentTimes.get(user) ?? []), clock.now()])
     try {
       const messages = await withLines(
-        all.map(({ notice }) => notice),
+        all.map(({ notice }) => ({ ...notice, advice: parts.advice(notice.job) })),
         parts.lastLines,
       )
       const addresses = to === '' ? [] : to.split(',')

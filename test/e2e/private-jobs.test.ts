@@ -240,6 +240,7 @@ function callsOf(method: string, path: string, user: string): Call[] {
     '/v1/ask': notes.map((note) => JSON.stringify({ site: home, note, args: {} })),
     '/v1/jobs/:id/cancel': notes.slice(-2),
     '/v1/view/jobs/:id/order': notes,
+    '/v1/view/jobs/:id/peek': notes.map((note) => JSON.stringify({ note, task: 0, path: '' })),
     '/v1/jobs/:id/results/files': ['{"paths":["stdout"]}'],
     // It would log out the browser whose other requests are under test.
     '/v1/session/end': [],

@@ -16,6 +16,7 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import type { TaskMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
@@ -45,7 +46,7 @@ export type LineState =
   | 'memory'
   | 'lost'
 
-export interface Line {
+export interface Line extends TaskMetrics {
   readonly row: BatchRow
   readonly record: JobRecord | undefined
   readonly id: string
@@ -66,9 +67,6 @@ export interface Line {
   readonly cluster?: string
   readonly startedEpochMs: number | undefined
   readonly endedEpochMs: number | undefined
-  /** CPU time used, if the host measured it. */
-  readonly cpuMs?: number
-  readonly memoryBytesPeak?: number
 }
 
 interface LineQuery {
@@ -283,6 +281,9 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
       endedEpochMs: task.endedEpochMs,
       ...(task.cpuMs !== undefined && { cpuMs: task.cpuMs }),
       ...(task.memoryBytesPeak !== undefined && { memoryBytesPeak: task.memoryBytesPeak }),
+      ...(task.gpuPercent !== undefined && { gpuPercent: task.gpuPercent }),
+      ...(task.gpuMemoryBytesPeak !== undefined && { gpuMemoryBytesPeak: task.gpuMemoryBytesPeak }),
+      ...(task.partial && { partial: task.partial }),
     }
   })
   return [...unplaced, ...tasks]

@@ -193,12 +193,19 @@ export const slurmFields: readonly SlurmField[] = [
       undefined,
       undefined,
       10,
-      ({ row }) => `billing=${row.cores},cpu=${row.cores},mem=${row.memoryMib}M,node=${row.nodes}`,
+      ({ row }) =>
+        `billing=${row.cores},cpu=${row.cores},${row.gpus > 0 ? `gres/gpu=${row.gpus},` : ''}mem=${row.memoryMib}M,node=${row.nodes}`,
     ),
   ),
   field('BatchHost', 'B', 'EXEC_HOST', 10, ({ site }) => site || 'n/a'),
   ...[...notMeasured.split(' '), ...usages].map((name) =>
-    field(name, undefined, undefined, 10, () => ''),
+    field(
+      name,
+      undefined,
+      undefined,
+      10,
+      /^TRESUsageIn(Ave|Max|Min|Tot)$/.test(name) ? tresUsage : () => '',
+    ),
   ),
   ...Object.entries(notChosen).map(([letter, [name, title, value]]) =>
     field(name, letter, title, 10, () => value),
@@ -377,6 +384,18 @@ export function sacctTime(seconds: number): string {
   const days = Math.floor(seconds / 86_400)
   const clock = hoursText(seconds % 86_400)
   return days > 0 ? `${days}-${clock}` : clock
+}
+
+/** As in Slurm, the utilization is the sum over the task's GPUs. */
+function tresUsage({ row, cpuMs, memoryBytesPeak, gpuPercent, gpuMemoryBytesPeak }: Line): string {
+  return [
+    cpuMs !== undefined && `cpu=${sacctTime(Math.floor(cpuMs / 1_000))}`,
+    gpuMemoryBytesPeak !== undefined && `gres/gpumem=${Math.ceil(gpuMemoryBytesPeak / 2 ** 20)}M`,
+    gpuPercent !== undefined && `gres/gpuutil=${gpuPercent * row.gpus}`,
+    memoryBytesPeak !== undefined && `mem=${Math.ceil(memoryBytesPeak / 1_024)}K`,
+  ]
+    .filter(Boolean)
+    .join(',')
 }
 
 /** Formats CPU time as `[D-][HH:]MM:SS.mmm`, with milliseconds only below one hour. */

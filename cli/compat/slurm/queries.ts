@@ -325,6 +325,10 @@ const sacctOptions = [
 ]
 const sacctUnsupported = ['completion']
 const sacctFormat = 'JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode'
+/** The columns of `--long` that can have a value here. */
+const sacctLongFormat =
+  'JobID,JobIDRaw,JobName,Partition,MaxRSS,AveRSS,AveCPU,NTasks,AllocCPUS,Elapsed,State,ExitCode,' +
+  'ReqMem,ReqTRES,AllocTRES,TRESUsageInTot'
 
 export async function sacct(context: Context, args: readonly string[]): Promise<number> {
   const parsed = withVariables(
@@ -368,7 +372,7 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
   }
   const format = parsed.has('brief')
     ? 'JobID,State,ExitCode'
-    : (parsed.value('format') ?? sacctFormat)
+    : (parsed.value('format') ?? (parsed.has('long') ? sacctLongFormat : sacctFormat))
   if (parsed.has('json')) {
     await context.terminal.out.write(sacctDocument((await shown((lines) => lines)).flat(), now))
     return exitCodes.done

@@ -1,7 +1,7 @@
 // Local API endpoints through which the web console submits and modifies jobs.
 
 import type { ResubmissionResponse, DraftResponse, Value } from '../../../protocol/api/drafts.ts'
-import type { VerbResponse } from '../../../protocol/api/requests.ts'
+import type { AskArgs, PeekResponse, VerbResponse } from '../../../protocol/api/requests.ts'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
@@ -27,7 +27,7 @@ import {
 import { isJobAction, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf, type Viewer } from '../../http/caller.ts'
 import { json, noParams, note } from '../../http/params.ts'
-import { refused } from '../../http/refusal.ts'
+import { refused, type ApiRefusal } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { remoteInputsOf } from '../../views/jobs/remote-inputs.ts'
@@ -88,6 +88,12 @@ const treeShape = record({
   again: optional(hash()),
   /** Only for a browser: a draft whose image, URLs and data sets are added. */
   draft: optional(draftShape),
+})
+
+const peekShape = record({
+  note: text({ bytesMax: requestBytesMax }),
+  task: integer({ min: 0, max: limits.taskNumberMax }),
+  path: text({ bytesMax: limits.pathBytes }),
 })
 
 export const consoleJobEndpoints = [
@@ -200,24 +206,50 @@ export const consoleJobEndpoints = [
     'POST /v1/view/jobs/:id/order',
     { socket: 'none', browser: 'user', remote: 'none' },
     note(requestBytesMax),
-    ofJob(async ({ self: { site }, requests }, job, params, { viewer }) => {
-      const read = verifyRequest(params.note, { site })
-      if (!read.ok) return read
-      const request = read.value
-      if (!isJobAction(request.verb) || request.job !== job.id || request.key !== viewer.key) {
-        return refused(
-          'malformed',
-          `expected a control command for job ${job.id}, signed by this browser`,
-        )
-      }
-      const response = await requests.requestFrom(viewer, { site, note: params.note, args: {} })
-      if (!response.ok) return response
-      return response.value.kind === 'value'
-        ? ok(response.value.value as VerbResponse)
-        : refused('internal', 'unexpected response from the daemon')
-    }),
+    ofJob((node, job, params, { viewer }) =>
+      relayRequest<VerbResponse>(node, viewer, { ...params, job: job.id, args: {} }, 'control'),
+    ),
+  ),
+
+  /** Lists a directory of a running task, or reads the start of a file. */
+  endpoint(
+    'POST /v1/view/jobs/:id/peek',
+    { socket: 'none', browser: 'user', remote: 'none' },
+    json(peekShape),
+    ofJob((node, job, { note: signed, task, path }, { viewer }) =>
+      relayRequest<PeekResponse>(
+        node,
+        viewer,
+        { note: signed, job: job.id, args: { task, path } },
+        'peek',
+      ),
+    ),
   ),
 ]
+
+/** Handles a request that the browser has signed, with the same checks as for the command line. */
+async function relayRequest<Response>(
+  { self: { site }, requests }: Services,
+  viewer: Viewer,
+  sent: { readonly note: string; readonly job: string; readonly args: AskArgs },
+  kind: 'control' | 'peek',
+): Promise<Outcome<Response, ApiRefusal>> {
+  const read = verifyRequest(sent.note, { site })
+  if (!read.ok) return read
+  const { verb, job, key } = read.value
+  const isExpected = kind === 'peek' ? verb === 'peek' : isJobAction(verb)
+  if (!isExpected || job !== sent.job || key !== viewer.key) {
+    return refused(
+      'malformed',
+      `expected a ${kind} command for job ${sent.job}, signed by this browser`,
+    )
+  }
+  const response = await requests.requestFrom(viewer, { site, note: sent.note, args: sent.args })
+  if (!response.ok) return response
+  return response.value.kind === 'value'
+    ? ok(response.value.value as Response)
+    : refused('internal', 'unexpected response from the daemon')
+}
 
 /** Invalid site defaults are ignored here; the command line reports them and rejects the job. */
 async function parseDraft(node: Services, draft: Draft, viewer: Viewer): Promise<DraftResponse> {

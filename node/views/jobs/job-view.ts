@@ -50,6 +50,7 @@ import { startSeconds } from '../../../protocol/rules/market/award.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
 import { noteOf } from './job-note.ts'
+import { chargesOf, jobUsage } from './job-usage.ts'
 import { otherPolicies } from './other-policies.ts'
 import { countTasks, overviewOf, type JobCounts } from './overview.ts'
 import { queuingHosts, withCurrentReason } from './pending-reason.ts'
@@ -260,6 +261,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ? undefined
     : (overviewOf(tables)?.usedOf(job.id) ?? usedBy(tasksOf(tables, job.id)))
   const summary = jobSummary(tables, job)
+  const usage = !only && jobUsage(tables, job, document)
   return {
     ...summary,
     ...(summary.staging && { transfers: transfersOf(tables, job.id) }),
@@ -267,6 +269,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(!only && argsOf(document)),
     cores: document.cores,
     memoryMib: document.memory_mib,
+    ...(document.gpus && { gpus: document.gpus }),
     walltimeSeconds: document.walltime_seconds,
     policy: document.policy,
     budget: String(document.budget),
@@ -286,9 +289,10 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     taskRows: only
       ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
       : rowsOf(firstTasks(tables, job.id), taskRowsMax),
-    contracts: contractsOf(tables, job).map((contract) => contractRow(tables, contract)),
+    contracts: contractsOf(tables, job).map((contract) => contractRow(tables, contract, document)),
     ...(document.dialect !== undefined && { streams: streamsOf(document, document.dialect) }),
     ...(used && used.tasks > 0 && { used: usedRow(used, document.cores) }),
+    ...(usage && { usage }),
     ...(held !== '' && job.state.kind === 'open' && { heldTasks: held }),
     ...(commands.length > 0 && { asked: commands.map(commandRow) }),
     ...givenBack(job),
@@ -355,7 +359,8 @@ function usedRow({ tasks, cpuMs, ranMs, memoryBytesPeak }: TaskUsage, cores: num
   return { tasks, cpuMs, cpuMsMax: ranMs * cores, memoryBytesPeak }
 }
 
-function contractRow(tables: Tables, contract: HomeContract): ContractRow {
+function contractRow(tables: Tables, contract: HomeContract, document: JobDocument): ContractRow {
+  const charges = chargesOf(tables, contract, document)
   let [held, claimed] = [0n, 0n]
   let trouble = false
   let [leaseUntilEpochMs, waitsUntilEpochMs, adoptable] = [0, 0, 0]
@@ -382,6 +387,7 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
     held: String(held),
     claimed: String(claimed),
     accepted: String(contract.accepted),
+    ...(charges.length > 0 && { charges }),
     ...(leaseUntilEpochMs > 0 && { leaseUntilEpochMs }),
     ...(waitsUntilEpochMs > 0 && { waitsUntilEpochMs }),
     ...(adoptable > 0 && { adoptable }),

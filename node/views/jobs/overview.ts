@@ -14,10 +14,17 @@ import {
   usedBy,
   withTask,
 } from '../../../protocol/machine/home/archive/task-totals.ts'
+import {
+  isProfiled,
+  profileTasksMin,
+  tallyProfile,
+  type ProfileTally,
+} from '../../../protocol/machine/home/archive/usage-profile.ts'
 import { hasWaiting } from '../../../protocol/machine/home/users/queues.ts'
 import type { TaskUsage } from '../../../protocol/machine/model/archive-records.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { UsageProfile } from '../../../protocol/rules/jobs/usage/usage-summary.ts'
 import { get, resident, viewOf } from '../../loop/tables.ts'
 import { addCount } from '../../system/add-count.ts'
 import { openCachedLists, type CachedLists } from './cached-lists.ts'
@@ -53,6 +60,8 @@ interface Entry {
   delayed?: Set<number>
   /** Its peak is NaN if it must be recomputed. */
   used: TaskUsage
+  /** Built on the first request, and discarded if one of its tasks changes. */
+  tally?: ProfileTally | undefined
 }
 
 export interface Overview {
@@ -63,6 +72,7 @@ export interface Overview {
   /** Returns the numbers of the tasks that have failed or are still at a host, unordered. */
   failedOrActiveOf(job: JobId): ReadonlySet<number>
   usedOf(job: JobId): TaskUsage
+  profileOf(job: JobId): UsageProfile
   readonly order: Pick<JobOrder, 'page' | 'countOpen'>
   /** Returns the user names under which a key has signed resident jobs. */
   usersOf(key: string): Iterable<string>
@@ -219,6 +229,8 @@ function indexOf(tables: Tables, own: string): Overview {
         if (job === undefined) continue
         if (old) countTask(old, -1)
         if (now) countTask(now, 1)
+        if (old && isProfiled(old)) entryOf(job).tally = undefined
+        else if (now) entryOf(job).tally?.add(now)
         if (!isSameUse(old?.report, now?.report)) {
           const entry = entryOf(job)
           if (old) entry.used = withTask(entry.used, old, -1)
@@ -277,6 +289,14 @@ function indexOf(tables: Tables, own: string): Overview {
       if (entry && Number.isNaN(entry.used.memoryBytesPeak))
         entry.used = usedBy(taskRecordsOf(viewOf(tables), job))
       return entry?.used ?? get(tables, 'archivedJobs', job)?.used ?? nothingUsed
+    },
+    profileOf(job) {
+      const entry = entries.get(job)
+      const known = entry ? entry.tally?.profile() : get(tables, 'archivedJobs', job)?.profile
+      if (known) return known
+      const tally = tallyProfile(viewOf(tables), job)
+      if (entry && get(tables, 'jobs', job)!.total >= profileTasksMin) entry.tally = tally
+      return tally.profile()
     },
     order,
     usersOf: (key) => signers.get(key)?.keys() ?? [],

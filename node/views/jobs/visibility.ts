@@ -85,6 +85,7 @@ export function publicDetail({ uploads: _uploads, data: _data, ...detail }: JobD
     lostCheckpoint: _lost,
     argsText: _args,
     token: _token,
+    usage,
     ...rest
   } = shown
   return {
@@ -93,6 +94,8 @@ export function publicDetail({ uploads: _uploads, data: _data, ...detail }: JobD
     outputs: [],
     requirements: '',
     taskRows: detail.taskRows.map(publicTask),
+    // The advice quotes the script's directives.
+    ...(usage?.finished && { usage: { finished: usage.finished } }),
     isSummary: true,
   }
 }

@@ -25,6 +25,7 @@ import {
   string,
 } from './schema.ts'
 import { metricFields } from './task-metrics.ts'
+import { chargeRow, jobUsage } from './usage.ts'
 
 export const submitResponse = named(
   'Submission',
@@ -164,6 +165,7 @@ const contractRow = named(
     held: amount(),
     claimed: amount(),
     accepted: amount(),
+    charges: optional(list(chargeRow, 'Absent for free work, and until a task has finished.')),
     leaseUntilEpochMs: optional(integer()),
     waitsUntilEpochMs: optional(
       integer('Set while the site is unreachable: when its tasks are placed again.'),
@@ -297,6 +299,7 @@ export const jobDetail = named(
     argsText: optional(string("The script's arguments for display; shortened if they are long.")),
     cores: integer(),
     memoryMib: integer(),
+    gpus: optional(integer()),
     walltimeSeconds: integer(),
     policy: string(),
     budget: amount(),
@@ -350,6 +353,7 @@ export const jobDetail = named(
         'Resource usage of the finished tasks whose CPU time was measured.',
       ),
     ),
+    usage: optional(jobUsage),
     endsAboutEpochMs: optional(integer('Estimated completion time. Absent if unknown.')),
     costsAbout: optional(amount('Estimated final cost. Absent if unknown.')),
     heldTasks: optional(string('Tasks under a job hold by the owner, as ranges.')),

@@ -21,6 +21,7 @@ import { change, count, type Turn } from '../model/turn.ts'
 import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { completePlan, wantsPlan } from './job-plan.ts'
 import { lateBids, slowTransfer } from './locality/late-starters.ts'
+import { contractPrices } from './prices/contract-prices.ts'
 import { ownPrice } from './prices/local-price.ts'
 import { backlogExclusion, hasTurn, withinOrder } from './queue/rounds.ts'
 import {
@@ -170,6 +171,7 @@ export function openContractWith(
     sid = issued.value.sid
   }
   const named = sid === '' ? sha256Hex('gridnode/v1/own\n', `${bid.auction} ${self.site}`) : sid
+  const prices = contractPrices(turn, documentOf(turn, id), bid, own)
   const contract: HomeContract = {
     id: contractIdOf(named),
     sid,
@@ -184,6 +186,7 @@ export function openContractWith(
     speedPermille: bid.speed_permille,
     taskCap,
     ...(own && { ownPrice: own }),
+    ...(prices && { prices }),
     ran: { tasks: 0, ms: 0 },
     ...plan,
     outstanding: 0,

@@ -16,9 +16,7 @@ import {
   type TimedCapacity,
   type Times,
 } from '../../rules/market/deadlines.ts'
-import { pricesOf } from '../../rules/market/offer.ts'
-import { bidPricesOf, tooExpensive } from '../../rules/market/price-limits.ts'
-import { pricedTask, rowFor } from '../../rules/market/prices.ts'
+import { tooExpensive } from '../../rules/market/price-limits.ts'
 import { noMemberText } from '../links/directory.ts'
 import { emptyJobControl } from '../model/control-records.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
@@ -26,6 +24,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 import { strictTimes } from './deadlines.ts'
 import type { BidEntry } from './prices/bid-entry.ts'
+import { contractPrices } from './prices/contract-prices.ts'
 import { documentOf } from './records.ts'
 import { whyClockDiffers } from './rentals/sites.ts'
 import type { Entries } from './shortlist.ts'
@@ -169,15 +168,10 @@ export function whyTooExpensive(
   document: ConstrainedJob,
   bid: Bid,
 ): string | undefined {
-  const { view, self, now } = turn
-  const tariff = view.get('ledgerTariffs', bid.tariff)
+  if (!document.at_most) return undefined
   // Price limits do not apply to the home's own bid.
-  if (!document.at_most || !tariff || bid.host === self.site) return undefined
-  const task = pricedTask(self.site, document)
-  const offer = view.get('offers', bid.host)?.offer
-  // Without the site's price list, the entire price is attributed to the cores.
-  const row = offer && rowFor(pricesOf(offer), task, now)
-  return tooExpensive(document.at_most, bidPricesOf(tariff, bid.factor_permille, row, task))
+  const prices = contractPrices(turn, document, bid)
+  return prices && tooExpensive(document.at_most, prices)
 }
 
 /** Describes the cheapest or earliest bid among those that the job's constraints exclude. */

@@ -22,7 +22,7 @@ import {
 import { clampMicrocredits } from '../../base/units.ts'
 import { trancheTasksMax } from '../../rules/jobs/data/data-needs.ts'
 import { traitsOf } from '../../rules/jobs/platform/scheduler-traits.ts'
-import { noUsage } from '../../rules/jobs/run.ts'
+import { addUsage, maxUsage, noUsage } from '../../rules/jobs/run.ts'
 import { trancheCommitment, trancheDocument } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
 import { noteHeld } from '../ledger/spending.ts'
@@ -314,6 +314,10 @@ export function freeReservation(
     change(turn, 'homeContracts', contract.id, {
       tranches: contract.tranches.filter((id) => id !== tranche.id),
       accepted: clampMicrocredits(contract.accepted + paid),
+      ...(contract.prices &&
+        paid > 0n && {
+          charged: addUsage(contract.charged ?? noUsage, maxUsage(now.reported, now.accepted)),
+        }),
     })
   }
   const job = view.get('jobs', tranche.job)

@@ -3,6 +3,7 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
+import type { UsageProfile } from '../../rules/jobs/usage/usage-summary.ts'
 import type { HomeTask, Job } from './home-records.ts'
 
 /** An expired job counts as failed. */
@@ -24,6 +25,8 @@ export interface ArchivedJob {
   readonly states: Readonly<Partial<Record<HomeTask['state'], number>>>
   readonly failed: Ranges
   readonly used: TaskUsage
+  /** Absent for a job with few tasks. */
+  readonly profile?: UsageProfile
   readonly resultBytes: number
   readonly hosts: readonly (HostTotals & { readonly host: SiteName })[]
 }

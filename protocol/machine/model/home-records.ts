@@ -15,6 +15,7 @@ import type { Transfer } from '../../rules/market/award.ts'
 import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { LossReason, LostWork } from '../../rules/market/lost-work.ts'
+import type { BidPrices } from '../../rules/market/price-limits.ts'
 
 export interface Job {
   readonly id: JobId
@@ -227,6 +228,10 @@ export interface HomeContract {
   readonly taskCap: Microcredits
   /** The price that local users pay for work at the home [ALLOW-4]; absent if it is free. */
   readonly ownPrice?: OwnPrice
+  /** For display, because the ledger evicts the terms. Absent for free work and in old records. */
+  readonly prices?: BidPrices
+  /** With `prices`: the usage of the tranches that have been paid. */
+  readonly charged?: UsageTotal
   /** Number and total runtime of the completed tasks, according to the host's reports. */
   readonly ran: { readonly tasks: number; readonly ms: number }
   /** Number of tasks that an all-or-nothing plan assigns to this host; absent without a plan. */

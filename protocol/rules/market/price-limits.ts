@@ -12,7 +12,7 @@ import type { Rates } from '../ledger/tariff.ts'
 import { coresAndGpus, type PricedTask, type PriceRow } from './prices.ts'
 
 type Category = keyof Ceilings
-type BidPrices = { readonly [category in Category]-?: Microcredits }
+export type BidPrices = { readonly [category in Category]-?: Microcredits }
 
 const unitTexts: Readonly<Record<Category, string>> = {
   task: 'per task',

@@ -9,7 +9,6 @@ import { movedText } from '../../../node/console/page/jobs/actions/move-text.ts'
 import { actionsFor, signals } from '../../../node/console/page/jobs/available-actions.ts'
 import { jobCommand } from '../../../node/console/page/jobs/commands.ts'
 import { listCommand, parseFilter } from '../../../node/console/page/jobs/filter-syntax.ts'
-import { memoryText } from '../../../node/console/page/jobs/memory-text.ts'
 import { isOutOfMemory, resubmitQuery } from '../../../node/console/page/jobs/resubmit-tasks.ts'
 import { describeTask } from '../../../node/console/page/jobs/task-text.ts'
 import { canonical, signedNote } from '../../../node/console/page/shared/notes.ts'
@@ -217,14 +216,6 @@ t('a value from a link is quoted as one shell word in the copied command', () =>
       `gridnode status --user ${word}`,
     ],
   )
-})
-
-t('suggests a smaller memory request if the peak is well below the request', () => {
-  assert.equal(
-    memoryText(1_200 * 2 ** 20, 4_096),
-    'peak memory 1.2 GiB of 4 GiB: 1.5 GiB would be enough',
-  )
-  assert.equal(memoryText(1_200 * 2 ** 20, 1_536), 'peak memory 1.2 GiB of 1.5 GiB')
 })
 
 t('tasks that ran out of memory are resubmitted with enough memory', () => {

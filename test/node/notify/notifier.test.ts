@@ -67,6 +67,7 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
     })
   }
   const told = openNotices({
+    advice: () => '',
     site,
     files: openUsageFiles(directory),
     loop: { tables: new Map([['notices', kept]]) as Tables, push: push as never },
@@ -132,6 +133,13 @@ function ended(job: string, change: object = {}): Notice {
     ...change,
   } as Notice
 }
+
+t('the mail about a finished job includes the advice on its request', async (ctx) => {
+  const advice = (): string => 'used 2% of 4 cores; next time: --cores 1'
+  const { got } = telling(ctx, [ended('3f2a', { to: 'ada@uni.example' })], { advice })
+  await eventually(() => got('mail').length === 1 && got('run').length === 1)
+  assert.match(got('mail')[0]!, '\nUsed 2% of 4 cores; next time: --cores 1\n')
+})
 
 t("a failure notification includes the last lines of the task's output", async (ctx) => {
   const failure = { task: 0, reason: 'exit_code', exitCode: 127, detail: 'exit code 127' } as const

@@ -10,6 +10,10 @@ import {
 } from '../../../node/views/jobs/overview.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { resultBytesOf, usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
+import {
+  profileTasksMin,
+  tallyProfile,
+} from '../../../protocol/machine/home/archive/usage-profile.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
@@ -70,6 +74,10 @@ function whatDiffers(
     if (JSON.stringify(overview.usedOf(id)) !== JSON.stringify(usedBy(own))) {
       return `what job ${id} used`
     }
+    if (own.length < profileTasksMin) continue
+    const profile = tallyProfile(view, id, own).profile()
+    if (JSON.stringify(overview.profileOf(id)) !== JSON.stringify(profile))
+      return `the usage profile of job ${id}`
   }
   const bytes = tasks.reduce((sum, task) => sum + resultBytesOf(task), 0)
   const users = [...new Set(jobs.map(({ user }) => user))]

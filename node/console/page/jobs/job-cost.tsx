@@ -1,6 +1,7 @@
-// The cost tab of a job: credits spent and reserved, in total and by site.
+// The cost tab of a job: credits spent and reserved, their calculation, and the totals by site.
 
 import type { ContractRow, JobDetail } from '../../../../protocol/api/jobs.ts'
+import { chargingRule } from '../../../../protocol/api/usage-text.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
@@ -8,6 +9,7 @@ import { capitalized, grouped, plain, roughly } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Stat, Stats } from '../shared/layout.tsx'
 import { Banner, Empty, Progress } from '../shared/status.tsx'
+import { costTerms, type CostTerm } from './cost-terms.ts'
 
 const columns: readonly Column<ContractRow>[] = [
   { title: 'Site', cell: ({ site }) => <b>{site}</b> },
@@ -31,6 +33,29 @@ const columns: readonly Column<ContractRow>[] = [
   },
 ]
 
+const termColumns: readonly Column<CostTerm>[] = [
+  { title: 'Item', cell: ({ item }) => <b>{item}</b> },
+  { title: 'Site', cell: ({ site }) => site },
+  { title: 'Calculation', wide: true, cell: ({ calculation }) => calculation },
+  { title: 'Amount (cr)', number: true, cell: ({ amount }) => <Money amount={amount} /> },
+]
+
+function Calculation({ job }: { job: JobDetail }): Rendered {
+  const terms = costTerms(job)
+  return (
+    <Card title="Calculation" subtitle={`${chargingRule} Unused walltime is not charged.`} flush>
+      {terms.length > 0 ? (
+        <Table label="calculation" columns={termColumns} rows={terms} keyOf={({ key }) => key} />
+      ) : (
+        <Empty
+          title={job.endedEpochMs === undefined ? 'Nothing charged yet' : 'Nothing was charged'}
+          icon="card"
+        />
+      )}
+    </Card>
+  )
+}
+
 export function JobCost({ job }: { job: JobDetail }): Rendered {
   const { spent, held, budget, costsAbout, refunded, preempted, contracts } = job
   return (
@@ -50,6 +75,7 @@ export function JobCost({ job }: { job: JobDetail }): Rendered {
           amounts include these runs.
         </Banner>
       )}
+      <Calculation job={job} />
       <Card title="Cost by site" subtitle="Amounts are in credits (cr)." flush>
         {contracts.length > 0 ? (
           <Table

@@ -2,7 +2,7 @@
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { schedulingFacts } from '../../../../protocol/api/scheduling-text.ts'
-import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
+import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { ownerLossText } from '../../../../protocol/rules/market/lost-work.ts'
 import { Money, MoneyStat } from '../shared/components.tsx'
@@ -12,10 +12,10 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, Details, Stat, Stats } from '../shared/layout.tsx'
 import { linkTo } from '../shared/route.ts'
 import { Banner, Progress } from '../shared/status.tsx'
-import { memoryText } from './memory-text.ts'
+import { JobUsage } from './job-usage.tsx'
 
 export function JobStats({ job }: { job: JobDetail }): Rendered {
-  const { tasks, endedEpochMs, endsAboutEpochMs, costsAbout, cores } = job
+  const { tasks, endedEpochMs, endsAboutEpochMs, costsAbout } = job
   const end =
     endedEpochMs !== undefined
       ? `Ended ${clockText(endedEpochMs)}`
@@ -29,28 +29,27 @@ export function JobStats({ job }: { job: JobDetail }): Rendered {
       `Estimated total ${roughly(costsAbout)} cr`
     )
   return (
-    <Stats>
-      <Stat label="Tasks done" value={grouped(tasks.done)} unit={`of ${grouped(tasks.total)}`}>
-        <Progress label="Tasks done" value={tasks.done} max={tasks.total} tone="good" />
-      </Stat>
-      <Stat
-        label={endedEpochMs === undefined ? 'Since submission' : 'Elapsed'}
-        value={age(job.submittedEpochMs, endedEpochMs)}
-        note={end}
-      />
-      <MoneyStat
-        label="Cost"
-        amount={job.spent}
-        note={total}
-        href={linkTo(`jobs/${job.job}/money`)}
-      />
-      <Stat
-        label="Per task"
-        value={grouped(cores)}
-        unit={cores === 1 ? 'core' : 'cores'}
-        note={`${formatBytes(job.memoryMib * 2 ** 20)} memory, ${formatDuration(job.walltimeSeconds)} walltime`}
-      />
-    </Stats>
+    <>
+      <Stats>
+        {tasks.total > 1 && (
+          <Stat label="Tasks done" value={grouped(tasks.done)} unit={`of ${grouped(tasks.total)}`}>
+            <Progress label="Tasks done" value={tasks.done} max={tasks.total} tone="good" />
+          </Stat>
+        )}
+        <Stat
+          label={endedEpochMs === undefined ? 'Since submission' : 'Submission to end'}
+          value={age(job.submittedEpochMs, endedEpochMs)}
+          note={end}
+        />
+        <MoneyStat
+          label="Cost"
+          amount={job.spent}
+          note={total}
+          href={linkTo(`jobs/${job.job}/money`)}
+        />
+      </Stats>
+      <JobUsage job={job} />
+    </>
   )
 }
 
@@ -90,9 +89,7 @@ export function QueuePosition({ job }: { job: JobDetail }): Rendered | null {
 }
 
 export function JobFacts({ job }: { job: JobDetail }): Rendered {
-  const { used, preempted, parent, children, startByEpochMs, deadlineEpochMs } = job
-  const isMeasured = used !== undefined && used.cpuMsMax > 0
-  const peak = used?.memoryBytesPeak ?? 0
+  const { preempted, parent, children, startByEpochMs, deadlineEpochMs } = job
   const history = preempted ? `; ${preemptionText(preempted)}` : ''
   return (
     <Card title="Details">
@@ -100,8 +97,6 @@ export function JobFacts({ job }: { job: JobDetail }): Rendered {
         rows={[
           ['Sites', job.sites.join(', ') || 'None'],
           ['Policy', capitalized(job.policy)],
-          isMeasured && ['CPU efficiency', `${Math.round((100 * used.cpuMs) / used.cpuMsMax)} %`],
-          peak > 0 && ['Memory', capitalized(memoryText(peak, job.memoryMib))],
           job.interruptible && ['Capacity', `Interruptible${history}`],
           job.lostWork && ['Lost work', ownerLossText(job.lostWork)],
           ['Requirements', plain(job.requirements)],

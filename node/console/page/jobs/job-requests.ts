@@ -2,7 +2,7 @@
 
 import type { Value } from '../../../../protocol/api/drafts.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
-import type { VerbResponse } from '../../../../protocol/api/requests.ts'
+import type { PeekResponse, VerbResponse } from '../../../../protocol/api/requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { call, currentSigner } from '../shared/session.ts'
 import type { JobAction } from './available-actions.ts'
@@ -31,9 +31,22 @@ export async function sendJobRequest(
     verb,
     job: job.job,
     ...options,
-    ...(job.user !== currentSigner().user && { operator: 1 }),
+    ...roleFor(job),
   })
   return call('POST /v1/view/jobs/:id/order', { id: job.job, body: note })
+}
+
+/** Lists a directory of a running task, or reads the start of a file. */
+export async function peekTask(
+  job: Target,
+  at: { readonly task: number; readonly path: string },
+): Promise<PeekResponse> {
+  const note = await signedRequest({ verb: 'peek', job: job.job, ...roleFor(job) })
+  return call('POST /v1/view/jobs/:id/peek', { id: job.job, body: { note, ...at } })
+}
+
+function roleFor({ user }: Target): { readonly operator?: 1 } {
+  return user === currentSigner().user ? {} : { operator: 1 }
 }
 
 /** Completes a control request with its sender, time and nonce, and signs it. */

@@ -1,11 +1,14 @@
 // Lists the ways to resubmit a job: its failed tasks, those that ran out of memory with more
 // memory, those that timed out with more walltime, or all of it with a request that a site can meet.
 
+import {
+  moreMemoryMib,
+  moreWalltimeSeconds,
+} from '../../../../protocol/accounting/efficiency/advice.ts'
 import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
 import { plural } from '../shared/format.ts'
-import { moreMemoryMib } from './memory-text.ts'
 import {
   isOutOfMemory,
   longerQuery,
@@ -57,7 +60,7 @@ function failedOffers(job: JobDetail): readonly ResubmitOffer[] {
     })
   }
   if (slow.length > 0) {
-    const walltime = formatDuration(2 * job.walltimeSeconds)
+    const walltime = formatDuration(moreWalltimeSeconds(job.walltimeSeconds))
     offers.push({
       kind: 'walltime',
       label: `Resubmit ${which(slow, 'timed out')}with ${walltime} of walltime`,

@@ -1,10 +1,13 @@
 // Selects the tasks, memory and walltime for resubmitting failed tasks.
 
+import {
+  moreMemoryMib,
+  moreWalltimeSeconds,
+} from '../../../../protocol/accounting/efficiency/advice.ts'
 import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Obstacle } from '../../../../protocol/rules/jobs/wait-reason.ts'
-import { moreMemoryMib } from './memory-text.ts'
 
 export function isOutOfMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
   return taskReasonOf(task) === 'memory'
@@ -28,7 +31,10 @@ export function longerQuery(
   job: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib' | 'walltimeSeconds'>,
   rows: readonly TaskRow[],
 ): Readonly<Record<string, string>> {
-  return { ...resubmitQuery(job, rows, false), walltime: durationOption(2 * job.walltimeSeconds) }
+  return {
+    ...resubmitQuery(job, rows, false),
+    walltime: durationOption(moreWalltimeSeconds(job.walltimeSeconds)),
+  }
 }
 
 /** Returns the form option that removes an obstacle, or undefined if no smaller request does. */

@@ -19,6 +19,7 @@ import type { CoreTables } from '../../model/tables.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
 import { recordKeysOf, tablesByJob, taskRecordsOf, trancheIdsOf } from './job-records.ts'
 import { hostTotalsOf, resultBytesOf, usedBy } from './task-totals.ts'
+import { profileTasksMin, tallyProfile } from './usage-profile.ts'
 
 export type FinishedJob = Job & { readonly state: Extract<Job['state'], { kind: 'ended' }> }
 
@@ -71,6 +72,7 @@ export function archiveJob(turn: Turn, job: FinishedJob): void {
     states,
     failed: rangesOf(tasks.flatMap(({ state, task }) => (state === 'failed' ? task : []))),
     used: usedBy(tasks),
+    ...(job.total >= profileTasksMin && { profile: tallyProfile(view, id, tasks).profile() }),
     resultBytes,
   })
   for (const key of indexKeysOf(row)) store('jobIndex', key, row)

@@ -133,8 +133,8 @@ t('a task that reached its walltime can be resubmitted with a longer one', async
     '-c',
     'echo step 1; sleep 600',
   )
-  await page.click('button:has-text("with 2s of walltime")')
-  await formHas('walltime', '2s')
+  await page.click('button:has-text("with 1m of walltime")')
+  await formHas('walltime', '1m')
 })
 
 t('an administrator terminates a guest job', async () => {

@@ -25,8 +25,22 @@ import {
 } from '../../shared/session.ts'
 import { Empty, Pending } from '../../shared/status.tsx'
 import { ResultView } from './result-view.tsx'
+import { RunningFiles } from './running-files.tsx'
 
-export function Results({ job, query }: { job: JobDetail; query: PageRoute['query'] }): Rendered {
+type Props = { job: JobDetail; query: PageRoute['query'] }
+
+export function Results({ job, query }: Props): Rendered {
+  const { running, done, failed, cancelled } = job.tasks
+  const mayPeek = running > 0 && !job.isOthers
+  return (
+    <>
+      {mayPeek && <RunningFiles job={job} query={query} />}
+      {(!mayPeek || done + failed + cancelled > 0) && <ReturnedFiles job={job} query={query} />}
+    </>
+  )
+}
+
+function ReturnedFiles({ job, query }: Props): Rendered {
   const from = Number(query.get('from') ?? 0) || ''
   const { value, error } = useResponse('GET /v1/view/jobs/:id/results', {
     id: job.job,
