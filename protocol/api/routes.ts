@@ -98,7 +98,7 @@ import type {
   SubmissionBody,
   TreeBody,
 } from './request-bodies.ts'
-import type { AskBody, AskResponse, VerbResponse } from './requests.ts'
+import type { AskBody, AskResponse, PeekResponse, VerbResponse } from './requests.ts'
 import type { JobMetrics } from './schemas/task-metrics.ts'
 import type { LinkRow, NewLink, SignOnFinish, SignOnInfo, SignOnStart } from './sign-on.ts'
 import type { BackupResponse, InviteResponse, InvitesResponse, ReloadResponse } from './site.ts'
@@ -309,6 +309,10 @@ export interface Routes {
   'GET /v1/view/jobs/:id/again': { response: ResubmissionResponse }
   'GET /v1/view/jobs/:id/inputs': { response: RemoteInputs }
   'POST /v1/view/jobs/:id/order': { body: string; response: VerbResponse }
+  'POST /v1/view/jobs/:id/peek': {
+    body: { note: string; task: number; path: string }
+    response: PeekResponse
+  }
 
   // Users and projects
   'GET /v1/account': { response: AccountResponse }

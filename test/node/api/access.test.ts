@@ -164,6 +164,7 @@ sweoA -u-a -  POST /v1/view/tree
 ----- -u-a -  GET /v1/view/jobs/:id/again
 ----- -u-a -  GET /v1/view/jobs/:id/inputs
 ----- -u-a -  POST /v1/view/jobs/:id/order
+----- -u-a -  POST /v1/view/jobs/:id/peek
 sweoA -u-a -  GET /v1/view/templates
 sweoA -u-a -  GET /v1/view/template
 ----- -u-a -  POST /v1/view/templates
@@ -226,6 +227,7 @@ function daemonWith(others: Others, assignee?: string): Services {
 const signedByBrowser: Readonly<Record<string, object>> = {
   'POST /v1/view/account': { verb: 'account', job: '', keys: { remove: 'abcd' } },
   'POST /v1/view/jobs/:id/order': { verb: 'hold', job },
+  'POST /v1/view/jobs/:id/peek': { verb: 'peek', job },
 }
 
 /** Replaces parsing with fixed parameters, and responds with 409 if the handler was allowed. */
