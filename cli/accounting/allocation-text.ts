@@ -9,11 +9,10 @@ export function allocationText(context: Context, rows: readonly AllocationBalanc
   if (rows.length === 0) return ''
   return (
     itemTable(context, rows, [
-      { title: 'ALLOCATIONS OF', shrinkTo: 14, cell: (row) => row.site },
+      { title: 'SITE ALLOCATIONS OF', shrinkTo: 14, cell: (row) => row.site },
       { title: 'WORK', align: 'right', cell: (row) => credits(row.accepted) },
       { title: 'PAID', align: 'right', cell: (row) => credits(row.paid) },
       { title: 'OWED TO US', align: 'right', cell: (row) => credits(row.net) },
-    ]) +
-    "\nuse --allocations with 'gridnode billing invoice' and 'gridnode billing ledger settle' for these\n"
+    ]) + "\nfor these, add --allocations to 'billing invoice' and 'billing ledger settle'\n"
   )
 }

@@ -91,7 +91,7 @@ function summaryHtml(invoice: Invoice): MarkupElement {
     if (sums.lines > 0) {
       rows.push(row(`Run by ${host} for ${home}: ${plural(sums.lines, 'item')}`, sums.amount))
     }
-    if (sums.granted > 0n) rows.push(row('portion paid by allocations', sums.granted))
+    if (sums.granted > 0n) rows.push(row('portion paid by site allocations', sums.granted))
     if (sums.settled > 0n) rows.push(row(`Settled by ${home}`, sums.settled))
   }
   rows.push(balance('Closing balance', closingBalance, 'total'))
@@ -126,7 +126,7 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
           { class: 'sid' },
           (line.items === undefined ? '' : `${contractText(line)} of this day, the last with `) +
             `usage ${line.usage.index}: ${line.usage.sid} hold ${line.hold}` +
-            (line.grant === '' ? '' : ` paid by allocation ${line.grant}`),
+            (line.grant === '' ? '' : ` paid by site allocation ${line.grant}`),
         ),
       ),
       numberCell(String(line.used.tasks)),

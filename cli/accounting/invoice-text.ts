@@ -75,7 +75,7 @@ function linesText(lines: readonly InvoiceLine[], context: Context): string {
       { title: 'STATEMENT', shrinkTo: 6, cell: (line) => line.usage.sid.slice(0, 12) },
     ]) +
     (lines.some(({ grant }) => grant !== '')
-      ? '* paid by an allocation, owed by its authority\n'
+      ? '* paid by a site allocation, owed by its authority\n'
       : '')
   )
 }
@@ -116,7 +116,7 @@ function sumRows(
 ): (readonly [string, string])[] {
   const rows: (readonly [string, string])[] = []
   if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, credits(amount)])
-  if (granted > 0n) rows.push(['  portion paid by allocations', credits(granted)])
+  if (granted > 0n) rows.push(['  portion paid by site allocations', credits(granted)])
   if (settled > 0n) rows.push([settledBy, credits(settled)])
   return rows
 }

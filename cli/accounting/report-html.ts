@@ -2,7 +2,7 @@
 
 import { element } from '../../protocol/accounting/markup.ts'
 import type { ReportResponse } from '../../protocol/api/report.ts'
-import { instant } from '../base/output.ts'
+import { credits, instant } from '../base/output.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
 import { reportTable } from './report-table.ts'
 
@@ -30,7 +30,7 @@ export function reportHtml(
   },
 ): string {
   const { site, scope, since } = response
-  const { titles, splits, rows } = reportTable(response)
+  const { titles, splits, rows } = reportTable(response, credits)
   const title = headings[scope]?.(site) ?? site
   const filters = [period, ...Object.entries(only).map(([column, value]) => `${column} ${value}`)]
   const last = rows.length - 1

@@ -3,7 +3,6 @@
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../protocol/accounting/report-values.ts'
 import type { ReportResponse, ReportSumsResponse } from '../../protocol/api/report.ts'
-import { credits } from '../base/output.ts'
 
 type Cell = readonly [title: string, cell: (sums: ReportSumsResponse) => string]
 
@@ -17,27 +16,34 @@ interface ReportTable {
   readonly rows: readonly (readonly string[])[]
 }
 
-export function reportTable({ by, rows, total, scope }: ReportResponse): ReportTable {
+/** @param credits formats microcredits without the unit */
+export function reportTable(
+  { by, rows, total, scope }: ReportResponse,
+  credits: (amount: string) => string,
+): ReportTable {
   const refunds: readonly Cell[] =
-    total.refunded === undefined ? [] : [['refunded', ({ refunded = '0' }) => credits(refunded)]]
+    total.refunded === undefined
+      ? []
+      : [['refunded (cr)', ({ refunded = '0' }) => credits(refunded)]]
   const columns: readonly Cell[] = by.includes('job')
     ? [
         ['tasks', ({ tasks }) => String(tasks)],
         ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 2)],
-        ['credits', ({ amount }) => credits(amount)],
+        ['CPU used', usedText],
+        ['cost (cr)', ({ amount }) => credits(amount)],
         ...refunds,
       ]
     : [
         ['tasks', ({ tasks }) => String(tasks)],
         ['failed', ({ failed }) => String(failed)],
         ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 1)],
-        ['used', usedText],
+        ['CPU used', usedText],
         ...(total.gpuSeconds === undefined
           ? []
           : [['gpu-hours', ({ gpuSeconds = 0 }) => hoursText(gpuSeconds, 1)] as const]),
         ['gib-hours', ({ gibSeconds }) => hoursText(gibSeconds, 1)],
         ...(scope === 'own' ? [['wait', waitText] as const] : []),
-        [scope === 'own' ? 'cost' : 'earned', ({ amount }) => credits(amount)],
+        [scope === 'own' ? 'cost (cr)' : 'earned (cr)', ({ amount }) => credits(amount)],
         ...refunds,
         ['jobs', ({ jobs }) => String(jobs)],
       ]

@@ -9,7 +9,8 @@ import type { Terminal } from './terminal.ts'
 export type SignRequest = (target: string) => Promise<string | undefined>
 
 /** The routes whose response depends on the user. */
-const personalRoutes = /^\/v1\/(jobs\/|(jobs|batch|report|guests|assignments)(\?|$))/
+const personalRoutes =
+  /^\/v1\/((jobs|projects)\/|(jobs|batch|report|projects|guests|assignments)(\?|$))/
 
 /** The daemon opens admin.sock only if node.sock is open to other accounts. */
 export function isSharedSite(directory: string): boolean {

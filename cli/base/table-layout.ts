@@ -1,7 +1,7 @@
 // Fits the columns of a table into the width of a terminal, which would wrap lines in mid-word.
 //
-// These steps are added in order until the table fits: truncate the columns that allow it, put
-// headings on two lines, wrap the last column between words, and continue in a further block that
+// These steps are tried in order until the table fits: put headings on two lines, truncate the
+// columns that allow it, wrap the last column between words, and continue in a further block that
 // repeats the key columns.
 
 export interface ColumnSize {
@@ -73,7 +73,7 @@ function fitted(columns: readonly Measured[], width: number): readonly PlacedCol
   const plain = columns.map((column) => placed(column))
   const folded = columns.map((column) => placed(column, foldedHeading(column)))
   const attempts = [plain, folded].map((start) => shrunk(columns, start, width))
-  const fitting = attempts.find((attempt) => totalWidth(attempt) <= width)
+  const fitting = [plain, folded, ...attempts].find((attempt) => totalWidth(attempt) <= width)
   if (fitting) return fitting
   const { align, wordWidth } = columns.at(-1)!
   const last = folded.at(-1)!

@@ -3,6 +3,7 @@
 // allocations.
 
 import type { FederationResponse } from '../../protocol/api/jobs.ts'
+import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import {
   formatCredits,
   parseCredits,
@@ -14,7 +15,7 @@ import { siteArgument } from '../base/argument-values.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, instant, itemTable } from '../base/output.ts'
+import { instant, itemTable } from '../base/output.ts'
 import { printIssued } from './ledger/statements.ts'
 
 export const federation: Command = {
@@ -25,10 +26,10 @@ export const federation: Command = {
     'retire SITE [--forgive | --undo]',
   ],
   about:
-    "Without a subcommand, shows the federation's policy, its allocations, and the witnesses " +
+    "Without a subcommand, shows the federation's policy, its site allocations, and the witnesses " +
     "that have cosigned this site's ledger as append-only. 'policy' sets the policy (founder " +
-    'only): an allocation can be spent only after a quorum of more than two thirds of the ' +
-    "witnesses has cosigned the ledger head. 'grant' gives SITE the allocation NAME " +
+    'only): a site allocation can be spent only after a quorum of more than two thirds of the ' +
+    "witnesses has cosigned the ledger head. 'grant' gives SITE the site allocation NAME " +
     "(authorities only), which jobs select with --allocation. 'retire' works like 'gridnode " +
     "ledger close', and also refuses work and credit if SITE reconnects. Each member must " +
     'retire the site separately.',
@@ -42,21 +43,21 @@ export const federation: Command = {
     authority: {
       kind: 'list',
       value: 'SITE',
-      help: 'policy: a site that may grant allocations (repeatable)',
+      help: 'policy: a site that may grant site allocations (repeatable)',
     },
     for: { kind: 'value', value: 'TIME', help: 'grant: period of validity (default: 365d)' },
     forgive: { kind: 'flag', help: 'retire: also write off unaccepted claims' },
     undo: { kind: 'flag', help: 'retire: reinstate the site' },
   },
   examples: [
-    ['gridnode sites federation', 'show the current policy and allocations'],
+    ['gridnode sites federation', 'show the current policy and site allocations'],
     [
       'gridnode sites federation policy --witness a --witness b --witness c --witness d --authority a',
       'set four witnesses with a quorum of three',
     ],
     [
       'gridnode sites federation grant b.example physics 5000 --for 90d',
-      'grant an allocation for 90 days',
+      'grant a site allocation for 90 days',
     ],
     ['gridnode sites federation retire d.example', 'retire a member that has left permanently'],
   ],
@@ -106,7 +107,7 @@ function toleranceText({
   quorum,
 }: Pick<NonNullable<FederationResponse['policy']>, 'witnesses' | 'quorum'>): string {
   if (quorum === 0) return ''
-  if (witnesses.length === 1) return `: ${witnesses[0]} itself cannot spend allocations`
+  if (witnesses.length === 1) return `: ${witnesses[0]} itself cannot spend site allocations`
   const spare = witnesses.length - quorum
   if (spare > 0) return `: ${spare} may be down`
   return witnesses.length === 3
@@ -125,18 +126,18 @@ function federationText(context: Context, response: FederationResponse): string 
           `  quorum       ${policy.quorum} of ` +
           `${policy.witnesses.length}${toleranceText(policy)}\n` +
           `  authorities  ${policy.authorities.join(', ') || 'none'}\n`
-      : `no policy: ${response.founder} can set one with 'gridnode sites federation policy --witness ` +
-          "SITE'\n",
+      : `no policy: ${response.founder} can set one with\n` +
+          '  gridnode sites federation policy --witness SITE\n',
   )
   if (response.grants.length > 0) {
     const amount = (value: string | undefined): string =>
-      value === undefined ? '' : credits(value)
+      value === undefined ? '' : roundedCredits(value)
     parts.push(
       itemTable(context, response.grants, [
         { title: 'ALLOCATION', cell: (one) => one.name },
         { title: 'GRANTEE', cell: (one) => one.grantee },
         { title: 'AUTHORITY', cell: (one) => one.authority },
-        { title: 'AMOUNT', align: 'right', cell: (one) => credits(one.amount) },
+        { title: 'AMOUNT', align: 'right', cell: (one) => roundedCredits(one.amount) },
         { title: 'RESERVED', align: 'right', cell: (one) => amount(one.held) },
         { title: 'SPENT', align: 'right', cell: (one) => amount(one.spent) },
         { title: 'FREE', align: 'right', cell: (one) => amount(one.free) },

@@ -1,10 +1,11 @@
 // `gridnode sites peers`: lists the other members of the federation, as seen by the daemon.
 
 import type { PeerRow, PeerTransfer } from '../../protocol/api/jobs.ts'
+import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { credits, itemTable, printable } from '../base/output.ts'
+import { itemTable, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { paintState } from '../jobs/job-text.ts'
 
@@ -63,9 +64,9 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
       cell: (row) =>
         row.offerAgeSeconds === undefined ? 'none' : formatDuration(row.offerAgeSeconds),
     },
-    { title: 'BALANCE', align: 'right', cell: (row) => credits(row.balance) },
-    { title: 'MAY OWE US', align: 'right', cell: (row) => credits(row.creditGiven) },
-    { title: 'WE MAY OWE', align: 'right', cell: (row) => credits(row.creditReceived) },
+    { title: 'BALANCE', align: 'right', cell: (row) => roundedCredits(row.balance) },
+    { title: 'MAY OWE US', align: 'right', cell: (row) => roundedCredits(row.creditGiven) },
+    { title: 'WE MAY OWE', align: 'right', cell: (row) => roundedCredits(row.creditReceived) },
     { title: 'UNSENT', align: 'right', cell: (row) => String(row.undelivered) },
     { title: 'VERSION', cell: (row) => row.version ?? '-' },
   ])

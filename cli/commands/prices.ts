@@ -8,7 +8,7 @@ import {
   timeText,
 } from '../../protocol/accounting/price-list.ts'
 import type { PricesResponse } from '../../protocol/api/prices.ts'
-import { printResult, type Command, type Context } from '../base/command.ts'
+import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { credits, itemTable, printable, two } from '../base/output.ts'
 
@@ -63,7 +63,9 @@ function pricesText(context: Context, response: PricesResponse): string {
     ...(response.rentals ? [rentalsText(response.rentals)] : []),
     ...(response.reasons ?? []).map(printable),
   ]
-  return `${headText(response)}\n${list}${lines.map((line) => `${line}\n`).join('')}`
+  const wrapped = (line: string): string =>
+    `${wrap(line, context.terminal.out.columns()).join('\n')}\n`
+  return wrapped(headText(response)) + list + lines.map(wrapped).join('')
 }
 
 /**

@@ -4,6 +4,7 @@ import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
 import { jobRecords, type RecordFormat } from '../../protocol/accounting/usage-records.ts'
 import type { ReportResponse } from '../../protocol/api/report.ts'
+import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { reportHtml } from '../accounting/report-html.ts'
@@ -11,7 +12,7 @@ import { reportTable } from '../accounting/report-table.ts'
 import { rejectWords } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import { credits, jsonText, table } from '../base/output.ts'
+import { jsonText, table } from '../base/output.ts'
 
 export const report: Command = {
   usage: ['[options]'],
@@ -19,8 +20,8 @@ export const report: Command = {
     'Reports the usage and cost of jobs by month (UTC). A task that ran is counted in the ' +
     'month in which it finished, and a job is counted once, with its first such task. Credits ' +
     'are counted in the month in which they were accepted, so the amounts for a month and site ' +
-    "match 'gridnode billing invoice'. With users.local_price_factor, credits also include charges to users for " +
-    'jobs run at the home site.',
+    "match 'gridnode billing invoice'. With users.local_price_factor, credits also include " +
+    'charges to users for jobs run at the home site.',
   options: {
     period: {
       kind: 'value',
@@ -61,6 +62,10 @@ export const report: Command = {
     },
   },
   examples: [
+    [
+      'gridnode billing report --project physics --by user',
+      "show who spent a project's allocation",
+    ],
     ['gridnode billing report --by month,project', 'show the monthly usage of each project'],
     [
       'gridnode billing report -p last-month --by user,site -f csv',
@@ -88,7 +93,8 @@ export const report: Command = {
     ],
   ],
   notes:
-    'USED is the CPU efficiency of the tasks, where the host reports it. WAIT is the mean time ' +
+    'The text format rounds amounts; the other formats are exact. ' +
+    'CPU USED is the CPU efficiency of the tasks, where the host reports it. WAIT is the mean time ' +
     'from the submission of a job to the start of a task. REFUNDED is the part of COST that ' +
     "was returned to users with 'gridnode billing refund'.\n\nUsers and projects are reported only for " +
     'jobs of local users. With --by job, there is one row per job and site, most expensive ' +
@@ -205,7 +211,7 @@ function recordsText(
 
 function unlistedText({ unlisted }: ReportResponse): string {
   return unlisted
-    ? `${plural(unlisted.tasks, 'more task')} costing ${credits(unlisted.amount)}, from jobs ` +
+    ? `${plural(unlisted.tasks, 'more task')} costing ${amountText(unlisted.amount)}, from jobs ` +
         'that are not recorded individually\n'
     : ''
 }
@@ -223,16 +229,26 @@ export function monthsOf(
   )
 }
 
-function reportText({ terminal, style }: Context, response: ReportResponse): string {
+function reportText({ args, terminal, style }: Context, response: ReportResponse): string {
   const older = unlistedText(response)
   if (response.since === undefined) return older || 'no usage recorded yet\n'
-  const { titles, splits, rows } = reportTable(response)
+  const { titles, splits, rows } = reportTable(response, roundedCredits)
+  // A job's id determines these columns.
+  const details = response.by.includes('job') ? ['name', 'user', 'project', 'queue', 'home'] : []
+  // A report by job always has the project, which wastes width if only one is selected.
+  const omitted =
+    response.by.includes('job') && args.value('project') ? titles.indexOf('project') : -1
+  const isShown = (_: unknown, at: number): boolean => at !== omitted
   const text = table(
-    titles.map((name, at) => ({
-      title: name.toUpperCase(),
-      ...(at >= splits ? ({ align: 'right' } as const) : name !== 'job' && { shrinkTo: 7 }),
-    })),
-    rows.map((cells) => [...cells]),
+    titles
+      .map((name, at) => ({
+        title: name.toUpperCase().replace('(CR)', '(cr)'),
+        ...(at >= splits
+          ? ({ align: 'right' } as const)
+          : { isKey: !details.includes(name), shrinkTo: name === 'job' ? Infinity : 10 }),
+      }))
+      .filter(isShown),
+    rows.map((cells) => cells.filter(isShown)),
     { width: terminal.out.columns(), style },
   )
   return `${text}${older}recorded since ${response.since}, months in UTC\n`

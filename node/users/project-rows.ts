@@ -1,25 +1,27 @@
-// Reports project allowances and spending by user to the administrator.
+// Reports the allocations of projects and their spending by user and home.
 
 import type { ProjectHomeRow, ProjectHomesResponse } from '../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../protocol/api/users.ts'
 import { monthOf } from '../../protocol/base/months.ts'
 import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
+import type { UsageMonth } from '../../protocol/machine/model/log-records.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/users/allowance.ts'
-import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
+import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 type AccountingContext = Parameters<typeof allowanceFor>[0]
 
-/** Returns the configured projects, or just the one named `only`. */
+/** With `onlyUser`, omits the other members and their spending. */
 export function projectRows(
   context: AccountingContext,
-  only: string | undefined,
+  { projects, onlyUser }: { readonly projects: readonly string[]; readonly onlyUser?: string },
 ): readonly ProjectRow[] {
-  const names = [...(context.self.people?.projects.keys() ?? [])].toSorted()
-  const selected = configuredName(context.self.people, only)
-  return names
-    .filter((name) => only === undefined || name === selected)
+  if (projects.length === 0) return []
+  const usage = usageByProject(context, onlyUser)
+  // A reload may have removed a project while its members were looked up.
+  return projects
+    .filter((project) => context.self.people?.projects.has(project))
     .map((project) => {
       const allowance = allowanceRow(context, { user: '', project })
       const months = periodOf(context, allowance)
@@ -27,29 +29,34 @@ export function projectRows(
       return {
         project,
         ...(allowance && { allowance }),
-        ...(members.length > 0 && { members }),
+        ...(members.length > 0 && onlyUser === undefined && { members }),
         ...(each !== undefined && { each: String(each) }),
-        people: spentBy(context, project, months),
+        people: spentBy(usage, project, months),
       }
     })
 }
 
 /**
  * [SLICE-5] Returns what each home was granted and has spent, in `month` or else in the current
- * period.
+ * period. With `onlyUser`, returns only that local user's spending.
  */
 export function projectHomes(
   context: AccountingContext,
-  name: string,
-  month: string | undefined,
-): ProjectHomesResponse | undefined {
+  {
+    project,
+    month,
+    onlyUser,
+  }: {
+    readonly project: string
+    readonly month: string | undefined
+    readonly onlyUser: string | undefined
+  },
+): ProjectHomesResponse {
   const { view, self } = context
-  const project = configuredName(self.people, name)
-  if (project === undefined) return undefined
   const months =
     month === undefined ? periodOf(context, allowanceRow(context, { user: '', project })) : [month]
   const slices = slicesOf(view, { authority: self.site, project }).filter(
-    ({ grantee }) => grantee !== self.site,
+    ({ grantee }) => grantee !== self.site && onlyUser === undefined,
   )
   const others = [...new Set(slices.map(({ grantee }) => grantee))].toSorted().map((home) => {
     const given = slices.filter(({ grantee }) => grantee === home)
@@ -64,7 +71,7 @@ export function projectHomes(
     const hasReported = given.some(({ sid }) => view.get('allocationUsage', sid))
     return { home, granted: String(granted), ...(hasReported && { spent: sumOf(users) }), users }
   })
-  const users = spentBy(context, project, months)
+  const users = spentBy(usageByProject(context, onlyUser), project, months)
   const homes: ProjectHomeRow[] = [{ home: self.site, spent: sumOf(users), users }, ...others]
   return { months, homes, spent: sumOf(homes) }
 }
@@ -82,20 +89,37 @@ function sumOf(rows: readonly { readonly spent?: string }[]): string {
   return String(rows.reduce((sum, { spent = '0' }) => sum + BigInt(spent), 0n))
 }
 
+/** A job that names both a project and a site allocation is paid from the latter. */
+export function isPaidByProject({
+  granted,
+  slice,
+}: Pick<UsageMonth, 'granted' | 'slice'>): boolean {
+  return !granted || Boolean(slice)
+}
+
+/** Returns the monthly totals of local users by project key. */
+function usageByProject(
+  { view, self }: AccountingContext,
+  onlyUser: string | undefined,
+): ReadonlyMap<string, readonly UsageMonth[]> {
+  const records = Array.from(view.entries('usageMonths'), ([, used]) => used).filter(
+    (used) =>
+      used.home === self.site && isPaidByProject(used) && (onlyUser ?? used.user) === used.user,
+  )
+  return Map.groupBy(records, ({ project }) => projectKey(project))
+}
+
 /** Returns the spending by user, highest first. */
 function spentBy(
-  { view, self }: AccountingContext,
+  usage: ReturnType<typeof usageByProject>,
   project: string,
   months: readonly string[],
 ): ProjectRow['people'] {
-  const rows: { user: string; spent: bigint }[] = []
-  for (const [, used] of view.entries('usageMonths')) {
-    const isOther = used.granted && !used.slice
-    if (used.home !== self.site || isOther) continue
-    if (configuredName(self.people, used.project) !== project) continue
-    if (months.includes(used.month)) rows.push({ user: used.user, spent: used.amount })
-  }
-  return ranked(rows)
+  return ranked(
+    (usage.get(projectKey(project)) ?? [])
+      .filter(({ month }) => months.includes(month))
+      .map(({ user, amount }) => ({ user, spent: amount })),
+  )
 }
 
 function ranked(

@@ -10,7 +10,6 @@ import type {
   ForgetResponse,
   KeyRow,
   NonceResponse,
-  ProjectRow,
   UserRow,
 } from '../../protocol/api/users.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
@@ -44,7 +43,6 @@ import { openGroups } from './groups.ts'
 import { openLoginLinks } from './login-links.ts'
 import { provenUser } from './login-names.ts'
 import { removeStrayFiles } from './login-proof.ts'
-import { projectRows } from './project-rows.ts'
 import { openKeyWatch, whyEnded, type KeyWatch } from './remote-keys.ts'
 import { eraseUser, holdJobsOfFormerMembers, removeUser, revokeInvitations } from './remove-user.ts'
 import { isSshSigned } from './ssh-proof.ts'
@@ -109,7 +107,6 @@ export interface Users {
   /** Empties `people/` except for pending proofs. Returns the names that it cannot remove. */
   removeStrayFiles(): readonly string[]
   list(user: string | undefined): readonly UserRow[]
-  projects(name: string | undefined): readonly ProjectRow[]
   /** `onlyKey` omits the user's other keys. */
   account(user: string, onlyKey?: string): Promise<AccountResponse>
   /** Handles a signed request with the verb `account` or `claim`. */
@@ -352,7 +349,6 @@ export function openUsers(parts: UsersParts): Users {
       return done
     },
     onRemoved: (listener) => void removalListeners.push(listener),
-    projects: (name) => projectRows(accounting(), name),
     list(user) {
       const users = Map.groupBy(
         sorted(loop.tables, 'keys').filter(

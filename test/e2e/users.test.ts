@@ -259,7 +259,9 @@ t('the administrator lists the registered users, and removes one', async () => {
     return shown.out.includes('no spending recorded') ? undefined : shown
   })
   assert.match(project.out, /^physics +5000\.00\/quarter /m)
-  assert.match(project.out, new RegExp(`^${ada} +0\\.00$`, 'm'))
+  assert.match(project.out, new RegExp(`^${ada} .* 0\\.00$`, 'm'))
+  const asMember = as(own, ['project', 'physics'])
+  assert.match(asMember.out, /^most expensive jobs:\nJOB +NAME +USER +CORE-HOURS +CPU USED/m)
   const forgotten = as({ name: 'root', home: own.home }, ['people', 'forget', ada])
   assert.equal(forgotten.code, 0, forgotten.err)
   const fresh = { GRIDNODE_USER_KEY: join(own.home, 'fresh.key') }

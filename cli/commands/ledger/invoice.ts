@@ -51,7 +51,7 @@ export const invoice: Command = {
     billing: billingOption,
     allocations: {
       kind: 'flag',
-      help: "invoice the work charged to SITE's allocations and shared projects",
+      help: "invoice the work charged to SITE's site allocations and shared projects",
     },
   },
   examples: [

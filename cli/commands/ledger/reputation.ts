@@ -8,6 +8,7 @@ import {
   type HoldOutcome,
 } from '../../../protocol/accounting/hold-outcomes.ts'
 import { openScore, type Reputation } from '../../../protocol/accounting/reputation.ts'
+import { roundedCredits } from '../../../protocol/base/amount-text.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { dayMs, formatCredits, plural, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
@@ -24,7 +25,7 @@ import { siteArgument } from '../../base/argument-values.ts'
 import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
-import { credits, instant, itemTable } from '../../base/output.ts'
+import { instant, itemTable } from '../../base/output.ts'
 
 export const reputation: Command = {
   usage: ['[options] SITE', '[options] SITE --from DIR...'],
@@ -157,7 +158,7 @@ function reputationText(context: Context, found: Reputation, shown: number): str
   const head =
     `${style.bold(found.subject)} as seen by ${found.observer}, ` +
     `${instant(found.asOfEpochMs)}\n  score   ${style.bold(String(found.scorePermille))} of ` +
-    `1000\n  honored ${credits(total.kept)} cr\n  failed  ${credits(total.failed)} cr\n  every ` +
+    `1000\n  honored ${roundedCredits(total.kept)} cr\n  failed  ${roundedCredits(total.failed)} cr\n  every ` +
     `site starts with ${formatCredits(priorMicrocredits)} of each\n`
   const parts = [head]
   if (found.challenged) {
@@ -170,15 +171,23 @@ function reputationText(context: Context, found: Reputation, shown: number): str
     parts.push(
       itemTable(context, counterparties, [
         { title: 'COUNTERPARTY', shrinkTo: 8, cell: ({ site }) => site },
-        { title: 'HONORED', align: 'right', cell: ({ weighed }) => credits(weighed.kept) },
-        { title: 'FAILED', align: 'right', cell: ({ weighed }) => credits(weighed.failed) },
+        { title: 'HONORED', align: 'right', cell: ({ weighed }) => roundedCredits(weighed.kept) },
+        { title: 'FAILED', align: 'right', cell: ({ weighed }) => roundedCredits(weighed.failed) },
         {
           title: 'CREDIT',
           align: 'right',
-          cell: ({ credit }) => (credit === undefined ? 'itself' : credits(credit)),
+          cell: ({ credit }) => (credit === undefined ? 'itself' : roundedCredits(credit)),
         },
-        { title: 'HONORED USED', align: 'right', cell: ({ counted }) => credits(counted.kept) },
-        { title: 'FAILED USED', align: 'right', cell: ({ counted }) => credits(counted.failed) },
+        {
+          title: 'HONORED USED',
+          align: 'right',
+          cell: ({ counted }) => roundedCredits(counted.kept),
+        },
+        {
+          title: 'FAILED USED',
+          align: 'right',
+          cell: ({ counted }) => roundedCredits(counted.failed),
+        },
       ]),
     )
   }
@@ -200,18 +209,18 @@ function entriesText(
   return (
     itemTable(context, rows, [
       { title: 'LEDGER', shrinkTo: 8, cell: (row) => row.log },
-      { title: 'ENTRY', align: 'right', cell: (row) => String(row.index) },
+      { title: 'ENTRY', isKey: true, align: 'right', cell: (row) => String(row.index) },
       { title: 'STATEMENT', cell: (row) => row.sid.slice(0, 12) },
       { title: 'HOLD', cell: (row) => row.hold.slice(0, 12) },
       { title: 'ROLE', cell: (row) => row.role },
       { title: 'OUTCOME', cell: (row) => row.how },
-      { title: 'VALUE', align: 'right', cell: (row) => credits(row.value) },
+      { title: 'VALUE', align: 'right', cell: (row) => roundedCredits(row.value) },
       {
         title: 'DAYS',
         align: 'right',
         cell: (row) => String(Math.max(0, Math.floor((asOfEpochMs - row.endedEpochMs) / dayMs))),
       },
-      { title: 'WEIGHT', align: 'right', cell: (row) => credits(row.weight) },
+      { title: 'WEIGHT', align: 'right', cell: (row) => roundedCredits(row.weight) },
     ]) + (more > 0 ? `and ${plural(more, 'older entry', 'older entries')}\n` : '')
   )
 }

@@ -1,16 +1,14 @@
-// Local API endpoints that retire members, block guests, and list a project's homes.
+// Local API endpoints that retire members and block guests.
 
 import type { IssuedResponse } from '../../../protocol/api/ledger.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import { json, noParams, query, stringParam } from '../../http/params.ts'
-import { refused, type Reply } from '../../http/refusal.ts'
+import { json, noParams } from '../../http/params.ts'
+import type { Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
-import { sorted, viewOf } from '../../loop/tables.ts'
-import { clock } from '../../system/clock.ts'
-import { projectHomes } from '../../users/project-rows.ts'
+import { sorted } from '../../loop/tables.ts'
 import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
 
@@ -81,20 +79,6 @@ export const relationEndpoints = [
     },
     json(record({ site: siteName() })),
     async (node, { site }) => issueForOperator(node, { verb: 'reinstate', site }),
-  ),
-
-  /** Without `month`, reports the current period of the project's allowance. */
-  endpoint(
-    'GET /v1/projects/homes',
-    { socket: 'admin', browser: 'admin', remote: 'admin' },
-    query({ name: stringParam, month: stringParam }),
-    async ({ tables, self }, { name = '', month }) => {
-      if (month !== undefined && !/^\d{4}-(0[1-9]|1[0-2])$/.test(month)) {
-        return refused('malformed', 'expected a month such as 2026-03')
-      }
-      const homes = projectHomes({ self, view: viewOf(tables), now: clock.now() }, name, month)
-      return homes ? ok(homes) : refused('not_found', `the config has no section [project.${name}]`)
-    },
   ),
 ]
 

@@ -6,9 +6,8 @@ import {
   reportOf,
   reportScopes,
   restOf,
-  type ReportSums,
+  sumsResponse,
 } from '../../../protocol/accounting/report.ts'
-import type { ReportSumsResponse } from '../../../protocol/api/report.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
@@ -24,10 +23,13 @@ import { firstMonthOfJobs, jobUsageFor } from '../ledger/job-usage-records.ts'
 import { uncountedCharges } from '../ledger/uncounted-charges.ts'
 import type { Services } from '../services.ts'
 import { endpoint, readerOf } from './endpoint.ts'
+import { projectEndpoints, visibleProjects } from './projects.ts'
 
 const month = required('as a month such as 2026-03', parseMonth)
 
 export const reportEndpoints = [
+  ...projectEndpoints,
+
   /**
    * Both months are inclusive. `by` lists the grouping columns; `home` to `queue` are exact-match
    * filters.
@@ -51,7 +53,7 @@ export const reportEndpoints = [
       // A report includes the user's other jobs.
       const token = viewerOf(caller)?.token
       if (token?.scope === 'submit') return refuse(outOfScope(token))
-      const usage = visibleUsage(node, caller)
+      const usage = await visibleUsage(node, caller, scope === 'own' ? filters.project : undefined)
       const isAll = usage === 'all'
       if (!isAll && usage.user === '') {
         return refused('unproven', 'run gridnode account to prove your key')
@@ -125,8 +127,15 @@ export const reportEndpoints = [
   ),
 ]
 
-/** Returns whose usage the caller may see. `user` is '' if the caller's name is not verified. */
-function visibleUsage(node: Services, caller: Caller): 'all' | { readonly user: string } {
+/**
+ * Returns whose usage the caller may see in a report, which may be limited to `project`. `user` is
+ * '' if the caller's name is not verified.
+ */
+async function visibleUsage(
+  node: Services,
+  caller: Caller,
+  project: string | undefined,
+): Promise<'all' | { readonly user: string }> {
   switch (caller.via) {
     case 'socket':
     case 'remote': {
@@ -135,28 +144,14 @@ function visibleUsage(node: Services, caller: Caller): 'all' | { readonly user: 
       if (!seesOnlyOwn(reader)) return 'all'
       return { user: caller.via === 'remote' ? reader.user : provenName(node.tables, reader) }
     }
-    case 'browser':
-      return caller.viewer.isAdmin ? 'all' : { user: caller.viewer.user }
+    case 'browser': {
+      const { isAdmin, user, others } = caller.viewer
+      if (isAdmin) return 'all'
+      if (project === undefined || others === 'none') return { user }
+      const visible = await visibleProjects(node, caller, project)
+      return visible.ok && visible.value.projects.length > 0 ? 'all' : { user }
+    }
     case 'anonymous':
       return { user: '' }
-  }
-}
-
-function sumsResponse(sums: ReportSums): ReportSumsResponse {
-  const { tasks, failed, core_s, gib_s, amount, jobs } = sums
-  const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
-  return {
-    tasks,
-    failed,
-    coreSeconds: core_s,
-    gibSeconds: gib_s,
-    amount: String(amount),
-    jobs,
-    ...(sums.refunded !== undefined && { refunded: String(sums.refunded) }),
-    ...(cpu_ms !== undefined && { cpuSeconds: Math.round(cpu_ms / 1_000) }),
-    ...(measured_s !== undefined && { measuredSeconds: measured_s }),
-    ...(gpu_s !== undefined && { gpuSeconds: gpu_s }),
-    ...(waited_s !== undefined && { waitedSeconds: waited_s }),
-    ...(failed_s !== undefined && { failedSeconds: failed_s }),
   }
 }

@@ -143,13 +143,6 @@ export const usersEndpoints = [
       ok({ ...(await node.users.account(name)), tokens: tokensOf(node, name) }),
   ),
 
-  endpoint(
-    'GET /v1/projects',
-    { socket: 'admin', browser: 'admin', remote: 'admin' },
-    query({ name: stringParam }),
-    async ({ users }, { name }) => ok(users.projects(name)),
-  ),
-
   /** `key` is a user key in hexadecimal, a login key (`gnk1.`) or an SSH public key line. */
   endpoint(
     'POST /v1/people/bind',

@@ -306,7 +306,7 @@ federation(
     const meant = await run(ctx, ['federation', '--dir', directory, 'policy', '--quorum', '0'])
     assert.equal([meant.code, asked.length], [0, 1])
     for (const [names, words] of [
-      [['a.example'], '1 of 1 witness: a.example itself cannot spend allocations'],
+      [['a.example'], '1 of 1 witness: a.example itself cannot spend site allocations'],
       [
         ['a', 'b', 'c'],
         '3 of 3 witnesses: all must be up; a fourth witness would allow 1 to be down',

@@ -55,7 +55,8 @@ t('lists the price rows in order, and the price currently in effect', async (ctx
     err: '',
     out: `\
 b.example, sat 14:05 local time (+01:00): 6.00 cr per core-hour for this site now \
-(default 3.00, 2.0x due to load)
+(default 3.00, 2.0x due to
+load)
 ROW       WHEN                 FOR                      TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
 night     mon-sun 20:00-07:00  all                      0.00       1.00      0.00     12.00   2.0x
 partners  always               a.example, without GPUs  0.00       2.40      0.00     20.00   2.0x
@@ -98,7 +99,7 @@ t(
     const { out } = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
     assert.match(
       out,
-      /local time \(Europe\/Berlin, \+01:00\).* 0\.694x set by its pricing program\)\n/,
+      /local time \(Europe\/Berlin, \+01:00\).*\n.* 0\.694x set by its pricing program\)\n/,
     )
     assert.match(out, /20:00-07:00 +entire walltime within hours/)
   },

@@ -264,7 +264,7 @@ t('report prints the same rows as a table and for spreadsheets', async (ctx) => 
     [first, second?.startsWith('2026-02 =cmd()')],
     ['2026-02 (none) 3 1 1.5 - 0.0 0.0 - 0.00 2', true],
   )
-  assert.equal(all, 'total 6 1 1.5 90 % 2.0 0.0 1m50s 12.000001 2')
+  assert.equal(all, 'total 6 1 1.5 90 % 2.0 0.0 1m50s 12.00 2')
   assert.match(text.out, '\nrecorded since 2025-11')
   const csv = await run(ctx, [...words, '--format', 'csv'])
   assert.equal(
@@ -334,11 +334,11 @@ t(
     const words = ['report', '--dir', directory, '--by', 'job']
     const text = await run(ctx, words, { columns: 100 })
     assert.equal([text.code, text.err, asked[0]?.query['by']], [0, '', 'job'])
-    assert.match(text.out, /^JOB +NAME +PROJECT +SITE +TASKS +CORE-HOURS +CREDITS\n/)
-    assert.match(text.out, /^3db7c01a22e94f10 +fit +physics +b\.example +3 +1\.50 +36\.30\n/m)
+    assert.match(text.out, /^JOB +NAME +PROJECT +SITE +TASKS +CORE-HOURS +CPU USED +COST \(cr\)\n/)
+    assert.match(text.out, /^3db7c01a22e94f10 +fit +physics +b\.example +3 +1\.50 +- +36\.30\n/m)
     assert.match(
       text.out,
-      '\n1 more task costing 2.50, from jobs that are not recorded individually\n',
+      '\n1 more task costing 2.50 cr, from jobs that are not recorded individually\n',
     )
     const csv = await run(ctx, [...words, '-f', 'csv'])
     assert.match(csv.out, /^job,name,project,site,tasks,.*\r\n"3db7c01a22e94f10","fit","physics",/)
@@ -373,7 +373,7 @@ t(
     assert.match(out, '<urf:Charge urf:unit="credit">36.300000</urf:Charge>')
     assert.equal(
       err,
-      'not exported: 1 more task costing 2.50, from jobs that are not recorded individually\n',
+      'not exported: 1 more task costing 2.50 cr, from jobs that are not recorded individually\n',
     )
     for (const wrong of [
       ['--by', 'job'],

@@ -95,8 +95,7 @@ async function takePictures(page: Page, name: string): Promise<readonly string[]
       await page.click('button:text-is("Actions")')
       await page.waitForSelector('role=menuitem[name="Alter\u2026"]')
     }
-    // The design page shows the loading state as an example.
-    if (name !== 'design') await page.waitForSelector('.loading', { state: 'detached' })
+    await page.waitForSelector('.loading', { state: 'detached' })
     await page.evaluate(atRest)
     const cut = await page.evaluate<readonly string[]>(cutTexts)
     const found = [...(await faultsOf(page)), ...cut.map((text) => `cut: ${text}`)]
@@ -238,8 +237,6 @@ test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; 
     const places: Readonly<Record<string, string>> = {
       overview: 'overview',
       help: 'help',
-      design: 'design',
-      'design-tokens': 'design/tokens',
       site: 'site',
       history: 'site/history',
       queue: 'site/queue',
@@ -273,7 +270,7 @@ test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; 
       sites: 'sites',
       'one-site': 'sites/birch.example',
       money: 'money',
-      reports: 'reports',
+      reports: 'reports?by=user,job',
       me: 'me',
       federation: 'federation',
       members: 'federation/members',

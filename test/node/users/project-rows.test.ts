@@ -57,7 +57,10 @@ t('projects are listed with their users, highest spending first', async () => {
     new Map([used('ada', '2025-06', 5n), used('bob', '2025-04', 7n), used('eve', '2025-03', 9n)]),
   )
   within(world, home!, countSpending)
-  const rows = projectRows({ self: home!.self, view: view(home!), now: startMs }, undefined)
+  const rows = projectRows(
+    { self: home!.self, view: view(home!), now: startMs },
+    { projects: [...home!.self.people!.projects.keys()].toSorted() },
+  )
   assert.equal(
     rows.map(({ project, allowance: of }) => [project, of?.spent, of?.left]),
     [
@@ -69,7 +72,10 @@ t('projects are listed with their users, highest spending first', async () => {
     { user: 'bob', spent: '7' },
     { user: 'ada', spent: '5' },
   ])
-  assert.equal(projectRows({ self: home!.self, view: view(home!), now: startMs }, 'chess'), [])
+  assert.equal(
+    projectRows({ self: home!.self, view: view(home!), now: startMs }, { projects: ['chess'] }),
+    [],
+  )
 
   // [ALLOW-7]
   const nearly = () =>
@@ -116,7 +122,10 @@ t(
       project: 'climate',
       heard: { people: [], each },
     })
-    const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
+    const [row] = projectRows(
+      { self: home!.self, view: view(home!), now: startMs },
+      { projects: ['climate'] },
+    )
     assert.equal(row!.allowance?.left, '70')
   },
 )
@@ -146,7 +155,10 @@ t(
       },
     ]
     home!.tables.set('usageMonths', new Map([used('2025-05', 5n), used('2025-06', 7n)]))
-    const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
+    const [row] = projectRows(
+      { self: home!.self, view: view(home!), now: startMs },
+      { projects: ['climate'] },
+    )
     assert.equal([row!.allowance?.spent, row!.allowance?.untilEpochMs], ['7', Date.UTC(2025, 6)])
   },
 )

@@ -2,7 +2,7 @@
 
 import type { Rendered } from '../shared/html.ts'
 
-const width = 160
+const width = 120
 
 /** The bar is hidden from screen readers because the number is shown beside it. */
 export function AmountBar({ amount, of }: { amount: string; of: readonly string[] }): Rendered {

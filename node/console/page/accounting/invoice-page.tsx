@@ -253,7 +253,8 @@ function Sums({
     [them, us, owedByUs],
   ] as const) {
     if (sums.lines > 0) {
-      const granted = sums.granted > 0n ? `, ${sum(sums.granted)} of it paid by allocations` : ''
+      const granted =
+        sums.granted > 0n ? `, ${sum(sums.granted)} of it paid by site allocations` : ''
       rows.push([
         host === us ? 'Their usage here' : 'Our usage there',
         `${sum(sums.amount)}, ${plural(sums.lines, 'item')}${granted}`,

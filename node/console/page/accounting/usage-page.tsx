@@ -1,93 +1,89 @@
-// The Usage page: a user's remaining allowance, reserved credit and spending.
+// The Usage page: a user's spending, allocations and projects, and the usage report.
 
-import { reportCsv } from '../../../../protocol/accounting/report-csv.ts'
 import type { LostRow, MoneyResponse } from '../../../../protocol/api/console.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
-import type { ReportResponse } from '../../../../protocol/api/report.ts'
-import type { AllowanceRow } from '../../../../protocol/api/users.ts'
-import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
-import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users/project-name.ts'
-import {
-  Ago,
-  CommandFooter,
-  JobLink,
-  Money,
-  MoneyStat,
-  Table,
-  type Column,
-} from '../shared/components.tsx'
-import { CsvButton, LinkButton } from '../shared/controls.tsx'
-import { grouped, hundredths, lastDay, message, plain, totalAmount } from '../shared/format.ts'
+import { monthOf } from '../../../../protocol/base/months.ts'
+import { Project } from '../admin/project-page.tsx'
+import { JobBadge } from '../jobs/job-badge.tsx'
+import { Ago, JobLink, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
+import { grouped, message, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
-import { saveCsv } from '../shared/save.ts'
-import { Empty, Pending, StateBadge } from '../shared/status.tsx'
-import { AmountBar } from './amount-bar.tsx'
+import { Pending } from '../shared/status.tsx'
+import { Allocations } from './allocations.tsx'
 import { DayBars } from './day-bars.tsx'
+import { UsageReport } from './usage-report.tsx'
 
-const monthsShown = 12
-const allowancesShown = 2
+export function Usage({ place, who }: PageProps): Rendered {
+  const name = place.query.get('name')
+  return name ? (
+    <Project key={name} name={name} isAdmin={who.isAdmin} />
+  ) : (
+    <AllUsage place={place} who={who} />
+  )
+}
 
-export function Usage({ who }: PageProps): Rendered {
+function AllUsage({ place, who }: PageProps): Rendered {
   const month = monthOf(Date.now())
   const { value, error } = useResponse('GET /v1/view/money')
-  const { value: spent, error: reportError } = useResponse('GET /v1/report', {
-    query: {
-      from: monthAfter(month, 1 - monthsShown),
-      until: month,
-      by: 'month,project',
-      user: who.user,
-    },
+  const projects = useResponse('GET /v1/projects')
+  const spent = useResponse('GET /v1/report', {
+    query: { from: month, until: month, by: 'month', user: who.user },
   })
-  if (!value || !spent) return <Pending title="Usage" error={error ?? reportError} />
-  const { allowances, held, dearest, days, lost, lostBy } = value
-  const projects = projectsOf(spent, held, month)
-  const spentNow = totalAmount(spent.rows.filter(({ of: [one] }) => one === month))
-  const hasUsage = spent.rows.length > 0
+  if (!value || !spent.value || !projects.value) {
+    return <Pending title="Usage" error={error ?? spent.error ?? projects.error} />
+  }
+  const { allowances, held, lost } = value
+  // A member's remaining credit also depends on the project's limit per user.
+  const rows = projects.value.map((row) => {
+    const allowance = allowances.find(({ project }) => project === row.project)
+    return allowance && !who.isAdmin ? { ...row, allowance } : row
+  })
   return (
     <>
       <PageHeader
         title="Usage"
-        subtitle={`What your jobs cost, in credits (cr), the unit of account between sites.${
+        subtitle={`What jobs cost, in credits (cr).${
           allowances.length === 0 ? ' You have no spending limit at this site.' : ''
         }`}
-      >
-        {hasUsage && (
-          <CsvButton onClick={() => saveCsv(reportCsv(spent), `usage-${who.user}.csv`)} />
-        )}
-      </PageHeader>
+      />
       <Stats>
-        {allowances.slice(0, allowancesShown).map((row) => (
-          <Remaining key={row.project} row={row} />
-        ))}
-        <MoneyStat label="Spent this month" amount={spentNow} note={`${month}, in UTC`} />
-        <MoneyStat label="Reserved" amount={totalAmount(held)} note="For unfinished jobs" />
+        <MoneyStat label="Spent this month" amount={spent.value.total.amount} note="By your jobs" />
+        <MoneyStat label="Reserved" amount={totalAmount(held)} note="For your unfinished jobs" />
         <MoneyStat
           label="Cost of failed tasks"
           amount={lost}
-          note="Estimate for the last 30 days"
+          note="Estimate for your last 30 days"
         />
       </Stats>
+      <Allocations
+        personal={allowances.find(({ project }) => project === undefined)}
+        projects={rows}
+        isAdmin={who.isAdmin}
+      />
+      <UsageReport place={place} who={who} projects={rows.map(({ project }) => project)} />
+      <OwnCosts money={value} />
+      <p class="note">
+        Charges between sites are recorded in signed ledgers.{' '}
+        <a href={linkTo('verify')}>Verify the ledgers</a>
+      </p>
+    </>
+  )
+}
+
+function OwnCosts({ money: { days, lostBy, dearest } }: { money: MoneyResponse }): Rendered {
+  return (
+    <>
       {days.some(({ amount }) => amount !== '0') && (
-        <Card title="Daily cost">
+        <Card title="Your daily cost">
           <DayBars days={days} />
-        </Card>
-      )}
-      {allowances.length > 0 && (
-        <Card title="Allocations" flush>
-          <Table
-            label="allocations"
-            columns={allowanceColumns}
-            rows={allowances}
-            keyOf={({ project }) => project ?? ''}
-          />
         </Card>
       )}
       {lostBy.length > 0 && (
         <Card
-          title="Cost of failed tasks"
+          title="Cost of your failed tasks"
           subtitle="The jobs with the highest cost in the last 30 days"
           flush
         >
@@ -100,7 +96,7 @@ export function Usage({ who }: PageProps): Rendered {
         </Card>
       )}
       {dearest.length > 0 && (
-        <Card title="Most expensive jobs" flush>
+        <Card title="Your most expensive jobs" flush>
           <Table
             label="most expensive jobs"
             columns={jobColumns}
@@ -109,160 +105,8 @@ export function Usage({ who }: PageProps): Rendered {
           />
         </Card>
       )}
-      {hasUsage ? (
-        <>
-          <Card title="By project" flush>
-            <Table
-              label="by project"
-              columns={projectColumns(projects)}
-              rows={projects}
-              keyOf={({ project }) => project}
-            />
-          </Card>
-          <Card
-            title="By month"
-            actions={<a href={linkTo('reports', { by: 'month,project' })}>All months</a>}
-            flush
-          >
-            <Table
-              label="by month"
-              columns={monthColumns(spent)}
-              rows={monthsOf(spent)}
-              keyOf={(row) => row.month}
-            />
-          </Card>
-        </>
-      ) : (
-        <Empty
-          title="No usage yet"
-          icon="chart"
-          action={
-            <LinkButton kind="primary" href={linkTo('submit')}>
-              Submit job
-            </LinkButton>
-          }
-        >
-          The usage and cost of your jobs appear here when their tasks finish.
-        </Empty>
-      )}
-      <CommandFooter line="gridnode account" />
     </>
   )
-}
-
-function Remaining({ row }: { row: AllowanceRow }): Rendered {
-  const { project, left, spent, gets } = row
-  const source = project === undefined ? '' : ` in ${plain(project)}`
-  return (
-    <MoneyStat
-      label={`${left === undefined ? 'Spent' : 'Remaining'}${source}`}
-      amount={left ?? spent}
-      tone={left === '0' ? 'bad' : undefined}
-      note={
-        <>
-          Of {hundredths(gets)} cr, until <span class="whole">{lastDay(row.untilEpochMs)}</span>
-        </>
-      }
-    />
-  )
-}
-
-/** What happens to jobs when an allowance is exhausted. */
-const exhaustedLabels = {
-  stop: 'Jobs wait',
-  slow: 'Lowest priority',
-  warn: 'Warning only',
-} as const
-
-const amountOf = (amount: string | undefined): Rendered | string =>
-  amount === undefined ? '–' : <Money amount={amount} />
-
-const exhaustedText = ({ beyond, of }: AllowanceRow): string =>
-  of === undefined ? exhaustedLabels[beyond] : 'Requests more'
-
-const allowanceColumns: readonly Column<AllowanceRow>[] = [
-  { title: 'Source', cell: ({ project }) => <b>{plain(project ?? 'Personal allocation')}</b> },
-  { title: 'Limit (cr)', number: true, cell: ({ gets }) => amountOf(gets) },
-  { title: 'Period', cell: ({ of, period }) => (of === undefined ? period : '–') },
-  { title: 'Spent (cr)', number: true, cell: ({ spent }) => amountOf(spent) },
-  { title: 'Reserved (cr)', number: true, cell: ({ held }) => amountOf(held) },
-  { title: 'Remaining (cr)', number: true, cell: ({ left }) => amountOf(left) },
-  { title: 'Until', cell: ({ untilEpochMs }) => lastDay(untilEpochMs) },
-  { title: 'When exhausted', cell: exhaustedText },
-]
-
-interface ProjectRow {
-  readonly project: string
-  readonly held: string
-  readonly thisMonth: string
-  readonly total: string
-}
-
-function projectsOf(
-  { rows }: ReportResponse,
-  held: MoneyResponse['held'],
-  month: string,
-): readonly ProjectRow[] {
-  // The report's spelling of a project overrides that of a job.
-  const names = new Map(
-    [...held.map(({ project }) => project), ...rows.map(({ of }) => of[1]!)].map((name) => [
-      projectKey(name),
-      name,
-    ]),
-  )
-  return [...names.values()].toSorted().map((project) => {
-    const own = rows.filter(({ of }) => of[1] === project)
-    return {
-      project,
-      held: totalAmount(held.filter((one) => isSameProject(one.project, project))),
-      thisMonth: totalAmount(own.filter(({ of }) => of[0] === month)),
-      total: totalAmount(own),
-    }
-  })
-}
-
-const projectColumns = (rows: readonly ProjectRow[]): readonly Column<ProjectRow>[] => [
-  { title: 'Project', cell: ({ project }) => plain(project) || '(none)' },
-  { title: 'Reserved (cr)', number: true, cell: ({ held }) => amountOf(held) },
-  { title: 'Spent this month (cr)', number: true, cell: ({ thisMonth }) => amountOf(thisMonth) },
-  { title: 'Last 12 months (cr)', number: true, cell: ({ total }) => amountOf(total) },
-  {
-    title: 'Share',
-    cell: ({ total }) => <AmountBar amount={total} of={rows.map((row) => row.total)} />,
-  },
-]
-
-interface MonthRow {
-  readonly month: string
-  readonly tasks: number
-  readonly amount: string
-  readonly failed: number
-}
-
-function monthsOf({ rows }: ReportResponse): readonly MonthRow[] {
-  const months = Map.groupBy(rows, ({ of }) => of[0]!)
-  return [...months]
-    .map(([month, own]) => ({
-      month,
-      tasks: own.reduce((sum, { tasks }) => sum + tasks, 0),
-      amount: totalAmount(own),
-      failed: own.reduce((sum, { failed }) => sum + failed, 0),
-    }))
-    .toReversed()
-}
-
-function monthColumns(spent: ReportResponse): readonly Column<MonthRow>[] {
-  const amounts = monthsOf(spent).map(({ amount }) => amount)
-  return [
-    { title: 'Month', cell: ({ month }) => month },
-    { title: 'Tasks', number: true, cell: ({ tasks }) => grouped(tasks) },
-    { title: 'Failed', number: true, cell: ({ failed }) => grouped(failed) },
-    { title: 'Spent (cr)', number: true, cell: ({ amount }) => amountOf(amount) },
-    {
-      title: 'Share',
-      cell: ({ amount }) => <AmountBar amount={amount} of={amounts} />,
-    },
-  ]
 }
 
 const jobLink = ({ job, name }: { readonly job: string; readonly name: string }): Rendered => (
@@ -273,7 +117,7 @@ const jobLink = ({ job, name }: { readonly job: string; readonly name: string })
 
 const lostColumns: readonly Column<LostRow>[] = [
   { title: 'Job', cell: jobLink },
-  { title: 'Cost (cr)', number: true, cell: ({ lost }) => amountOf(lost) },
+  { title: 'Cost (cr)', number: true, cell: ({ lost }) => <Money amount={lost} /> },
   {
     title: 'Failed tasks',
     number: true,
@@ -290,11 +134,11 @@ const lostColumns: readonly Column<LostRow>[] = [
 
 const jobColumns: readonly Column<JobSummary>[] = [
   { title: 'Job', cell: jobLink },
-  { title: 'Spent (cr)', number: true, cell: ({ spent }) => amountOf(spent) },
+  { title: 'Spent (cr)', number: true, cell: ({ spent }) => <Money amount={spent} /> },
   {
     title: 'Age',
     number: true,
     cell: ({ submittedEpochMs }) => <Ago at={submittedEpochMs} />,
   },
-  { title: 'State', cell: (job) => <StateBadge state={job.state} /> },
+  { title: 'State', cell: (job) => <JobBadge job={job} /> },
 ]

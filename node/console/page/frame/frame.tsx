@@ -16,7 +16,7 @@ import { currentSiteInfo } from '../shared/session.ts'
 import { Keys } from '../shared/shortcuts.tsx'
 import { Empty } from '../shared/status.tsx'
 import { Menu, SectionTabs } from './menu.tsx'
-import { landingPath, matching, routesFor } from './routes.tsx'
+import { landingPath, matching, menuRoutes, routesFor } from './routes.tsx'
 
 const GoTo = later('GoTo', () => import('../shared/go-to.tsx'))
 
@@ -53,7 +53,7 @@ export function Frame({ place, who }: PageProps): Rendered {
             {siteInfo?.federationName && <span class="note">{plain(siteInfo.federationName)}</span>}
           </span>
         </a>
-        <Menu routes={routes} current={current} />
+        <Menu routes={menuRoutes(who)} current={current} />
         <button type="button" class="top-action" title="Search" onClick={() => setSearching(true)}>
           <Icon name="search" />
           <span>Search</span>

@@ -14,6 +14,7 @@ const JobView = later('JobView', () => import('../jobs/job-page.tsx'))
 const Members = later('Members', () => import('../admin/members-page.tsx'))
 const OneSite = later('OneSite', () => import('../sites/one-site-page.tsx'))
 const Sites = later('Sites', () => import('../sites/sites-page.tsx'))
+const Usage = later('Usage', () => import('../accounting/usage-page.tsx'))
 
 /** The sections of the navigation bar, in order. */
 export const sectionIcons = {
@@ -135,19 +136,15 @@ const routes: readonly Route[] = [
     show: Members,
   },
 
+  { path: 'money', title: 'Usage', section: 'Usage', for: 'user', show: Usage },
+  { path: 'reports', title: 'Reports', section: 'Usage', for: 'user', isHidden: true, show: Usage },
   {
-    path: 'money',
-    title: 'Usage',
+    path: 'projects',
+    title: 'Projects',
     section: 'Usage',
     for: 'user',
-    show: later('Usage', () => import('../accounting/usage-page.tsx')),
-  },
-  {
-    path: 'reports',
-    title: 'Reports',
-    section: 'Usage',
-    for: 'user',
-    show: later('Reports', () => import('../accounting/reports-page.tsx')),
+    isHidden: true,
+    show: Usage,
   },
   {
     path: 'users',
@@ -155,13 +152,6 @@ const routes: readonly Route[] = [
     section: 'Usage',
     for: 'admin',
     show: later('Users', () => import('../admin/users-page.tsx')),
-  },
-  {
-    path: 'projects',
-    title: 'Projects',
-    section: 'Usage',
-    for: 'user',
-    show: later('Projects', () => import('../admin/projects-page.tsx')),
   },
 
   {
@@ -216,12 +206,6 @@ const routes: readonly Route[] = [
     for: 'all',
     show: later('Help', () => import('../help/help-page.tsx')),
   },
-  {
-    path: 'design',
-    title: 'Design reference',
-    for: 'all',
-    show: later('Design', () => import('../help/design-page.tsx')),
-  },
 ]
 
 export function routesFor({ isAdmin, isAuditor }: SessionResponse): readonly Route[] {
@@ -229,6 +213,11 @@ export function routesFor({ isAdmin, isAuditor }: SessionResponse): readonly Rou
   const allowed = routes.filter((route) => route.for === 'all' || isAdmin || route.for === role)
   // If a path has a row for each of several roles, the first applies.
   return allowed.filter((route) => allowed.find(({ path }) => path === route.path) === route)
+}
+
+/** Other users reach the audit pages through the search, and from Usage and Help. */
+export function menuRoutes(who: SessionResponse): readonly Route[] {
+  return routesFor(who).filter(({ section }) => section !== 'Audit' || who.isAdmin || who.isAuditor)
 }
 
 export const landingPath = ({ isAuditor }: SessionResponse): string =>

@@ -1,32 +1,36 @@
 // A short introduction for users without a terminal. docs/USING.md is the full guide.
 
+import { shownStates, type ShownState } from '../../../../protocol/api/shown-state.ts'
 import { FirstSteps } from '../overview/first-steps.tsx'
-import type { State } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { ShortcutList } from '../shared/shortcuts.tsx'
 import { StateBadge } from '../shared/status.tsx'
 
-const states: readonly (readonly [State, string])[] = [
-  [
-    'waiting',
+const meanings: Readonly<Record<ShownState, string>> = {
+  pending:
     'Waits for its turn, a site, another job or its start time. The job shows the reason and its position in the queue.',
-  ],
-  ['held', 'Does not start until you release it.'],
-  ['auctioning', 'Sites are bidding for the job.'],
-  ['queued', 'A site has accepted the job, and is fetching its files or waiting for free cores.'],
-  ['active', 'At least one task is running.'],
-  ['suspended', 'Its tasks are paused until you resume them.'],
-  ['returning', 'The results are being copied back.'],
-  ['done', 'All tasks succeeded. The results are ready.'],
-  [
-    'failed',
-    'At least one task failed. The job shows the error, and you can resubmit the failed tasks.',
-  ],
-  ['cancelled', 'You or an administrator stopped the job.'],
-  ['expired', 'The job could not start or finish within the time that you set.'],
-]
+  held: 'Does not start until you release it.',
+  'cannot run': 'No known site meets the job’s requirements. The job says what to change.',
+  placing: 'Sites are bidding for the job.',
+  queued: 'A site has accepted the job, and is fetching its files or waiting for free cores.',
+  booked: 'A rental is confirmed, and waits for its start time.',
+  running: 'At least one task is running.',
+  suspended: 'Its tasks are paused until you resume them.',
+  returning: 'The results are being copied back.',
+  done: 'All tasks succeeded. The results are ready.',
+  failed:
+    'At least one task failed. The job shows the causes, and you can resubmit the failed tasks.',
+  cancelled: 'You or an administrator stopped the job.',
+  expired: 'The job could not start or finish within the time that you set.',
+}
+
+const limits = [
+  ['Budget', 'The most that one job may cost. You can set it when you submit the job.'],
+  ['Allocation', 'What a user or a project may spend in a period. The administrator sets it.'],
+  ['Credit limit', 'The most that one site may owe another.'],
+] as const
 
 const terms = [
   ['Site', 'A cluster in the federation, with its own users and prices.'],
@@ -34,7 +38,8 @@ const terms = [
   ['Task', 'One run of the script. An array job has one task per index.'],
   ['Walltime', 'The time after which a task is stopped.'],
   ['Rental', 'Machines that are booked for a fixed period.'],
-  ['Cannot run', 'No known site meets the job’s requirements. The job says what to change.'],
+  ['Project', 'A group of users who charge their jobs to the same account.'],
+  ['Site allocation', 'Credit granted to a whole site. A job uses it by naming it.'],
   ['Frozen', 'A site that receives no jobs, because there is proof that it misbehaved.'],
   ['Ledger', 'The signed record of what sites owe each other.'],
 ] as const
@@ -67,13 +72,17 @@ export function Help({ who }: PageProps): Rendered {
               account for each other’s work; gridnode transfers no money.
             </p>
             <p>
-              Before a task starts, the price of its full walltime is reserved. What it does not use
-              is released when it ends. A job never costs more than its budget.
+              Allocated cores, memory and GPUs are charged for the elapsed time, whether or not they
+              are busy. Before a task starts, the price of its full walltime is reserved. The
+              remainder is released when it ends.
             </p>
             <p>
               Jobs at your own site are free unless its administrator has set a charge. Ask the
               administrator if you need more credit.
             </p>
+          </Card>
+          <Card title="Spending limits">
+            <Details rows={limits} />
           </Card>
           <Card title="Keyboard shortcuts">
             <ShortcutList />
@@ -82,12 +91,12 @@ export function Help({ who }: PageProps): Rendered {
         <div>
           <Card title="Job states">
             <dl class="details">
-              {states.map(([state, meaning]) => (
+              {shownStates.map((state) => (
                 <div key={state}>
                   <dt>
                     <StateBadge state={state} />
                   </dt>
-                  <dd>{meaning}</dd>
+                  <dd>{meanings[state]}</dd>
                 </div>
               ))}
             </dl>
@@ -98,8 +107,8 @@ export function Help({ who }: PageProps): Rendered {
         </div>
       </div>
       <p class="note">
-        On the command line, <code>gridnode help</code> lists all commands.{' '}
-        <a href={linkTo('design')}>Design reference</a>
+        On the command line, <code>gridnode help</code> lists the commands. You can{' '}
+        <a href={linkTo('verify')}>verify the ledgers</a> in this browser.
       </p>
     </>
   )

@@ -1,5 +1,5 @@
 // The landing page: the user's jobs and credit, and the free capacity of the sites.
-// Administrators also see the state of the site.
+// Administrators see the state of the site and the jobs of all its users instead of their own.
 
 import type { JobsPage } from '../../../../protocol/api/console.ts'
 import type { JobSummary, OfferRow } from '../../../../protocol/api/jobs.ts'
@@ -15,7 +15,7 @@ import { later } from '../shared/lazy-page.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { currentSiteInfo } from '../shared/session.ts'
-import { Pending, Progress } from '../shared/status.tsx'
+import { Empty, Pending, Progress } from '../shared/status.tsx'
 import { AvailabilityBadge } from '../sites/availability-badge.tsx'
 import { unavailableReason } from '../sites/site-text.ts'
 import { FirstSteps } from './first-steps.tsx'
@@ -26,7 +26,8 @@ const pollIntervalMs = 30_000
 const sitesShown = 6
 
 export function Overview({ who }: PageProps): Rendered {
-  const { value: recent, error } = useResponse('GET /v1/view/jobs', { query: { limit: 8 } })
+  const whose = who.isAdmin ? 'all' : ''
+  const { value: recent, error } = useResponse('GET /v1/view/jobs', { query: { whose, limit: 8 } })
   const hasJobs = recent && recent.rows.length > 0
   return (
     <>
@@ -38,28 +39,31 @@ export function Overview({ who }: PageProps): Rendered {
           Submit job
         </LinkButton>
       </PageHeader>
-      {who.isAdmin && (
-        <>
-          <SiteSummary />
-          <h2>Your jobs</h2>
-        </>
-      )}
-      {hasJobs && <JobStats counts={recent.counts} />}
+      {who.isAdmin ? <SiteSummary /> : hasJobs && <JobStats counts={recent.counts} />}
       <div class="grid with-aside">
         <div>
           {!recent ? (
             <Pending error={error} />
           ) : hasJobs ? (
-            <Card flush title="Recent jobs" actions={<a href={linkTo('jobs')}>All jobs</a>}>
+            <Card
+              flush
+              title={who.isAdmin ? 'Recent jobs of all users' : 'Recent jobs'}
+              subtitle={who.isAdmin && countsText(recent.counts)}
+              actions={<a href={linkTo('jobs', { whose })}>All jobs</a>}
+            >
               <div class="recent-jobs">
                 <Table
                   label="recent jobs"
-                  columns={columns}
+                  columns={who.isAdmin ? columns.toSpliced(2, 0, userColumn) : columns}
                   rows={recent.rows}
                   keyOf={({ job }) => job}
                 />
               </div>
             </Card>
+          ) : who.isAdmin ? (
+            <Empty title="This site’s users have no jobs" icon="list">
+              The jobs of other sites are listed under <a href={linkTo('guests')}>Guest jobs</a>.
+            </Empty>
           ) : (
             <Card
               title="Run your first job"
@@ -71,7 +75,7 @@ export function Overview({ who }: PageProps): Rendered {
           )}
         </div>
         <div>
-          {recent && recent.counts.failed > 0 && <FailedJobs />}
+          {recent && recent.counts.failed > 0 && <FailedJobs whose={whose} />}
           <Capacity />
         </div>
       </div>
@@ -125,13 +129,20 @@ const columns: readonly Column<JobSummary>[] = [
   { title: 'Age', number: true, cell: ({ submittedEpochMs }) => <Ago at={submittedEpochMs} /> },
 ]
 
-function FailedJobs(): Rendered {
-  const { value, error } = useResponse('GET /v1/view/jobs', { query: { kind: 'failed', limit: 3 } })
+const userColumn: Column<JobSummary> = { title: 'User', cell: ({ user }) => plain(user) }
+
+const countsText = ({ open, done, failed }: JobsPage['counts']): string =>
+  `${grouped(open)} pending or running, ${grouped(done)} done, ${grouped(failed)} failed`
+
+function FailedJobs({ whose }: { whose: 'all' | '' }): Rendered {
+  const { value, error } = useResponse('GET /v1/view/jobs', {
+    query: { whose, kind: 'failed', limit: 3 },
+  })
   return (
     <Card
       flush
       title="Recent failures"
-      actions={<a href={linkTo('jobs', { kind: 'failed' })}>All failures</a>}
+      actions={<a href={linkTo('jobs', { whose, kind: 'failed' })}>All failures</a>}
     >
       {value ? (
         <ul class="summary-list">

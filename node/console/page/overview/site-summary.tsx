@@ -2,19 +2,22 @@
 
 import { useState } from 'preact/hooks'
 import type { HealthResponse } from '../../../../protocol/api/health.ts'
+import type { OfferRow } from '../../../../protocol/api/jobs.ts'
+import { dayMs } from '../../../../protocol/base/units.ts'
 import { Ago } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
 import { grouped, hundredths, message } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { Stat, Stats } from '../shared/layout.tsx'
+import { Card, Stat, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { Banner, Pending, Progress } from '../shared/status.tsx'
+import { LoadChart } from '../sites/history-page.tsx'
+import { withCurrent } from '../sites/market-rows.ts'
 import { healthTitle } from '../sites/site-text.ts'
-import { Spark } from '../sites/sparkline.tsx'
 
 const pollIntervalMs = 30_000
-const trend = { spanMs: 43_200_000, stepMs: 300_000 }
+const load = { days: 2, pollIntervalMs: 300_000 }
 const problemsShown = 3
 
 export function SiteSummary(): Rendered {
@@ -22,11 +25,6 @@ export function SiteSummary(): Rendered {
   const { value: offers } = useResponse('GET /v1/offers', { everyMs: pollIntervalMs })
   const { value: today } = useResponse('GET /v1/view/today', { everyMs: pollIntervalMs })
   const { value: hosted } = useResponse('GET /v1/view/guests', { everyMs: pollIntervalMs })
-  const [fromMs] = useState(Date.now() - trend.spanMs)
-  const { value: history } = useResponse('GET /v1/view/history', {
-    query: { from: fromMs },
-    everyMs: trend.stepMs,
-  })
   if (!health) return <Pending error={error} />
   const own = offers?.find((offer) => offer.own)
   const busy = own ? own.coresTotal - own.coresFree : 0
@@ -41,13 +39,7 @@ export function SiteSummary(): Rendered {
           unit={own && `of ${grouped(own.coresTotal)}`}
           href={linkTo('site/history')}
         >
-          <Spark
-            title="Load in the last 12 hours"
-            points={history?.points ?? []}
-            stepMs={trend.stepMs}
-            value={({ loadPermille }) => loadPermille}
-            text={({ loadPermille }) => `${Math.round(loadPermille / 10)} %`}
-          />
+          {own && <Progress label="Cores busy" value={busy} max={own.coresTotal} />}
         </Stat>
         <Stat
           label="Used by guests"
@@ -87,7 +79,36 @@ export function SiteSummary(): Rendered {
           href={linkTo('accounts')}
         />
       </Stats>
+      {own && own.coresTotal > 0 && <Load offer={own} />}
     </>
+  )
+}
+
+function Load({ offer }: { offer: OfferRow }): Rendered {
+  const [fromMs] = useState(Date.now() - load.days * dayMs)
+  const { value: history, error } = useResponse('GET /v1/view/history', {
+    query: { from: fromMs },
+    everyMs: load.pollIntervalMs,
+  })
+  const points = withCurrent(history?.points ?? [], offer, Date.now())
+  return (
+    <Card
+      title="Load"
+      subtitle="Cores busy in the last two days"
+      actions={<a href={linkTo('site/history')}>Prices and other sites</a>}
+    >
+      {!history && error?.code !== 'not_found' ? (
+        <Pending error={error} />
+      ) : history && points.length > 1 ? (
+        <LoadChart
+          sites={[{ site: offer.site, points }]}
+          stepSeconds={history.stepSeconds}
+          days={load.days}
+        />
+      ) : (
+        <p class="note">No data yet. The load is recorded every five minutes.</p>
+      )}
+    </Card>
   )
 }
 

@@ -4,7 +4,7 @@ import type { Rendered } from './html.ts'
 
 const ring = 'M8 1.5a6.5 6.5 0 1 0 0 13a6.5 6.5 0 0 0 0-13'
 
-export const iconPaths = {
+const iconPaths = {
   check: 'M3 8.5l3.5 3.5L13 4.5',
   cross: 'M4 4l8 8M12 4l-8 8',
   play: 'M5 3v10l8-5z',

@@ -23,7 +23,7 @@ const destinations = [
   ['s', 'sites', 'Sites'],
   ['u', 'money', 'Usage'],
   ['b', 'accounts', 'Billing'],
-  ['a', 'verify', 'Audit'],
+  ['a', 'verify', 'Verify the ledgers'],
 ] as const
 
 function availableDestinations(): readonly (typeof destinations)[number][] {

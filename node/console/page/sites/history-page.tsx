@@ -13,7 +13,7 @@ import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { Empty, Pending } from '../shared/status.tsx'
-import type { ChartPoint } from './chart-layout.ts'
+import type { ChartLine, ChartPoint } from './chart-layout.ts'
 import { Chart } from './chart.tsx'
 import {
   fittedRange,
@@ -181,17 +181,12 @@ function PriceAndLoad({
     )
   }
   const span = { ...fittedRange(sites, Date.now()), stepMs: stepSeconds * 1_000 }
-  const linesOf = (of: (point: HistoryPoint) => number) =>
-    sites.map(({ site, points }) => ({
-      name: site,
-      points: points.map((point) => ({ epochMs: point.epochMs, value: of(point) })),
-    }))
   return (
     <>
       <Card title="Price per core-hour (cr)">
         <Chart
           title="price per core-hour"
-          lines={linesOf(({ coreHour }) => Number(coreHour) / 1e6)}
+          lines={linesOf(sites, ({ coreHour }) => Number(coreHour) / 1e6)}
           span={span}
           text={String}
           marks={tariffs.map(({ epochMs }) => epochMs)}
@@ -210,23 +205,42 @@ function PriceAndLoad({
         />
       </Card>
       <Card title="Cores busy">
-        <Chart
-          title="cores busy"
-          most={100}
-          lines={linesOf(({ loadPermille }) => loadPermille / 10)}
-          span={span}
-          text={(percent: number) => `${percent} %`}
-        />
-        <AsTable
-          sites={sites}
-          days={days}
-          label="cores busy"
-          value={({ loadPermille }) => loadPermille}
-          cell={(permille: number) => `${Math.round(permille / 10)} %`}
-        />
+        <LoadChart sites={sites} stepSeconds={stepSeconds} days={days} />
       </Card>
     </>
   )
+}
+
+export function LoadChart({
+  sites,
+  stepSeconds,
+  days,
+}: Omit<Series, 'tariffs'> & { days: number }): Rendered {
+  return (
+    <>
+      <Chart
+        title="cores busy"
+        most={100}
+        lines={linesOf(sites, ({ loadPermille }) => loadPermille / 10)}
+        span={{ ...fittedRange(sites, Date.now()), stepMs: stepSeconds * 1_000 }}
+        text={(percent: number) => `${percent} %`}
+      />
+      <AsTable
+        sites={sites}
+        days={days}
+        label="cores busy"
+        value={({ loadPermille }) => loadPermille}
+        cell={(permille: number) => `${Math.round(permille / 10)} %`}
+      />
+    </>
+  )
+}
+
+function linesOf(sites: Series['sites'], of: (point: HistoryPoint) => number): ChartLine[] {
+  return sites.map(({ site, points }) => ({
+    name: site,
+    points: points.map((point) => ({ epochMs: point.epochMs, value: of(point) })),
+  }))
 }
 
 function BidsWon({

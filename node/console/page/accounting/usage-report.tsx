@@ -1,22 +1,23 @@
-// The Reports page: job usage and cost as a table or a CSV file. The query is stored in the URL.
+// The report on the Usage page: usage and cost as a table or a CSV file. Its query is in the URL.
 
-import { useMemo } from 'preact/hooks'
+import { useEffect, useMemo, useRef } from 'preact/hooks'
 import { hoursText, reportCsv } from '../../../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../../../protocol/accounting/report-values.ts'
 import { reportGroups } from '../../../../protocol/accounting/report.ts'
 import type { ReportResponse } from '../../../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
-import { CommandFooter, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
+import { CommandFooter, Money, Table, type Column } from '../shared/components.tsx'
 import { CsvButton } from '../shared/controls.tsx'
 import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
-import { PageHeader, Stat, Stats } from '../shared/layout.tsx'
+import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
 import { linkTo, replaceRoute, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { Empty, Pending } from '../shared/status.tsx'
 import { AmountBar } from './amount-bar.tsx'
 import { reportCommand } from './commands.ts'
+import { reportFilters, reportSelection } from './report-selection.ts'
 
 const scopeLabels = {
   own: 'Our users\u2019 jobs',
@@ -24,48 +25,47 @@ const scopeLabels = {
   here: 'All jobs run here',
 } as const
 
-/** Columns that can be filtered by a single value. */
-const filters = ['home', 'site', 'user', 'project', 'queue'] as const
-
-export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps): Rendered {
+/** @param projects the projects that the user may open */
+export function UsageReport({
+  place: { words, query },
+  who,
+  projects,
+}: PageProps & { projects: readonly string[] }): Rendered {
   const month = monthOf(Date.now())
-  const period = query.get('period') ?? ''
-  const by = (query.get('by') ?? 'month').split(',')
-  const scope = isAdmin ? (query.get('for') ?? 'own') : 'own'
+  const selection = reportSelection(query, who, projects)
+  const { period, scope, only, chosen, sharedProject } = selection
+  const by = selection.by.split(',')
   const months = parseMonths(period, month)
-  const only = Object.fromEntries(
-    filters.flatMap((name) => (query.has(name) ? [[name, query.get(name)!]] : [])),
-  )
   const { value, error } = useResponse('GET /v1/report', {
     query: { from: months?.from ?? '', until: months?.until ?? '', by: by.join(), scope, ...only },
   })
+  const top = useRef<HTMLDivElement>(null)
+  useEffect(() => {
+    if (words[0] === 'reports') top.current!.scrollIntoView()
+  }, [words[0]])
   const at = (change: object): string =>
-    linkTo('reports', {
+    linkTo(words[0]!, {
       period,
       by: by.join(),
       for: scope === 'own' ? '' : scope,
-      ...only,
+      ...chosen,
       ...change,
     })
   const go = (change: object): void => replaceRoute(at(change))
-  const command = reportCommand({
-    period,
-    by: by.join(),
-    scope,
-    only: isAdmin ? only : { ...only, user },
-  })
+  const selected = { period, for: scope, project: sharedProject ?? '' }
   const choice = (
-    name: 'period' | 'for',
+    name: keyof typeof selected,
     label: string,
     all: readonly (readonly [string, string])[],
   ): Rendered => (
     <label>
       {label}{' '}
-      <select onChange={(event) => go({ [name]: event.currentTarget.value })}>
+      <select
+        value={selected[name]}
+        onChange={(event) => go({ [name]: event.currentTarget.value })}
+      >
         {all.map(([one, text]) => (
-          <option value={one} selected={one === (name === 'for' ? scope : period)}>
-            {text}
-          </option>
+          <option value={one}>{text}</option>
         ))}
       </select>
     </label>
@@ -82,56 +82,62 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
     [String(Number(month.slice(0, 4)) - 1), 'Last year'],
   ] as const
   const isOther = !periods.some(([one]) => one === period)
+  const whose = [
+    ['', 'Your jobs'],
+    ...projects.map((name) => [name, `Project ${name}`] as const),
+  ] as const
+  const download = value && value.rows.length > 0 && (
+    <CsvButton onClick={() => saveCsv(reportCsv(value), `report-${value.site}.csv`)} />
+  )
   return (
-    <>
-      <PageHeader title="Reports" subtitle="Usage and cost by period, in credits (cr).">
-        {value && value.rows.length > 0 && (
-          <CsvButton onClick={() => saveCsv(reportCsv(value), `report-${value.site}.csv`)} />
-        )}
-      </PageHeader>
-      <div class="bar">
-        {choice('period', 'Period', isOther ? [...periods, [period, plain(period)]] : periods)}
-        {isAdmin && choice('for', 'Jobs', Object.entries(scopeLabels))}
-        <fieldset>
-          <legend class="unseen">Group by</legend>
-          <span aria-hidden="true">Group by</span>
-          {reportGroups
-            .filter((column) => isAdmin || (column !== 'home' && column !== 'user'))
-            .map((column) => (
-              <label>
-                <input
-                  type="checkbox"
-                  checked={by.includes(column)}
-                  onChange={() => toggle(column)}
-                />{' '}
-                {capitalized(column)}
-              </label>
+    <div ref={top}>
+      <Card title="Report" actions={download}>
+        <div class="bar">
+          {choice('period', 'Period', isOther ? [...periods, [period, plain(period)]] : periods)}
+          {who.isAdmin
+            ? choice('for', 'Jobs', Object.entries(scopeLabels))
+            : who.seesOthers && projects.length > 0 && choice('project', 'Jobs', whose)}
+          <fieldset>
+            <legend class="unseen">Group by</legend>
+            <span aria-hidden="true">Group by</span>
+            {reportGroups
+              .filter((column) => who.isAdmin || column !== 'home' || by.includes(column))
+              .map((column) => (
+                <label>
+                  <input
+                    type="checkbox"
+                    checked={by.includes(column)}
+                    onChange={() => toggle(column)}
+                  />{' '}
+                  {capitalized(column)}
+                </label>
+              ))}
+          </fieldset>
+        </div>
+        {Object.keys(chosen).length > 0 && (
+          <p>
+            Filtered by
+            {Object.entries(chosen).map(([name, value]) => (
+              <>
+                {' '}
+                {name} <b>{plain(value)}</b> (<a href={at({ [name]: '' })}>Clear</a>)
+              </>
             ))}
-        </fieldset>
-      </div>
-      {Object.keys(only).length > 0 && (
-        <p>
-          Filtered by
-          {Object.entries(only).map(([name, value]) => (
-            <>
-              {' '}
-              {name} <b>{plain(value)}</b> (<a href={at({ [name]: '' })}>Clear</a>)
-            </>
-          ))}
-        </p>
-      )}
-      {!months && (
-        <p class="refusal" role="alert">
-          Expected a month such as 2026-03, a range such as 2026-01..2026-03, or a year.
-        </p>
-      )}
-      {value ? (
-        <Sums report={value} linkFor={(name: string, one: string) => at({ [name]: one })} />
-      ) : (
-        months && <Pending error={error} />
-      )}
-      <CommandFooter line={command} />
-    </>
+          </p>
+        )}
+        {!months && (
+          <p class="refusal" role="alert">
+            Expected a month such as 2026-03, a range such as 2026-01..2026-03, or a year.
+          </p>
+        )}
+        {value ? (
+          <Sums report={value} linkFor={(name: string, one: string) => at({ [name]: one })} />
+        ) : (
+          months && <Pending error={error} />
+        )}
+        <CommandFooter line={reportCommand(selection)} />
+      </Card>
+    </div>
   )
 }
 
@@ -140,23 +146,18 @@ type Row = ReportResponse['rows'][number]
 type LinkFor = (column: string, value: string) => string
 
 function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor }): Rendered {
-  const { by, rows, total, unlisted, since, scope } = report
+  const { by, rows, total, unlisted, since } = report
   const columns = useMemo(() => columnsOf(report, linkFor), [report])
   if (rows.length === 0 && !unlisted) {
     return (
       <Empty title="No usage was recorded in this period" icon="chart">
-        Choose a longer period, or clear the filters.
+        Jobs appear here when their tasks finish. Choose a longer period or other jobs.
       </Empty>
     )
   }
   const last = { ...total, of: by.map((_, at) => (at === 0 ? 'Total' : ' ')) }
   return (
     <>
-      <Stats>
-        <MoneyStat label={scope === 'own' ? 'Spent' : 'Earned'} amount={total.amount} />
-        <Stat label="Tasks" value={grouped(total.tasks)} note={`${grouped(total.failed)} failed`} />
-        <Stat label="Core time" {...coreTime(total.coreSeconds)} />
-      </Stats>
       <Table
         label="report"
         columns={columns}
@@ -176,12 +177,6 @@ function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor })
   )
 }
 
-/** Formats usage in core-hours, or in core-seconds if it is small. */
-const coreTime = (coreSeconds: number): { value: string; unit: string } =>
-  coreSeconds < 360
-    ? { value: grouped(coreSeconds), unit: 'core-seconds' }
-    : { value: hoursText(coreSeconds, 1), unit: 'core-hours' }
-
 /** Formats `2026-12` as `December 2026`. */
 const monthText = (month: string): string =>
   `${monthNames[Number(month.slice(5, 7)) - 1]} ${month.slice(0, 4)}`
@@ -200,6 +195,9 @@ const monthNames = [
   'December',
 ] as const
 
+/** A job needs four columns to identify it. The CSV file has all columns. */
+const omittedForJobs = new Set(['Failed', 'Wait', 'GiB-hours', 'Jobs', 'Share'])
+
 function columnsOf(
   { by, rows, scope, total }: ReportResponse,
   linkFor: LinkFor,
@@ -207,13 +205,15 @@ function columnsOf(
   const amounts = rows.map(({ amount }) => amount)
   // Small totals need more decimal places.
   const decimals = total.coreSeconds < 36_000 ? 3 : 1
-  return [
+  const columns: readonly Column<Row>[] = [
     ...by.map((title, at) => ({
       title: capitalized(title),
       cell: (row: Row) => {
         const value = row.of[at]!
         if (value === '') return '(none)'
-        return rows.includes(row) && filters.some((one) => one === title) ? (
+        if (title === 'job' && rows.includes(row))
+          return <a href={linkTo(`jobs/${value}`)}>{value}</a>
+        return rows.includes(row) && reportFilters.some((one) => one === title) ? (
           <a href={linkFor(title, value)}>{plain(value)}</a>
         ) : (
           plain(value).trim()
@@ -255,4 +255,5 @@ function columnsOf(
       cell: (row) => rows.includes(row) && <AmountBar amount={row.amount} of={amounts} />,
     },
   ]
+  return by.includes('job') ? columns.filter(({ title }) => !omittedForJobs.has(title)) : columns
 }
