@@ -29,8 +29,9 @@ export const orders: Readonly<Record<string, string>> = {
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → tranche-store | largest → driver → job-account',
   cli:
-    'build | main → command-table → help | completion | man → ' +
-    'command-syntax → demo.ts | help-pages → commands → tes → compat | demo → accounting | ' +
+    'build | main → command-table → completion | man → command-syntax → help → ' +
+    'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
+    'compat | demo → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }

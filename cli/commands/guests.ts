@@ -2,13 +2,14 @@
 // them.
 
 import type { GuestRow, GuestsResponse } from '../../protocol/api/guests.ts'
+import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { hostLossText } from '../../protocol/rules/market/lost-work.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { age, clockText, credits, day, instant, itemTable, printable } from '../base/output.ts'
+import { age, clockText, day, instant, itemTable, printable } from '../base/output.ts'
 import { showHistory, straysText } from './guests/history.ts'
 import { printIssued } from './ledger/statements.ts'
 
@@ -165,7 +166,7 @@ function listText(context: Context, { guests: rows, total }: GuestsResponse): st
     { title: 'CORES', align: 'right', cell: (row) => String(row.cores) },
     { title: 'SINCE', align: 'right', cell: (row) => age(row.sinceEpochMs, now) },
     { title: 'LOCAL ID', shrinkTo: 8, cell: localText },
-    { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },
+    { title: 'RESERVED', align: 'right', cell: (row) => roundedCredits(row.held) },
   ])
   const hidden = total - rows.length
   const more = hidden > 0 ? `and ${hidden} more: --limit ${Math.min(total, 10_000)}\n` : ''

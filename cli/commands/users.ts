@@ -43,7 +43,7 @@ export const users: Command = {
     for: {
       kind: 'value',
       value: 'TIME',
-      help: "link: duration of an auditor's access (default: 30d)",
+      help: "link: duration of an auditor's access (default: 30d; at most 12h without HTTPS)",
     },
   },
   examples: [

@@ -3,6 +3,7 @@
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { credits, table, type Column, type Style } from '../base/output.ts'
 import { home, siteNames, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
@@ -31,7 +32,7 @@ export async function showAccounting(demo: Demo, jobs: readonly string[]): Promi
   }
   const [debt, cost] = [owed, spent].map(credits)
   if (owed !== spent) throw new Error(`${home} owes ${debt} credits, but its jobs cost ${cost}`)
-  await screen.check(`All ledgers agree: ${home} owes ${debt} credits, the cost of its jobs.`)
+  await screen.check(`All ledgers agree: ${home} owes ${amountText(owed)}, the cost of its jobs.`)
 }
 
 function formatBalances(ledgers: readonly LedgerSummary[], style: Style): string {

@@ -1,7 +1,7 @@
 // Waits for a job's first auction to close and shows the bids.
 
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
-import { credits } from '../base/output.ts'
 import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
 
@@ -24,7 +24,7 @@ export async function showAuction(demo: Demo, job: string): Promise<void> {
   for (const { site, verdict, slots = 0, taskPrice = '0' } of round.rows) {
     if (verdict !== 'bid') continue
     const price =
-      site === home ? 'free for its own users' : `at most ${credits(taskPrice)} credits per task`
+      site === home ? 'free for its own users' : `at most ${amountText(taskPrice)} per task`
     await screen.brief.line(`  ${site} bids ${plural(slots, 'slot')}, ${price}`)
   }
 }

@@ -1,5 +1,6 @@
 // The admin log: records each site-wide admin action as a command line, with its time and user.
 
+import { adminCommand } from '../../protocol/api/admin-command.ts'
 import type { ActsPage } from '../../protocol/api/console.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
@@ -78,7 +79,10 @@ export function adminLogPage(
   if (sort !== '-when') all.reverse()
   const [field, sign] = sort.startsWith('-') ? [sort.slice(1), -1] : [sort, 1]
   if (field === 'who' || field === 'what') {
-    all.sort((a, b) => sign * compareBytes(a[field], b[field]))
+    const shown = new Map(
+      all.map((act) => [act, field === 'who' ? act.who : adminCommand(act.what)]),
+    )
+    all.sort((a, b) => sign * compareBytes(shown.get(a)!, shown.get(b)!))
   }
   const rows = all.slice(skip, skip + limit)
   return { rows, more: all.length > skip + rows.length }

@@ -109,7 +109,7 @@ function assertSummary(demo: Demo): void {
   assert.match(text, /^ok {2}10 of 10 tasks done/m)
   assert.match(text, /match a local count: 1068 words/)
   assert.match(text, /alder has too little memory, cedar too little spool space/)
-  assert.match(text, /alder owes 0\.1\d+ credits, the cost of its jobs/)
+  assert.match(text, /alder owes 0\.(1\d|20) cr, the cost of its jobs/)
   assert.match(text, /^Verified: 3 ledgers/m)
   assert.match(text, /identifies the forgery: entry \d+ of alder/)
   assert.match(text, /web console:\n {2}(npm start --|gridnode demo) --keep\n/)

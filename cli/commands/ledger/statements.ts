@@ -188,7 +188,7 @@ function settle(context: Context, positionals: readonly string[]): Promise<numbe
 function holdArgument(arg: string | undefined): string {
   if (arg !== undefined && /^[0-9a-f]{4,64}$/.test(arg)) return arg
   throw usageFailure(
-    "expected at least 4 digits of a statement or tranche id, as shown by 'ledger open', got " +
+    "expected at least 4 digits of a statement or tranche id, from 'gridnode billing ledger open', got " +
       `'${arg}'`,
   )
 }

@@ -3,6 +3,7 @@
 
 import { curlPin } from '../../../protocol/api/gateway.ts'
 import type { TokenRow } from '../../../protocol/api/tokens.ts'
+import { amountText, roundedCredits } from '../../../protocol/base/amount-text.ts'
 import { keyPairFromSeed, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import {
   parseCredits,
@@ -23,7 +24,7 @@ import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { signVouch, vouchOutlastsMs } from '../../../protocol/rules/jobs/users/vouch.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { clockText, credits, day, itemTable, jsonText, type ItemColumn } from '../../base/output.ts'
+import { clockText, day, itemTable, jsonText, type ItemColumn } from '../../base/output.ts'
 import { freshSeed, openUser } from '../../base/user-key.ts'
 import { requestKeys } from '../../jobs/key-requests.ts'
 
@@ -203,7 +204,7 @@ async function alter(context: Context, name: string, owner: Owner): Promise<void
 }
 
 function budgetText({ budget, left }: TokenRow): string {
-  return `budget ${credits(budget)} cr${left === budget ? '' : ` (${credits(left)} cr left)`}`
+  return `budget ${amountText(budget)}${left === budget ? '' : ` (${amountText(left)} left)`}`
 }
 
 /** Generates a key, has `register` send it to the site, and prints the token. */
@@ -294,9 +295,9 @@ async function list(context: Context, owner: Owner): Promise<void> {
     itemTable(context, rows, [
       { title: 'NAME', shrinkTo: 12, cell: (row) => row.name },
       { title: 'SCOPE', cell: (row) => row.scope },
-      usage('BUDGET', (row) => credits(row.budget)),
-      usage('SPENT', (row) => credits(row.spent)),
-      usage('RESERVED', (row) => credits(row.held)),
+      usage('BUDGET', (row) => roundedCredits(row.budget)),
+      usage('SPENT', (row) => roundedCredits(row.spent)),
+      usage('RESERVED', (row) => roundedCredits(row.held)),
       usage('ACTIVE JOBS', (row) => String(row.openJobs)),
       { title: 'EXPIRES', cell: (row) => day(row.untilEpochMs) },
     ]),

@@ -142,7 +142,7 @@ t('the administrator and an auditor see the cost of a job at another site', asyn
   mkdirSync(saved)
   assert.equal(spawnSync('tar', ['-xf', await (await saving).path(), '-C', saved]).status, 0)
   const checked = await gridnode('verify', join(saved, 'a.example'))
-  assert.match(checked.out, /holds/)
+  assert.match(checked.out, /^Verified: /m)
   assert.equal(checked.code, 0, checked.err)
   await page.selectOption('select', 'accept')
   await page.waitForSelector('td >> text="usage"', { state: 'detached' })
