@@ -104,7 +104,7 @@ sweoA ---- -  POST /v1/people
 ----- -u-a -  GET /v1/view/notices
 ----- -u-a -  POST /v1/view/notices
 ----A ---- -  GET /v1/people
-----A ---a -  GET /v1/projects
+-we-A -u-a -  GET /v1/projects
 ----A ---- -  POST /v1/people/bind
 ----A ---a -  POST /v1/people/forget
 ----A ---a -  POST /v1/people/erase
@@ -176,7 +176,7 @@ sweoA -ura -  GET /v1/billing
 ----A ---a -  POST /v1/guests/unblock
 ----A ---- -  POST /v1/federation/retire
 ----A ---- -  POST /v1/federation/reinstate
-----A ---a -  GET /v1/projects/homes
+-we-A -u-a -  GET /v1/projects/homes
 sweoA -u-a -  GET /v1/jobs/:id/tasks
 ----- ---- -  POST /v1/jobs/:id/hold
 ----- ---- -  POST /v1/jobs/:id/release
