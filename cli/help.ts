@@ -53,6 +53,9 @@ const ledgerRepairs: readonly HelpRow[] = [
   ['digest, documents', 'print the private records that ledger entries refer to'],
 ]
 
+/** The row in which a topic lists former names, which only --all shows. */
+const aliasRow = /^ {2}Aliases {2}.*\n/m
+
 const header =
   'gridnode: run batch jobs across many clusters, without a central server.\n' +
   'Usage: gridnode COMMAND [options]'
@@ -96,7 +99,10 @@ async function pageText(
   if (word === 'advanced') return advancedPage(commands)
   if (word === 'demo') return (await import('./demo.ts')).demoHelp
   if (Object.hasOwn(tablePages, word)) return fitTopic(await tablePages[word]!.load(isFull))
-  if (Object.hasOwn(helpPages, word)) return fitTopic(helpPages[word]!.text)
+  if (Object.hasOwn(helpPages, word)) {
+    const { text } = helpPages[word]!
+    return fitTopic(isFull ? text : text.replace(aliasRow, ''))
+  }
   const near = intendedCommand(commands, word, Object.keys(helpTopics))
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`
   throw usageFailure(

@@ -2,6 +2,7 @@
 // from those of a real scheduler.
 
 export const compatSummary = [
+  "'seff JOBID' prints the CPU and memory efficiency of a job or an array task, also while it runs.",
   'A site that runs your job can read every file that is sent. List the files to omit in ' +
     '.gridnodeignore, in gitignore(5) format. A file that you changed in the meantime is never ' +
     "overwritten: the task's version is saved next to it.",

@@ -1,12 +1,14 @@
 // Formats an entry of the admin log for display. The log stores commands under their released
 // names, which JSON and CSV retain.
 
+const formerUsers = 'people'
+
 /** The standard form of each stored prefix. The first match applies. */
 export const standardPrefixes: Readonly<Record<string, string>> = {
   'invite --valid': 'admin invite --expires-in',
   'guests end': 'admin guests cancel',
-  'people forget': 'users remove',
-  people: 'users',
+  [`${formerUsers} forget`]: 'users remove',
+  [formerUsers]: 'users',
   ...inGroup('admin', ['invite', 'reload', 'drain', 'undrain', 'backup', 'guests']),
   ...inGroup('billing', ['refund', 'topup', 'ledger']),
   ...inGroup('job', ['hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue']),

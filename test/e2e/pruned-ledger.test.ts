@@ -188,7 +188,7 @@ t(
     assert.equal([live.code, live.err], [0, ''], live.out)
     const light = await gridnode('audit', '--light', '--dir', b.directory, a.name)
     assert.equal(light.code, 0, light.out + light.err)
-    assert.match(light.out, /holds, since the reconciliation/)
+    assert.match(light.out, /Verified, since the reconciliation/)
 
     await a.stop()
     await a.start()

@@ -91,6 +91,12 @@ async function runLightAudit(
   return report.verdict === 'holds' ? 0 : report.verdict === 'broken' ? 1 : 2
 }
 
+const verdictTexts: Readonly<Record<LightReport['verdict'], string>> = {
+  holds: 'Verified',
+  broken: 'verification failed',
+  unusable: 'cannot verify',
+}
+
 function lightText(report: LightReport): string {
   const { site, size, read, compared, underWay, receipts, linked, since, findings } = report
   const from =
@@ -98,7 +104,7 @@ function lightText(report: LightReport): string {
       ? 'since the first entry (never reconciled)'
       : `since the reconciliation at local entry ${since}`
   const lines = [
-    `${site}: ${report.verdict}, ${from}`,
+    `${site}: ${verdictTexts[report.verdict]}, ${from}`,
     `  ${plural(compared, 'statement')} in both ledgers, ${underWay} in transit, ` +
       `${plural(receipts, 'receipt')} compared`,
     `  ${read} of its ${plural(size, 'entry', 'entries')} read; its head ` +
