@@ -10,6 +10,7 @@ import { corpus } from './corpus.ts'
 import { federationTargets } from './federation-targets.ts'
 import { kubernetesTargets } from './kubernetes-targets.ts'
 import { leaderTokenTarget } from './leader-token-target.ts'
+import { metricsTargets } from './metrics-targets.ts'
 import { nodeTargets } from './node-targets.ts'
 import { routeTargets } from './route-targets.ts'
 import { rulesTargets } from './rules-targets.ts'
@@ -30,6 +31,7 @@ export function allTargets(): Target[] {
     ...kubernetesTargets,
     ...federationTargets,
     ...calendarTargets,
+    ...metricsTargets,
     ...userTargets(),
     ...apiTargets,
     ...routeTargets,

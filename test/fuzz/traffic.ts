@@ -468,6 +468,7 @@ function observe({ world, running, happens, sites }: Doings): void {
       endedEpochMs: world.nowMs,
     }
     const exitCode = how === 'exited' ? 0 : 143
-    return { tranche, task, status: { kind: 'ended', how, exitCode, ...times } }
+    const metrics = { cpuMs: 5, gpuPercent: 40, gpuMemoryBytesPeak: 1, partial: ['gpu'] } as const
+    return { tranche, task, status: { kind: 'ended', how, exitCode, ...times, ...metrics } }
   }
 }

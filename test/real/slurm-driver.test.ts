@@ -8,6 +8,7 @@ import type { Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import { slurmDialect } from '../../node/scheduler/slurm/driver.ts'
 import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { allEnded, letGo, make, untilLetGo } from '../suites/driver-rig.ts'
 import { driverSuite } from '../suites/driver.ts'
 import { readOutput } from './batch-rig.ts'
 import { pointedAt } from './pointed.ts'
@@ -41,6 +42,22 @@ t.before(async (ctx) => {
 })
 t.after.each(async () => {
   await forgetful?.clear()
+})
+
+t('[METRIC-2] measures a job step, which is not a descendant of the job script', async (ctx) => {
+  const rig = await prepare(ctx, forgetful)
+  const driver = await open(ctx, rig)
+  const step = `held=x; for i in $(seq 24); do held=$held$held; done; ${untilLetGo(driver)}`
+  const submission = make(rig, `srun --export=ALL sh -c '${step}'`)
+  assert.accepted(await driver.submit(submission, never))
+  await eventually(async () => {
+    const live = await driver.metrics?.(submission.tag, 0, never)
+    if (!live) await driver.query(never)
+    return (live?.memoryBytes ?? 0) >= 2 ** 24 && !live?.partial?.includes('memory')
+  })
+  letGo(submission)
+  const [ended] = await allEnded(rig, driver, submission)
+  assert.equal([ended?.exitCode, ended?.partial], [0, ['cpu']])
 })
 
 t('finds the job of a submission that got no response, instead of resubmitting it', async (ctx) => {

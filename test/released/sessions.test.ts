@@ -50,6 +50,13 @@ for (const version of available(...allReleased.filter(({ name }) => name === '3'
           await receive(cut)
           assert.equal((cut.errored as NodeJS.ErrnoException | null)?.code, 'ECONNRESET')
         }
+        if (home === today) {
+          // [METRIC-3] A slow response counts as `unreachable`.
+          await eventually(async () => {
+            const { missing } = await home.client.call('GET /v1/jobs/:id/metrics', { id: job })
+            return missing[0]?.reason === 'unsupported'
+          })
+        }
         // The task's server is on this machine, so it can be the local end too.
         const reverse = startForward(
           ctx,

@@ -90,6 +90,28 @@ export function driverSuite(
     assert.ok((ended?.cpuMs ?? 0) >= 290, `${ended?.cpuMs} ms`)
   })
 
+  test('measures a running task, and keeps its peak memory', async (rig, driver) => {
+    if (driver.kind === 'fake') return
+    // The shell holds a string of 8 MiB, and uses 50 ms of CPU time.
+    const script =
+      'held=x; for i in $(seq 23); do held=$held$held; done; ' +
+      'until [ "$(cut -d " " -f 14 /proc/$$/stat)" -ge 5 ]; do : "${#held}"; done; '
+    const resources = { memoryBytesPerTask: 128 * 2 ** 20 }
+    const made = make(rig, script + untilLetGo(driver))
+    const submission = { ...made, resources: { ...made.resources, ...resources } }
+    assert.accepted(await driver.submit(submission, never))
+    await settled(rig, async () => {
+      const live = await driver.metrics?.(submission.tag, 0, never)
+      if (!live) await driver.query(never)
+      return (live?.cpuMs ?? 0) >= 50 && (live?.memoryBytes ?? 0) >= 2 ** 23
+    })
+    letGo(submission)
+    const [ended] = await allEnded(rig, driver, submission)
+    assert.ok((ended?.memoryBytesPeak ?? 0) >= 2 ** 23, JSON.stringify(ended))
+    assert.equal(ended?.partial, undefined)
+    assert.equal(await driver.metrics?.(submission.tag, 0, never), undefined)
+  })
+
   test('preserves a nonzero exit code', async (rig, driver) => {
     const submission = make(rig, 'echo no; exit 7')
     assert.accepted(await driver.submit(submission, never))

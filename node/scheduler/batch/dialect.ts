@@ -136,8 +136,11 @@ export interface BatchRow {
    * Time for which a finished job was suspended in favor of local jobs. This time is not charged.
    */
   readonly suspendedMs?: number
+  /** Usage so far, on all nodes. Absent if the scheduler has not measured it. */
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number
+  /** `memoryBytesPeak` covers only the job script's processes, not job steps or other nodes. */
+  readonly isScriptMemory?: true
 }
 
 /** A submission whose job id is known. */

@@ -10,6 +10,7 @@ import { mkdirSync, watch } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
 import {
@@ -58,7 +59,7 @@ import {
 import { indexRows } from './rows.ts'
 import { batchShell, type ShellConfig } from './shell.ts'
 import { submitTranche, type SubmitConfig } from './submit-tranche.ts'
-import { awaitScriptsStarted, isAlive, type BatchTask } from './task-state.ts'
+import { awaitScriptsStarted, isAlive, liveMetricsOf, type BatchTask } from './task-state.ts'
 import {
   cancelJobs,
   jobIdsOf,
@@ -244,6 +245,12 @@ export class BatchDriver implements Driver {
     const observations = await poll(this.#scheduler, session, signal)
     await this.#reservations?.sweep(session, signal)
     return observations
+  }
+
+  async metrics(tag: string, index: number, signal: AbortSignal): Promise<LiveMetrics | undefined> {
+    const tranche = this.#ready(signal).tranches.get(tag)
+    const task = tranche?.tasks.find(({ taskIndex }) => taskIndex === index)
+    return task && liveMetricsOf(task)
   }
 
   async cancel(

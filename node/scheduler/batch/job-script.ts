@@ -10,15 +10,18 @@ import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
+import { cgroupMeasurement } from './metrics/job-cgroup.ts'
+import { sampleFunction } from './metrics/sampler.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
 import { startWait } from './rentals/start-wait.ts'
 import { taskStart } from './view.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
 //   .start   `start JOB POSITION`, where POSITION is that of the job that runs the task
-//   .end     the supervisor's format, with an optional `peak BYTES FILES` before `done`
+//   .end     the supervisor's format, with optional `peak BYTES FILES` and `cpu MICROSECONDS`
+//   .usage   the latest sample of a running task (metrics/sampler.ts)
 //   .next    per job: the positions that it tried to claim after its own
-//   .now     per job: the position and process ID of its current task
+//   .now     per job: the position, process ID and start time of its current task
 //   .bell    a FIFO that wakes the script from the same machine
 //   .idle    a job has cancelled the jobs that have no task left
 //   .lane    no unclaimed task is left in the lane that ends with this task (next-task.ts)
@@ -62,10 +65,10 @@ export interface ScriptDialect {
    */
   readonly requeueCode?: number
   /**
-   * Shell expression for the name of the job's memory cgroup, which sites may configure. The
-   * cgroup's peak usage is written to the record of the job's first task.
+   * Shell expression for the name of the job's cgroup, which sites may configure. Its CPU time is
+   * written to each end record, and its peak memory to that of the job's first task.
    */
-  readonly memoryGroup?: string
+  readonly cgroup?: string
   /**
    * The scheduler suspends jobs in favor of local jobs and extends their time limit accordingly.
    * The script therefore counts only the time during which the task ran.
@@ -121,6 +124,8 @@ export function batchScript(
   // A rental ends at its promised time, even if it was suspended.
   const isExtended = dialect.suspendsForLocalJobs && !isRental
   const watchesLimit = dialect.limitsSession && !isRental
+  const isPolled = dialect.signals === 'looked'
+  const hasKeeper = isExtended || !isPolled
   const timed = isExtended ? '0' : '$walltime'
   return `#!/bin/sh
 # gridnode tranche ${tag}
@@ -157,7 +162,7 @@ claim || { released && claim; } || {
     read -r word first <"$base.start" && [ "$first" = "$job $position" ] && echo >"$base.twice"
     exit ${claimedElsewhereCode}
   } 2>/dev/null
-  rm -f "$base.end"
+  rm -f "$base.end" "$base.usage"
   echo "start $job $position" >|"$base.start"
 }
 hint
@@ -169,8 +174,9 @@ ${exports(submission)}
   export GRIDNODE_TASK_ID
   [ -z "$task_path" ] || export PATH="$task_path"
 }
-${dialect.memoryGroup === undefined ? '' : memoryMeasurement(dialect.memoryGroup)}
-${isExtended ? suspendableWalltime : ''}
+${sampleFunction(resources)}
+${dialect.cgroup === undefined ? '' : cgroupMeasurement(dialect.cgroup)}
+${hasKeeper ? keeper({ samples: !isPolled, expires: isExtended === true }) : ''}
 run() {
   cd "$directory" || return
   ${submission.pathSetup === undefined ? '' : pathPreparation(submission.pathSetup)}
@@ -183,9 +189,9 @@ run() {
   child=$! term_sent=
   group=$child
   ${shared ? '' : '[ -n "$limit" ] || '}own_group
-  ${dialect.signals === 'looked' ? 'echo "$placed $child" >"$job_base.now"' : ''}
+  ${isPolled ? 'echo "$placed $child $up" >"$job_base.now"' : ''}
   ${
-    isExtended
+    hasKeeper
       ? `keeper=
   [ -z "$limit" ] || { keep_walltime "$child" </dev/null >/dev/null 2>&1 & keeper=$!; }`
       : ''
@@ -194,7 +200,7 @@ run() {
   # A signal may have arrived before the child was started.
   [ ! -f "$base.signal" ] || pass
   ${awaitChild({ child: 'child', code: 'code' })}
-  ${isExtended ? '[ -z "$keeper" ] || kill -s KILL "$keeper" 2>/dev/null' : ''}
+  ${hasKeeper ? '[ -z "$keeper" ] || kill -s KILL "$keeper" 2>/dev/null' : ''}
   read -r down idle </proc/uptime
   elapsed=$((\${down%.*}\${down#*.} - \${up%.*}\${up#*.}))
   ended=$how
@@ -207,11 +213,12 @@ run() {
   [ "$ended" != walltime ] || elapsed=$((elapsed < walltime * 100 ? walltime * 100 : elapsed))
   ${dialect.requeueCode === undefined ? '' : `[ "$how" != again ] || finish ${dialect.requeueCode}`}
   [ ! -e "$base.end" ] && [ ! -h "$base.end" ] || rm -rf "$base.end"
-  peak= files=
-  ${dialect.memoryGroup === undefined ? '' : '[ "$base" != "$job_base" ] || measure'}
+  peak= files= gn_cpu=
+  ${dialect.cgroup === undefined ? '' : 'measure'}
   until {
     echo "end \${ended:-exited} $code $elapsed"; times
     [ -z "$peak" ] || echo "peak $peak \${files:-0}"
+    [ -z "$gn_cpu" ] || echo "cpu $gn_cpu"
     echo done
   } >"$base.end"; do
     # Retry while the disk is full. If the directory was removed, no record is needed.
@@ -227,7 +234,7 @@ finish() {
   [ "$1" -ne ${claimedElsewhereCode} ] || exit 1
   exit "$1"
 }
-${dialect.signals === 'looked' ? pollLoop : ''}
+${isPolled ? pollLoop : ''}
 run
 ${worklifeSeconds === 0 ? '' : nextTaskLoop({ tasks: tasks.length, worklifeSeconds, shared, cancelCommand })}
 hint
@@ -283,26 +290,30 @@ const awaitRemaining = `linger() {
 }`
 
 /**
- * Sends SIGALRM to timeout(1) when the task has run for its walltime. A sleep that took much longer
+ * Generates the function that counts a task's run time. With `samples` it takes the samples, and
+ * with `expires` it sends SIGALRM to timeout(1) at the walltime. A sleep that took much longer
  * than requested spanned a suspension, which is not counted. The first sleeps are short, because
  * the last sleep outlives the task. The function is stopped with SIGKILL, because dash may lose any
  * other signal that arrives while it forks. Loading a locale would double the cost of sleep(1).
  */
-const suspendableWalltime = `keep_walltime() {
+function keeper({ samples, expires }: Readonly<Record<'samples' | 'expires', boolean>>): string {
+  return `keep_walltime() {
   left=$((walltime * 100)) nap=1
   while [ "$left" -gt 0 ]; do
     pause=$((left > nap * 100 ? nap : (left + 99) / 100))
-    nap=$((nap < 5 ? nap * 2 : 10))
     read -r from idle </proc/uptime
     LC_ALL=C sleep "$pause"
     read -r to idle </proc/uptime
     took=$((\${to%.*}\${to#*.} - \${from%.*}\${from#*.}))
     [ "$took" -le $((pause * 100 + 200)) ] || took=$((pause * 100))
     left=$((left - took))
+    ran=$((walltime * 100 - left))
+    nap=$((ran < 2700 ? ran / 300 + 1 : 10))
+    ${samples ? 'gn_sample "$1" "$base" "$ran"' : ''}
   done
-  until_waiting "$1"
-  kill -s ALRM "$1"
+  ${expires ? 'until_waiting "$1"; kill -s ALRM "$1"' : ''}
 }`
+}
 
 /**
  * Generates the shell function that sets the index, directory and record path of the task at a
@@ -335,27 +346,6 @@ ${found}
   directory=${quotedWord(root)}$rest own=${quotedWord(root)}$rest/.gridnode
   base=$own/${tag} placed=$1
 }`
-}
-
-/**
- * Generates the shell function that reads peak memory usage. It uses only builtins, because an
- * extra process would cost as much as a short task.
- */
-function memoryMeasurement(group: string): string {
-  return `measure() {
-  while IFS=: read -r id controllers path; do
-    case $controllers$path/ in
-      memory/*/${group}/*) controllers=/memory file=memory.max_usage_in_bytes ;;
-      /*/${group}/*) file=memory.peak ;;
-      *) continue ;;
-    esac
-    memory="/sys/fs/cgroup$controllers\${path%%/${group}*}/${group}"
-    read -r peak <"$memory/$file"
-    while read -r name files; do
-      case $name in total_cache | file) break ;; esac
-    done <"$memory/memory.stat"
-  done </proc/self/cgroup
-} 2>/dev/null`
 }
 
 /**
@@ -414,17 +404,22 @@ trap halt TERM INT
 trap pass USR1
 trap : HUP QUIT USR2 ALRM XCPU`
 
-/** Background loop that polls for control files and for `exec` requests. */ const pollLoop = `${waitForWakeup}
+/** Background loop that polls for control files and `exec` requests, and takes the samples. */
+const pollLoop = `${waitForWakeup}
 (
   trap - TERM INT USR1 HUP QUIT USR2 ALRM XCPU
   visited= pause=1 rung=$placed
   mkfifo "$job_base.bell"
   while doze "$job_base.bell" && kill -0 $$; do
     # Read the current task of this job.
-    read -r running child <"$job_base.now" && place "$running" || continue
+    read -r running child up <"$job_base.now" && place "$running" || continue
     [ "$running" = "$rung" ] || { rung=$running; ln "$job_base.bell" "$base.bell"; }
     [ ! -f "$base.signal" ] && [ ! -f "$base.again" ] || kill -s USR1 $$
     ${acceptExecRequest}
+    read -r now idle </proc/uptime
+    # The task can write the file, and an invalid number would terminate this loop.
+    case \${up%.*}\${up#*.} in '' | 0* | *[!0-9]*) continue ;; esac
+    gn_sample "$child" "$base" $((\${now%.*}\${now#*.} - \${up%.*}\${up#*.}))
   done
 ) </dev/null >/dev/null 2>&1 &
 watcher=$!`

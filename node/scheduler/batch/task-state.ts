@@ -8,6 +8,7 @@
 // time.
 
 import { join } from 'node:path'
+import { spansNodes, type LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { clock } from '../../system/clock.ts'
 import type { EndedHow, EndedTask, Submission, TaskStatus } from '../driver.ts'
 import {
@@ -19,6 +20,8 @@ import {
 } from '../processes/task-records.ts'
 import type { BatchPhase, BatchRow } from './dialect.ts'
 import { claimedElsewhereCode, noDirectoryCode } from './job-script.ts'
+import { finalMetrics, runningMetrics, type MetricSources } from './metrics/combine.ts'
+import { firstSampleMs, parseSample } from './metrics/sampler.ts'
 import { rowAfterWait } from './rentals/task-row.ts'
 
 export interface BatchTask {
@@ -30,7 +33,10 @@ export interface BatchTask {
   /** Start of the rental, for which the task's job waits. Undefined for other tasks. */
   readonly rentalStartEpochMs?: number | undefined
   readonly isInterruptible?: boolean
+  readonly isMultiNode?: boolean
   status: TaskStatus
+  /** The job's row at the last poll that found it active. */
+  runningRow?: BatchRow
   /**
    * The driver has requested cancellation. A pending array task may then disappear from the
    * scheduler's output.
@@ -75,6 +81,7 @@ export function batchTasks(submission: Submission): BatchTask[] {
     base: join(directory, '.gridnode', submission.tag),
     rentalStartEpochMs: submission.startsEpochMs,
     isInterruptible: submission.noticeSeconds !== undefined,
+    isMultiNode: spansNodes(submission.resources.chunks),
     status: { kind: 'queued' },
     cancelled: false,
     stuck: undefined,
@@ -116,6 +123,7 @@ export function updateStatus(
   const row = jobRow && rowOfTask(task, jobRow)
   if (row && isAlive(row.phase)) {
     task.missingSinceEpochMs = undefined
+    task.runningRow = row
     task.status =
       row.phase === 'running' || row.phase === 'suspended'
         ? running(task, row.startEpochMs, row.phase === 'suspended')
@@ -254,8 +262,8 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   if (how === undefined) return undefined
   // The script observed the exit itself, so its record takes precedence.
   if (record && (how === 'exited' || how === 'cancelled')) {
-    const ended = endedByRecord(task, record, how === 'cancelled')
-    return { ...ended, ...timesOf(task, row, ended), ...measured(task, row, record) }
+    const ended = endedByRecord(task, record, how === 'cancelled', row)
+    return { ...ended, ...timesOf(task, row, ended) }
   }
   if (record && record.how !== 'cancelled' && (row.yieldsToRecord || endedUnnoticed(row, record))) {
     const ended = endedByRecord(task, record, false)
@@ -282,15 +290,15 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const startedEpochMs = Math.min(started, endedEpochMs)
   const reportedCode =
     record && record.exitCode > 128 && how !== 'lost' ? record.exitCode : exitCode
-  return {
+  const ended: EndedTask = {
     kind: 'ended',
     how,
     exitCode: reportedCode,
     startedEpochMs,
     endedEpochMs,
-    ...measured(task, row, record),
     ...(how === 'exited' ? {} : detail),
   }
+  return withMetrics(task, ended, { row, record })
 }
 
 /** Returns whether the scheduler gave up on a job that had finished by itself during an outage. */
@@ -345,22 +353,31 @@ function timesOf(
   }
 }
 
-/**
- * Combines the usage from the row and the record. The scheduler's accounting includes detached
- * processes, but may lag by a minute or count whole seconds. The script has a resolution of 10 ms.
- * For several tasks in one job, the scheduler reports only the sum.
- */
-function measured(
+/** Returns the usage of a running task from the last poll and the last sample. */
+export function liveMetricsOf(task: BatchTask): LiveMetrics | undefined {
+  if (task.status.kind !== 'running') return undefined
+  const elapsedMs = Math.max(0, Math.round(clock.now() - task.status.startedEpochMs))
+  return runningMetrics(sourcesOf(task, task.runningRow, elapsedMs))
+}
+
+function withMetrics(
   task: BatchTask,
-  row: BatchRow,
-  record: EndRecord | undefined,
-): Partial<EndedTask> {
-  if (task.cpuMsBefore !== undefined) return {}
-  const known = [row.cpuMs, record?.cpuMs].filter((one) => one !== undefined)
-  const memoryBytesPeak = row.memoryBytesPeak ?? record?.memoryBytesPeak
+  ended: EndedTask,
+  { row, record }: { readonly row: BatchRow | undefined; readonly record: EndRecord | undefined },
+): EndedTask {
+  const sources = sourcesOf(task, row, ended.endedEpochMs - ended.startedEpochMs)
+  return { ...ended, ...finalMetrics({ ...sources, record }, ended.how === 'memory') }
+}
+
+function sourcesOf(task: BatchTask, row: BatchRow | undefined, elapsedMs: number): MetricSources {
+  const isFirst = task.cpuMsBefore === undefined && task.jobPosition === task.position
+  const sampled = elapsedMs < firstSampleMs ? undefined : readRecord(`${task.base}.usage`)
   return {
-    ...(known.length === 0 ? {} : { cpuMs: Math.max(...known) }),
-    ...(memoryBytesPeak === undefined ? {} : { memoryBytesPeak }),
+    row: isFirst && task.ownJob.latest === task.position ? row : undefined,
+    sample: sampled && parseSample(sampled.text),
+    cpuMsBefore: isFirst ? 0 : task.cpuMsBefore,
+    isMultiNode: task.isMultiNode === true,
+    elapsedMs,
   }
 }
 
@@ -369,21 +386,19 @@ function measured(
  * script receives it. The record then shows no cancellation, but the scheduler or the driver knows
  * of it.
  */
-function endedByRecord(task: BatchTask, record: EndRecord, cancelled: boolean): EndedTask {
-  const { exitCode, durationMs, epochMs, memoryBytesPeak } = record
-  const cpuMs = Math.max(0, record.cpuMs - (task.cpuMsBefore ?? 0))
+function endedByRecord(
+  task: BatchTask,
+  record: EndRecord,
+  cancelled: boolean,
+  row?: BatchRow,
+): EndedTask {
+  const { exitCode, durationMs, epochMs } = record
   const killed = exitCode === 143 || exitCode === 137
   const how = cancelled && killed && record.how === 'exited' ? 'cancelled' : record.how
   const startedEpochMs = reportedStart(epochMs - durationMs, task.rentalStartEpochMs)
-  return {
-    kind: 'ended',
-    how,
-    exitCode,
-    cpuMs,
-    startedEpochMs,
-    endedEpochMs: Math.max(startedEpochMs, epochMs),
-    ...(memoryBytesPeak === undefined ? {} : { memoryBytesPeak }),
-  }
+  const endedEpochMs = Math.max(startedEpochMs, epochMs)
+  const ended: EndedTask = { kind: 'ended', how, exitCode, startedEpochMs, endedEpochMs }
+  return withMetrics(task, ended, { row, record })
 }
 
 function statusWithoutRow(task: BatchTask, walltimeSeconds: number): TaskStatus {

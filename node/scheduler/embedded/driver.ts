@@ -10,6 +10,7 @@
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import {
   SchedulerFailure,
@@ -47,6 +48,7 @@ import {
   recall,
   type Launcher,
 } from './launch.ts'
+import { releaseMemory, runningMetrics } from './metrics.ts'
 import { nextStarts } from './next-starts.ts'
 import {
   addTranche,
@@ -204,6 +206,10 @@ export class EmbeddedDriver implements Driver {
     return observations(this.#ready(signal).taskQueue)
   }
 
+  async metrics(tag: string, index: number, signal: AbortSignal): Promise<LiveMetrics | undefined> {
+    return runningMetrics(this.#ready(signal).taskQueue.tranches.get(tag)?.tasks.get(index))
+  }
+
   async cancel(
     tag: string,
     taskIndexes: readonly number[] | 'all',
@@ -331,6 +337,7 @@ export class EmbeddedDriver implements Driver {
       for (const task of tranche.tasks.values()) {
         enqueue(taskQueue, task)
         this.#updateStatus(session, task)
+        task.isRecovered = task.status.kind === 'running'
         if (note.held?.includes(task.taskIndex)) hold(taskQueue, task)
         if (note.suspended?.includes(task.taskIndex)) setSuspended(task, true)
       }
@@ -370,8 +377,7 @@ export class EmbeddedDriver implements Driver {
     } else {
       truncateOutput(task.directory, this.#outputBytesMax, task.cut)
       markTruncatedOutput(task.directory, this.#outputBytesMax, task.cut)
-      const memoryBytesPeak = session.launcher.groups?.remove(groupOf(task)) ?? task.memoryBytesPeak
-      setEnded(session.taskQueue, task, memoryBytesPeak ? { ...found, memoryBytesPeak } : found)
+      setEnded(session.taskQueue, task, { ...found, ...releaseMemory(session.launcher, task) })
       session.watch.remove(task.base)
       this.#eraseForgotten(session, task.tranche)
       this.#dispatchSoon(session)

@@ -16,7 +16,11 @@ export interface Task {
   pid: number | undefined
   /** Handle of the offer to supervisors, if the task was offered. */
   handle: Handle | undefined
+  /** At the last sample. */
+  memoryBytes?: number
   memoryBytesPeak: number | undefined
+  /** The task was running when the daemon started, so its earlier samples are lost. */
+  isRecovered?: boolean
   /** End of the notice period, once the task has been preempted [SPARE-3]. */
   killEpochMs?: number
   /** Output streams that were truncated for exceeding the size limit. */

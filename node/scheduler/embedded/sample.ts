@@ -39,6 +39,8 @@ export function sampleRunning(
     const seen = groups?.status(groupOf(task))
     // The kernel has killed one process, and the others might wait for it indefinitely.
     if (seen === 'killed') halt(task)
+    const bytes = seen && groups?.usedBytes(groupOf(task))
+    if (bytes) noteMemory(task, bytes)
     return seen === undefined && task.pid !== undefined
   })
   const sampled = sampleMemory(
@@ -57,9 +59,14 @@ export function sampleRunning(
   for (const [task, { bytes, exceeded }] of sampled) {
     // The processes may already belong to the supervisor's next task.
     if (existsSync(`${task.base}.end`)) continue
-    task.memoryBytesPeak = Math.max(task.memoryBytesPeak ?? 0, bytes)
+    noteMemory(task, bytes)
     if (exceeded) halt(task)
   }
+}
+
+function noteMemory(task: Task, bytes: number): void {
+  task.memoryBytes = bytes
+  task.memoryBytesPeak = Math.max(task.memoryBytesPeak ?? 0, bytes)
 }
 
 /**

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import * as v from 'valibot'
 import { routeRequest, type QueryOf } from '../../../protocol/api/route-request.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import {
@@ -32,6 +33,7 @@ import { Client, Rejected } from './client.ts'
 import { gatewayFindings, type RemoteAccount } from './findings.ts'
 import { uploadInputs } from './inputs.ts'
 import { endOf, jobName, jobRequest, unstarted, whyUnsupported, type Terms } from './job.ts'
+import { metricsReader, type MetricsReader } from './metrics.ts'
 import * as responses from './responses.ts'
 import { copyLogs, copyResults, type Copy, type LogPositions } from './results.ts'
 
@@ -91,6 +93,7 @@ export class FederationDriver implements Driver {
   }
   readonly #config: FederationConfig
   readonly #client: Client
+  readonly #readMetrics: MetricsReader
   readonly #tranches = new Map<string, readonly Task[]>()
   readonly #listeners: (() => void)[] = []
   readonly #stopping = new AbortController()
@@ -104,6 +107,7 @@ export class FederationDriver implements Driver {
   constructor(config: FederationConfig) {
     this.#config = config
     this.#client = new Client(config.tokenPath, config.proxy)
+    this.#readMetrics = metricsReader(this.#client)
   }
 
   async start(): Promise<void> {
@@ -200,6 +204,12 @@ export class FederationDriver implements Driver {
     return [...this.#tranches].flatMap(([tag, tasks]) =>
       tasks.map(({ taskIndex, status }) => ({ tag, taskIndex, status })),
     )
+  }
+
+  async metrics(tag: string, index: number, signal: AbortSignal): Promise<LiveMetrics | undefined> {
+    const [task] = this.#select(tag, [index])
+    const job = task?.status.kind === 'running' ? task.note.job : undefined
+    return job === undefined ? undefined : await this.#readMetrics(job, signal)
   }
 
   /** The request is stored, so it reaches the other federation after an outage or a restart. */

@@ -4,6 +4,7 @@
 // The command and the variables are in the input file `run`, where the other site's script parser
 // does not look for directives.
 
+import * as v from 'valibot'
 import type { SubmissionBody } from '../../../protocol/api/request-bodies.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
@@ -12,7 +13,7 @@ import { withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { changedFilesPattern } from '../../../protocol/rules/jobs/output-names.ts'
 import type { EndedHow, EndedTask, Submission, SubmitRefusal, TaskStatus } from '../driver.ts'
 import { checkSubmission, taskEnvironment } from '../tranche-store.ts'
-import type { Detail } from './responses.ts'
+import { taskMetricsSchema, type Detail } from './responses.ts'
 
 export interface Terms {
   /** The name of the gateway site. */
@@ -134,7 +135,7 @@ export function endOf(
   }: { readonly isCancelled: boolean; readonly last: TaskStatus; readonly nowEpochMs: number },
 ): EndedTask | undefined {
   if (!finalStates.includes(state)) return undefined
-  const { reason = '', exitCode = -1, endedEpochMs, cpuMs, memoryBytesPeak } = row ?? {}
+  const { reason = '', exitCode = -1, endedEpochMs } = row ?? {}
   const completed = Object.hasOwn(endsByReason, reason) ? endsByReason[reason] : undefined
   const interrupted = isCancelled ? 'cancelled' : row?.state === 'failed' ? 'lost' : 'stopped'
   const how = row?.state === 'done' ? 'exited' : (completed ?? interrupted)
@@ -149,8 +150,7 @@ export function endOf(
     exitCode: !hasRun ? -1 : exitCode === -1 ? 143 : exitCode,
     startedEpochMs: hasRun ? Math.min(startedEpochMs, ended) : ended,
     endedEpochMs: ended,
-    ...(cpuMs !== undefined && { cpuMs }),
-    ...(memoryBytesPeak !== undefined && { memoryBytesPeak }),
+    ...v.parse(taskMetricsSchema, row ?? {}),
     ...(how !== 'exited' && {
       words: clip(`job ${job} in the other federation: ${row?.detail ?? note}`, 500),
     }),

@@ -3,6 +3,7 @@
 
 import * as v from 'valibot'
 import type { LineOf } from '../../../protocol/api/route-request.ts'
+import { knownResources } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0))
 /** Small enough that the sum over all sites is exact, even in bytes. */
@@ -74,6 +75,27 @@ const summary = {
 export const summariesSchema = v.array(v.object(summary))
 export type Summary = v.InferOutput<typeof summariesSchema>[number]
 
+const metrics = {
+  cpuMs: v.exactOptional(count),
+  memoryBytesPeak: v.exactOptional(count),
+  gpuPercent: v.exactOptional(count),
+  gpuMemoryBytesPeak: v.exactOptional(count),
+  gpuMemoryBytesTotal: v.exactOptional(count),
+  partial: v.exactOptional(
+    v.pipe(
+      v.array(v.string()),
+      v.transform((names) => knownResources(names)),
+    ),
+  ),
+}
+
+/** Selects the metrics of a task's row. */
+export const taskMetricsSchema = v.object(metrics)
+
+export const metricsSchema = v.object({
+  tasks: v.array(v.object({ ...metrics, elapsedMs: count, memoryBytes: v.exactOptional(count) })),
+})
+
 export const detailSchema = v.object({
   ...summary,
   endedEpochMs: v.optional(count),
@@ -85,8 +107,7 @@ export const detailSchema = v.object({
       detail: v.optional(v.string()),
       startedEpochMs: v.optional(count),
       endedEpochMs: v.optional(count),
-      cpuMs: v.optional(count),
-      memoryBytesPeak: v.optional(count),
+      ...metrics,
     }),
   ),
   unreturned: v.optional(

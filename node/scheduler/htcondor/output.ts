@@ -113,8 +113,8 @@ function measures(
     endEpochMs: ended ? changed * 1_000 : 0,
     exitCode: phase === 'exited' ? code : undefined,
     reason: reasonOf(ad, phase),
-    ...(ended && cpuMs > 0 ? { cpuMs } : {}),
-    ...(ended && memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
+    ...(cpuMs > 0 ? { cpuMs } : {}),
+    ...(memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
     ...(ended && suspendedSeconds(ad) > 0 ? { suspendedMs: suspendedSeconds(ad) * 1_000 } : {}),
   }
 }

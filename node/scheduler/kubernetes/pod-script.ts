@@ -3,10 +3,11 @@
 // It writes the same records as the job script of other schedulers (batch/job-script.ts), but
 // cannot rely on GNU programs, because it runs in the job's image. It needs a POSIX shell, sleep,
 // mkdir, mv and rm. As the first process of its PID namespace, it reaches all processes of the task
-// with `kill -1`, and the task cannot kill or stop it.
+// with `kill -1`, and the task cannot kill or stop it. Without awk, it takes no samples.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { claimedElsewhereCode, jobNameOf, noDirectoryCode } from '../batch/job-script.ts'
+import { sampleFunction } from '../batch/metrics/sampler.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
 import { taskEnvironment } from '../tranche-store.ts'
@@ -75,6 +76,7 @@ if ! echo "start ${jobNameOf(tag)} $gn_position" >"$gn_base.start"; then
 fi
 set +C
 ${readClock}
+${sampleFunction(resources)}
 gn_clock
 gn_began=$gn_now
 # In a session of its own, a task that signals its process group does not signal this script.
@@ -102,6 +104,7 @@ while kill -0 "$gn_child"; do
     [ "$gn_now" -lt "$gn_deadline" ] || kill -KILL -1
   elif [ -n "$gn_how" ]; then gn_terminate
   fi
+  [ -n "$gn_how" ] || gn_sample "$gn_child" "$gn_base" $((gn_now - gn_began))
   # NFS caches a negative lookup until the directory is opened again.
   true <"$gn_own"
   if [ -f "$gn_base.signal" ] && mv "$gn_base.signal" "$gn_base.taken"; then

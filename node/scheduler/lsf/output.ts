@@ -80,7 +80,6 @@ function measures(
   phase: BatchPhase,
 ): Pick<BatchRow, 'exitCode' | 'reason' | 'cpuMs' | 'memoryBytesPeak'> {
   const state = record['STAT']
-  const ended = state === 'DONE' || state === 'EXIT'
   const code = record['EXIT_CODE'] ?? ''
   const cpuMs = parseSeconds(record['CPU_USED'] ?? '')
   const memoryBytesPeak = parseBytes(record['MAX_MEM'] ?? '')
@@ -88,8 +87,8 @@ function measures(
   return {
     exitCode: /^\d{1,3}$/.test(code) ? Number(code) : state === 'DONE' ? 0 : undefined,
     reason: (isPending ? record['PEND_REASON'] : record['EXIT_REASON']) ?? '',
-    ...(ended && cpuMs > 0 ? { cpuMs } : {}),
-    ...(ended && memoryBytesPeak > 0 ? { memoryBytesPeak } : {}),
+    ...(cpuMs > 0 ? { cpuMs } : {}),
+    ...(memoryBytesPeak > 0 ? { memoryBytesPeak } : {}),
   }
 }
 

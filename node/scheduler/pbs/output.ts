@@ -144,8 +144,8 @@ function measures(
       : 0,
     exitCode: status === undefined ? undefined : exitOf(Number(status)).exitCode,
     reason: textAt(attributes, 'comment') ?? '',
-    ...(ended && cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
-    ...(ended && memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
+    ...(cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
+    ...(memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
   }
 }
 

@@ -62,8 +62,8 @@ function measures(job: string): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | '
     endEpochMs: ended ? epochMs(valueAt(job, 'comp_time')) : 0,
     exitCode: status === undefined ? undefined : codeOf(Number(status)),
     reason: valueAt(job, 'comment') ?? '',
-    ...(ended && cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
-    ...(ended && memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
+    ...(cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
+    ...(memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
   }
 }
 

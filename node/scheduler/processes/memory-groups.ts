@@ -32,6 +32,8 @@ export interface MemoryGroups {
    * does not exist.
    */
   status(name: string): 'within' | 'killed' | undefined
+  /** Returns the memory in use without the page cache, or 0 if the cgroup does not exist. */
+  usedBytes(name: string): number
   /**
    * Removes a cgroup and kills its remaining processes. Returns its peak memory usage, if the
    * kernel reports it.
@@ -150,6 +152,10 @@ function memoryGroups(
       const text = read(name, events)
       if (text === undefined) return undefined
       return /^oom_kill [1-9]/m.test(text) ? 'killed' : 'within'
+    },
+    usedBytes(name) {
+      const counters = (read(name, 'memory.stat') ?? '').matchAll(/^(?:rss|anon|shmem) (\d+)$/gm)
+      return [...counters].reduce((sum, [, bytes]) => sum + Number(bytes), 0)
     },
     remove(name) {
       const [peakText, now = ''] = [read(name, peak), read(name, 'memory.stat')]

@@ -10,10 +10,13 @@ export interface ProcessInfo {
   /** Start time, in clock ticks since boot. */
   readonly born: number
   readonly residentBytes: number
+  /** Includes the children that the process has waited for. */
+  readonly cpuMs: number
 }
 
 /** Linux page size on the supported platforms (x86-64, and arm64 as distributions configure it). */
 const pageBytes = 4096
+const tickMs = 10
 /** Reused, because `readFileSync` allocates 64 KiB for every file in /proc. */
 const statBuffer = Buffer.alloc(2_048)
 
@@ -40,6 +43,7 @@ export function readProcess(pid: number): ProcessInfo | undefined {
     session: Number(fields[3]),
     born: Number(fields[19]),
     residentBytes: Number(fields[21]) * pageBytes,
+    cpuMs: fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) * tickMs,
   }
 }
 
@@ -62,24 +66,28 @@ export function readSessions(sessions: ReadonlySet<number>): Map<number, Process
 
 /** Returns the last child of `root` and its descendants, including those in their own sessions. */
 export function readDescendants(root: number): number[] {
-  const all = processIds().flatMap((pid) => readProcess(pid) ?? [])
+  return descendantsIn(readProcesses())(root).map(({ pid }) => pid)
+}
+
+export function readProcesses(): ProcessInfo[] {
+  return processIds().flatMap((pid) => readProcess(pid) ?? [])
+}
+
+/** Indexes a process table for repeated queries like that of `readDescendants`. */
+export function descendantsIn(all: readonly ProcessInfo[]): (root: number) => ProcessInfo[] {
   const children = Map.groupBy(all, ({ parent }) => parent)
-  // An orphaned process still has its session ID.
-  const left = [
-    root,
-    ...sinceLastChild(
-      root,
-      all.filter(({ session }) => session === root),
-    ).map(({ pid }) => pid),
-  ]
-  const found = new Set<number>()
-  for (let pid = left.pop(); pid !== undefined; pid = left.pop()) {
-    if (found.has(pid)) continue
-    found.add(pid)
-    left.push(...(children.get(pid) ?? []).map((child) => child.pid))
+  const sessions = Map.groupBy(all, ({ session }) => session)
+  return (root) => {
+    // An orphaned process still has its session ID.
+    const left = [...(children.get(root) ?? []), ...sinceLastChild(root, sessions.get(root) ?? [])]
+    const found = new Set<ProcessInfo>()
+    for (let one = left.pop(); one !== undefined; one = left.pop()) {
+      if (found.has(one)) continue
+      found.add(one)
+      left.push(...(children.get(one.pid) ?? []))
+    }
+    return [...found]
   }
-  found.delete(root)
-  return [...found]
 }
 
 /** Returns the members of a session that are no older than the last child of its leader. */

@@ -81,6 +81,8 @@ export interface EndRecord {
   readonly durationMs: number
   /** Includes the supervisor's previous tasks. */
   readonly cpuMs: number
+  /** `cpuMs` covers the job's cgroup, and therefore all of its processes on this node. */
+  readonly hasGroupCpu?: true
   /** Set for a batch job that has its own cgroup. */
   readonly memoryBytesPeak?: number
   readonly epochMs: number
@@ -104,11 +106,13 @@ export function parseEnd(text: string, epochMs: number): EndRecord | undefined {
   if (!match || exitCode > 255) return undefined
   const [, peak, files] = /^peak (\d{1,15}) (\d{1,15})$/.exec(lines[3] ?? '') ?? []
   const memoryBytesPeak = peakOfTask(Number(peak), Number(files))
+  const groupCpuUs = Number(/^cpu (\d{1,18})$/.exec(lines.at(-3) ?? '')?.[1] ?? 0)
   return {
     how: match[1] as EndedHow,
     exitCode,
     durationMs: Number(match[3]) * 10,
-    cpuMs: parseTimes(lines[2] ?? ''),
+    cpuMs: Math.max(parseTimes(lines[2] ?? ''), Math.round(groupCpuUs / 1_000)),
+    ...(groupCpuUs > 0 && { hasGroupCpu: true }),
     ...(peak === undefined || memoryBytesPeak === undefined ? {} : { memoryBytesPeak }),
     epochMs,
   }

@@ -78,7 +78,10 @@ export function parseAccounting(text: string, tags: ReadonlySet<string>): BatchR
     if (id.includes('.')) {
       const memoryBytesPeak = parseBytes(memory)
       if (!current || id !== `${current.id}.batch` || memoryBytesPeak === 0) continue
-      entries[entries.length - 1] = { ...current, row: { ...current.row, memoryBytesPeak } }
+      entries[entries.length - 1] = {
+        ...current,
+        row: { ...current.row, memoryBytesPeak, isScriptMemory: true },
+      }
       continue
     }
     current = undefined

@@ -145,7 +145,7 @@ export const slurmScript: ScriptDialect = {
   ],
   signals: 'sent',
   reaches: 'all',
-  memoryGroup: '$job_cgroup',
+  cgroup: '$job_cgroup',
   suspendsForLocalJobs: true,
   killsScriptLast: true,
   cancelCommand: 'scancel "${job}_[$positions]"',

@@ -5,6 +5,8 @@ import * as messages from '../../../protocol/machine/model/messages.ts'
 import * as dataList from '../../../protocol/rules/jobs/data/data-list.ts'
 import * as dataNeeds from '../../../protocol/rules/jobs/data/data-needs.ts'
 import * as jobData from '../../../protocol/rules/jobs/data/job-data.ts'
+import * as metrics from '../../../protocol/rules/jobs/metrics/metrics-request.ts'
+import * as taskMetrics from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import * as tickets from '../../../protocol/rules/jobs/data/tickets.ts'
 import * as uploadReport from '../../../protocol/rules/jobs/data/upload-report.ts'
 import * as uploads from '../../../protocol/rules/jobs/data/uploads.ts'
@@ -34,6 +36,8 @@ const modules = {
   'protocol/rules/jobs/data/data-needs.ts': dataNeeds,
   'protocol/rules/jobs/data/job-data.ts': jobData,
   'protocol/rules/jobs/data/tickets.ts': tickets,
+  'protocol/rules/jobs/metrics/metrics-request.ts': metrics,
+  'protocol/rules/jobs/metrics/task-metrics.ts': taskMetrics,
   'protocol/rules/jobs/data/upload-report.ts': uploadReport,
   'protocol/rules/jobs/data/uploads.ts': uploads,
   'protocol/rules/jobs/file-attributes.ts': attributes,
@@ -210,6 +214,11 @@ export function formatsPage(): string {
     fieldsOf(tickets.ticketRequestShape),
     'The response is a record of one of the following kinds.',
     ...forms(tickets.ticketResponseShape),
+    '## Task metrics',
+    'A `request` from a home to a host: the line `gridnode/metrics`, followed by this record.',
+    fieldsOf(metrics.metricsRequestShape),
+    'The response is a record of one of the following kinds.',
+    ...forms(metrics.metricsResponseShape),
     '## The book',
     'The records in [the book of a ledger](../LEDGER.md#the-book), grouped by table.',
     table(['field', 'type'], bookRows()),

@@ -164,7 +164,16 @@ export function batchScheduler(options: {
     // A rented machine is the only task of its tranche.
     reservations.delete(submission.tag)
     const times = { startedEpochMs, endedEpochMs }
-    task.status = { kind: 'ended', how, exitCode, ...times, ...(words !== undefined && { words }) }
+    // Reports carry these fields, and verification fails if they reach the meter of a claim.
+    const metrics = task.task % 4 === 0 && ({ gpuPercent: 40, partial: ['gpu'] } as const)
+    task.status = {
+      kind: 'ended',
+      how,
+      exitCode,
+      ...times,
+      ...metrics,
+      ...(words !== undefined && { words }),
+    }
     options.log(`task ${submission.tag}/${task.task} ended: ${how} ${exitCode}`)
     startMore()
   }

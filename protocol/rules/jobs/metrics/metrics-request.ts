@@ -32,7 +32,7 @@ const taskShape = openRecord({
   tranche: trancheId(),
   task: integer({ min: 0, max: limits.taskNumberMax }),
 })
-const requestShape = openRecord({ tasks: list(taskShape, { max: metricsTasksMax }) })
+export const metricsRequestShape = openRecord({ tasks: list(taskShape, { max: metricsTasksMax }) })
 
 const sampleShape = openRecord({
   /** Absent if the task has not been measured. */
@@ -42,7 +42,7 @@ const sampleShape = openRecord({
   memory_now_kib: optional(kibShape),
   metrics: optional(extraMetricsShape),
 })
-const responseShape = union('kind', {
+export const metricsResponseShape = union('kind', {
   metrics: openRecord({ tasks: list(sampleShape, { max: metricsTasksMax }) }),
   busy: openRecord({}),
   /** Also the response of a version that does not know the request. */
@@ -63,7 +63,7 @@ export function encodeMetricsRequest(tasks: readonly RequestedTask[]): string {
 }
 
 export function decodeMetricsRequest(text: string): readonly RequestedTask[] | undefined {
-  return parse(requestShape, text.slice(prefix.length))?.tasks
+  return parse(metricsRequestShape, text.slice(prefix.length))?.tasks
 }
 
 export function encodeMetricsResponse(response: MetricsResponse): string {
@@ -76,7 +76,7 @@ export function encodeMetricsResponse(response: MetricsResponse): string {
 }
 
 export function decodeMetricsResponse(text: string): MetricsResponse | undefined {
-  const response = parse(responseShape, text)
+  const response = parse(metricsResponseShape, text)
   if (response?.kind !== 'metrics') return response?.kind
   return response.tasks.map(({ elapsed_ms, memory_now_kib: now, ...reported }) => {
     if (elapsed_ms === undefined) return undefined

@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { claimedElsewhereCode } from '../../../../node/scheduler/batch/job-script.ts'
+import { parseSample } from '../../../../node/scheduler/batch/metrics/sampler.ts'
 import { podScript } from '../../../../node/scheduler/kubernetes/pod-script.ts'
 import { run } from '../../../../node/scheduler/processes/exec.ts'
 import { readEnd, readStart } from '../../../../node/scheduler/processes/task-records.ts'
@@ -55,6 +56,13 @@ for (const shell of [['dash'], ['busybox', 'sh'], ['bash', '--posix']]) {
     assert.equal(stdout(), `17 $(HOME) "it's"\n`)
     assert.equal(readStart(base).kind, 'claimed')
     assert.equal([readEnd(base)?.how, readEnd(base)?.exitCode], ['exited', 7])
+  })
+
+  test('samples a running task', async (ctx) => {
+    const wait = `until [ -s .gridnode/${tag}.usage ]; do sleep 0.2; done; exit 7`
+    const { base, start } = pod(ctx, shell, wait)
+    assert.equal(await start(), 7)
+    assert.ok(parseSample(readFileSync(`${base}.usage`, 'utf8'))?.memoryBytesPeak)
   })
 
   test("on SIGTERM, waits for the task's program to exit even if its parent shell has already exited", async (ctx) => {

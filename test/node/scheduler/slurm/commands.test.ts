@@ -156,7 +156,7 @@ t("the script runs the task for its array index once, in that task's directory",
   assert.equal(readFileSync(join(own, `${tag}.twice`), 'utf8'), '\n')
 })
 
-t("records the peak memory from the job's own control group", async (ctx) => {
+t("records the peak memory and CPU time from the job's own control group", async (ctx) => {
   const groups = ctx.tmp()
   const put = (group: string, file: string, text: string): void => {
     mkdirSync(join(groups, group), { recursive: true })
@@ -167,7 +167,7 @@ t("records the peak memory from the job's own control group", async (ctx) => {
   put(first, 'memory.stat', 'cache 90\ntotal_cache 40\ntotal_rss 0')
   put(second, 'memory.peak', '102')
   put(second, 'memory.stat', 'anon 0\nfile 51\nkernel 3')
-  const peakIn = async (text: string): Promise<number | undefined> => {
+  const endIn = async (text: string) => {
     const directory = ctx.tmp()
     writeFileSync(join(groups, 'self'), text)
     const one = submission({ resources, tasks: [{ taskIndex: 0, directory }] })
@@ -182,8 +182,13 @@ t("records the peak memory from the job's own control group", async (ctx) => {
     assert.equal(ran, { code: 0, stdout: '', stderr: '' })
     const end = readEnd(join(directory, '.gridnode', tag))
     assert.equal(end?.exitCode, 0)
-    return end?.memoryBytesPeak
+    return end
   }
+  const peakIn = async (text: string) => (await endIn(text))?.memoryBytesPeak
+  put('cpu,cpuacct/slurm/job_71', 'cpuacct.usage', '70000000000')
+  put(second, 'cpu.stat', 'usage_usec 80000000\nuser_usec 1')
+  assert.equal((await endIn('2:cpu,cpuacct:/slurm/job_71/step_batch\n'))?.cpuMs, 70_000)
+  assert.equal((await endIn(`0::/${second}/step_batch\n`))?.cpuMs, 80_000)
   const frozen = '6:freezer:/slurm_n1/uid_0/job_71/step_batch\n'
   const one = '4:memory:/slurm_n1/uid_0/job_71/step_batch/task_0\n0::/\n'
   assert.equal(await peakIn(frozen + one), 101)
