@@ -30,6 +30,12 @@ export const commandTable: CommandTable = {
     aliases: ['log'],
     load: async () => (await import('./commands/logs.ts')).logs,
   },
+  wait: {
+    role: 'user',
+    isCommon: true,
+    summary: 'wait until jobs have finished',
+    load: async () => (await import('./commands/jobs/wait.ts')).wait,
+  },
   fetch: {
     role: 'user',
     isCommon: true,
@@ -43,6 +49,12 @@ export const commandTable: CommandTable = {
     summary: 'cancel jobs',
     aliases: ['kill'],
     load: async () => (await import('./commands/cancel.ts')).cancel,
+  },
+  resubmit: {
+    role: 'user',
+    isCommon: true,
+    summary: 'run a job or its failed tasks again',
+    load: async () => (await import('./commands/jobs/resubmit.ts')).resubmit,
   },
   why: {
     role: 'user',

@@ -9,6 +9,8 @@ export const exitCodes = {
   usage: 2,
   /** The daemon is unreachable. */
   unreachable: 3,
+  /** As in timeout(1). */
+  timedOut: 124,
   interrupted: 130,
 } as const
 

@@ -17,8 +17,9 @@ import { runAssign } from '../jobs/assign-machines.ts'
 import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import { constraintsOf } from '../submit/constraints.ts'
-import { specOf, type OptionHelp } from '../submit/option-help.ts'
+import { showingOnly, specOf, type OptionHelp } from '../submit/option-help.ts'
 import { mailNotes, printNotes } from '../submit/preflight.ts'
+import { siteNames } from '../submit/site-names.ts'
 import { beginEpochMs } from '../submit/start-conditions.ts'
 
 interface AlterHelp extends OptionHelp {
@@ -68,7 +69,12 @@ const alterHelp: Readonly<Record<AlterableName, AlterHelp>> = {
     help: 'site requirements; none or empty: any site',
     acceptsEmpty: true,
   },
-  sites: { value: 'SITE,...', help: 'allowed sites; none or empty: any site', acceptsEmpty: true },
+  sites: {
+    value: 'WHERE',
+    help: 'anywhere, home, remote, or site names: A,B',
+    resolve: sitesChange,
+    acceptsEmpty: true,
+  },
   queue: { value: 'NAME', help: 'move to another queue at the home site' },
 }
 
@@ -83,9 +89,12 @@ export const alter: Command = {
     'Changes the options of a submitted job. Changes to the walltime, requirements, sites, ' +
     'dependencies and begin time apply only to tasks that have not been awarded to a site; use ' +
     "'gridnode job requeue' to apply them to other tasks. If any change is rejected, the job is " +
-    'left unchanged.',
+    "left unchanged. To change cores, memory, GPUs or nodes, use 'gridnode resubmit'.",
   options: {
-    ...Object.fromEntries(alterable.map(({ key, spec }) => [key, spec])),
+    ...showingOnly(
+      ['rename', 'priority', 'walltime', 'budget', 'begin', 'deadline', 'after', 'sites'],
+      Object.fromEntries(alterable.map(({ key, spec }) => [key, spec])),
+    ),
     'at-once': {
       kind: 'value',
       value: 'N',
@@ -99,15 +108,16 @@ export const alter: Command = {
     },
     'shared-account': {
       kind: 'flag',
+      isAdvanced: true,
       help: 'with --assign: accept sites at which the users can reach all your tasks and their account',
     },
     ...filterOptions,
     ...controlOptions,
   },
   rejectedOptions: Object.fromEntries(
-    ['cores', 'cpus', 'memory', 'mem', 'gpus'].map((name) => [
+    ['cores', 'cpus', 'memory', 'mem', 'gpus', 'nodes'].map((name) => [
       name,
-      `the resources of a job cannot be changed; cancel it and submit it again with --${name}`,
+      `the resources of a job cannot be changed; use 'gridnode resubmit JOB --${name} VALUE'`,
     ]),
   ),
   examples: [
@@ -148,7 +158,7 @@ async function changeOf(context: Context): Promise<JobChange> {
     change = { ...change, ...part }
   }
   if (Object.keys(change).length > 0) return change
-  throw usageFailure("no changes specified; see 'gridnode help alter'")
+  throw usageFailure("no changes specified; see 'gridnode help job alter'")
 }
 
 function parsedChange(
@@ -159,6 +169,21 @@ function parsedChange(
   const read = readAlteration(name, text)
   if (!read.ok) throw usageFailure(`--${key}: ${read.refusal.detail}`)
   return read.value.change ?? constraintsOf(read.value.options, terminal.nowEpochMs())
+}
+
+/** Only the list of a job's sites can be changed, so a word is replaced by the current sites. */
+async function sitesChange(context: Context, typed: string): Promise<JobChange> {
+  const change = (text: string): JobChange =>
+    parsedChange(context, 'sites', { key: 'sites', text })!
+  const read = optionTable.sites.read(typed)
+  if (!read.ok || !read.value.place) return change(typed)
+  const names = await siteNames(context)
+  if (names.includes(typed)) return change(typed)
+  if (typed === 'anywhere') return change('none')
+  const { site } = await context.client().call('GET /v1/info')
+  const selected = typed === 'home' ? [site] : names.filter((name) => name !== site)
+  if (selected.length === 0) throw usageFailure('--sites remote: no other site is known')
+  return change(selected.join(','))
 }
 
 function beginChange({ terminal }: Context, text: string): JobChange {

@@ -1,4 +1,4 @@
-// `gridnode explain`: shows the options that a script would be submitted with, and the line that
+// `gridnode quote --dry-run`, formerly `explain`: shows the options of a script, and the line that
 // sets each one. It also pins the remote inputs. It changes nothing, and needs the daemon only for
 // the node size and the default budget.
 
@@ -35,8 +35,10 @@ import {
   ScriptRefused,
   type Work,
 } from '../submit/job-script.ts'
+import { printNote } from '../submit/notes.ts'
 import { jobOptionTable } from '../submit/option-help.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
+import type { PreviewedJob } from '../submit/quoted-job.ts'
 import { sharePolicy } from '../submit/share/share-settings.ts'
 import { shareJson, shareTable } from '../submit/share/share-table.ts'
 import { planSubmitShare } from '../submit/share/submit-share.ts'
@@ -103,8 +105,9 @@ async function runExplain(context: Context): Promise<number> {
   }
   const variable = tokenVariableOfScript(directives.options)
   if (variable !== undefined) {
-    await terminal.err.write(
-      `note: remote inputs are not resolved, because the script would send the variable ${variable} to a server; 'gridnode quote' resolves them\n`,
+    await printNote(
+      terminal,
+      `note: remote inputs are not resolved, because the script would send the variable ${variable} to a server; 'gridnode quote' resolves them without --dry-run`,
     )
   }
   const inputs: JobInputs =
@@ -128,6 +131,30 @@ async function runExplain(context: Context): Promise<number> {
           shareTable(context, planned),
   )
   return exitCodes.done
+}
+
+/** Formats the part of a quote that precedes the plans. It is empty if the script adds nothing. */
+export function previewText(
+  context: Context,
+  { work, layers, inputs: { data }, planned }: PreviewedJob,
+): string {
+  const { args } = context
+  const { directives, script, fallbackName } = work
+  const explained = {
+    directives,
+    options: layers,
+    fallbackName,
+    interpreter: interpreterOf(script, directives),
+  }
+  const rows = explainRows(explained).filter(({ from }) => from !== 'default')
+  const hasSettings =
+    directives.ignored.length > 0 || rows.some(({ from }) => from !== 'command line')
+  const file = args.value('template') ?? args.words[0] ?? fallbackName
+  const text =
+    (hasSettings ? acceptedText(context, file, explained, rows) : '') +
+    (data ? pinsText(context, data) : '') +
+    shareTable(context, planned)
+  return text && `${text.trimStart()}\n`
 }
 
 /** Users explain scripts that they do not trust yet, so a directive must not disclose a variable. */
@@ -208,7 +235,9 @@ function acceptedText(
 ): string {
   const read =
     directives.dialect === undefined
-      ? 'no scheduler directives'
+      ? directives.settings.length > 0
+        ? 'parsed as #GRID'
+        : 'no scheduler directives'
       : `parsed as ${dialectNames[directives.dialect]}`
   return `${context.style.bold(file)}: ${read}\n\n${rowsText(context, directives, rows)}`
 }

@@ -1,29 +1,39 @@
-// `gridnode quote`: estimates the cost and completion time of a job before it is submitted.
+// `gridnode quote`: previews a job: its options, its files, its cost and its completion time.
 
 import type { QuoteResponse } from '../../protocol/api/quotes.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
-import { clockText, credits, jsonText, printable } from '../base/output.ts'
-import { jobOptionTable } from '../submit/option-help.ts'
+import { clockText, jsonText, printable } from '../base/output.ts'
+import { jobOptionTable, showingOnly } from '../submit/option-help.ts'
 import { requestQuote, sameCommand } from '../submit/plan-selection.ts'
 import { noPlan, plansText, sizeText } from '../submit/quote-text.ts'
-import { quotedJob } from '../submit/quoted-job.ts'
+import { previewedJob, quotedJob } from '../submit/quoted-job.ts'
+import { explain, previewText } from './explain.ts'
 
 const options: OptionTable = {
-  ...jobOptionTable,
+  ...showingOnly(
+    ['array', 'cores', 'memory', 'walltime', 'gpus', 'nodes', 'begin', 'deadline', 'sites'],
+    jobOptionTable,
+  ),
+  'dry-run': {
+    kind: 'flag',
+    help: 'only show the options, including defaults, and the files; needs no daemon',
+  },
   all: { kind: 'flag', help: 'also show dominated plans, and why sites do not bid' },
 }
 
 export const quote: Command = {
   usage: ['[options] SCRIPT [args...]', '[options] -- COMMAND [args...]'],
   about:
-    "Requests estimates of a job's cost and completion time from the sites. Nothing is " +
+    'Previews a job: the options that its script sets, the ignored directives, the files to ' +
+    'send, and the cost and completion time that the sites offer. Nothing is ' +
     "submitted, uploaded or reserved. It accepts the same job options as 'gridnode submit'.",
   options,
   stopAtWord: true,
   examples: [
-    ['gridnode quote train.sh', 'list the available plans'],
+    ['gridnode quote train.sh', 'check a script, and list the available plans'],
     ['gridnode quote --all train.sh', 'list all plans, and the reasons of sites that do not bid'],
     ['gridnode submit --take 2 train.sh', 'submit the job with the second plan of the last quote'],
   ],
@@ -33,13 +43,16 @@ export const quote: Command = {
     'assumes the full walltime. TO MOVE is the part of large inputs that the sites must fetch ' +
     'first; STARTS includes that time. * marks the plan that is used by default. A plan is valid for ' +
     'ten minutes.\n\nExit codes: 0 plans are available, 1 no plan is available, 2 usage error, ' +
-    '3 the daemon is not running.',
+    '3 the daemon is not running. With --dry-run, 1 means that the script cannot be submitted.',
   run: runQuote,
 }
 
 async function runQuote(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  const job = await quotedJob(context)
+  if (args.flag('dry-run')) return explain.run(context)
+  const previewed = await previewedJob(context)
+  if (!json) await terminal.out.write(previewText(context, previewed))
+  const job = await quotedJob(context, previewed)
   const response = await requestQuote(context, job)
   if (json) {
     await terminal.out.write(jsonText(response))
@@ -62,7 +75,7 @@ function laterText(context: Context, { later, madeEpochMs }: QuoteResponse): str
   // A time without a date refers to its next occurrence.
   const begin = ['--begin', clock.slice(-5)]
   return (
-    `from ${clock}, about ${credits(later.about)} at ${printable(later.site)} according to its ` +
+    `from ${clock}, about ${amountText(later.about)} at ${printable(later.site)} according to its ` +
     `price list:\n  ${sameCommand(context, 'submit', begin)}\n`
   )
 }

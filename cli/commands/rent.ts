@@ -2,9 +2,9 @@
 
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { RentalPlan } from '../../protocol/api/quotes.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
-import { formatCredits } from '../../protocol/base/units.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../protocol/rules/jobs/constraints.ts'
 import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
 import { noDirectives } from '../../protocol/scripts/directives.ts'
@@ -16,7 +16,8 @@ import { inLocalTime, jsonText, printable } from '../base/output.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { watchJob } from '../jobs/watch.ts'
 import { mergedOptions, readWorkOrFail, type Work } from '../submit/job-script.ts'
-import { jobOptionTable } from '../submit/option-help.ts'
+import { hangingText } from '../submit/notes.ts'
+import { jobOptionTable, showingOnly } from '../submit/option-help.ts'
 import { promptForNumber, rangeText, sameCommand } from '../submit/plan-selection.ts'
 import { printNotes } from '../submit/preflight.ts'
 import { checkedJob, prepareJob, printDraft } from '../submit/prepared-job.ts'
@@ -39,6 +40,7 @@ const helpForRentals: Readonly<Record<string, string>> = {
   memory: 'memory per machine (default: 1GiB)',
   walltime: 'length of the rental: 90s, 2h (default: 1h)',
   gpus: 'GPUs per machine',
+  out: 'files to return (default with a script: all new files)',
   begin: "earliest start: now+2hours, 'fri 16:00', 2030-01-20T12:00+01:00 (default: now)",
   'start-by': 'latest start; it may equal --begin',
   'start-within': 'latest start, counted from --begin (default: 7d)',
@@ -71,6 +73,11 @@ const options: OptionTable = {
   quiet: { kind: 'flag', short: 'q', help: 'print only the id of the rental' },
 }
 
+const commonOptions = [
+  ...['machines', 'at', 'name', 'cores', 'memory', 'walltime', 'gpus', 'in', 'image', 'out'],
+  ...['begin', 'sites', 'take'],
+]
+
 export const rent: Command = {
   usage: ['[options]', '[options] SCRIPT [args...]', '[options] -- COMMAND [args...]'],
   about:
@@ -78,7 +85,7 @@ export const rent: Command = {
     'table of possible starts with their prices, prompts for a line, and waits until the sites ' +
     'have confirmed it. A rental is a job, and each machine is one of its tasks. The machines run ' +
     "SCRIPT or COMMAND, or sleep so that you can use 'gridnode job shell' and 'gridnode job exec'.",
-  options,
+  options: showingOnly(commonOptions, options),
   rejectedOptions,
   stopAtWord: true,
   examples: [
@@ -93,13 +100,17 @@ export const rent: Command = {
     ['gridnode job shell 41cb --task 2', 'open a shell on a machine once the rental has begun'],
   ],
   notes:
-    'AT MOST is the amount that is held; the charge cannot exceed it. A machine is charged from ' +
+    'AT MOST is the amount that is reserved; the charge cannot exceed it. A machine is charged from ' +
     "the start until its script ends, the time is over or you run 'gridnode cancel'. Cancelling " +
-    'before the start is free. Ctrl-C during the booking cancels the rental.\n\nWithout --take ' +
-    'and without a terminal, or with --json, only the table is printed. For ten minutes, --take ' +
-    'then refers to that table, and fails if the line is no longer available.\n\nExit codes: 0 ' +
-    'the rental is confirmed; 1 nothing is rented, also if only the table was printed; 2 usage ' +
-    'error; 3 the daemon is not running; 130 interrupted.',
+    'before the start is free. Ctrl-C during the booking cancels the rental.',
+  advanced: {
+    notes:
+      'Without --take ' +
+      'and without a terminal, or with --json, only the table is printed. For ten minutes, --take ' +
+      'then refers to that table, and fails if the line is no longer available.\n\nExit codes: 0 ' +
+      'the rental is confirmed; 1 nothing is rented, also if only the table was printed; 2 usage ' +
+      'error; 3 the daemon is not running; 130 interrupted.',
+  },
   run: runRent,
 }
 
@@ -182,7 +193,8 @@ function workOf(context: Context): Promise<Work> | Work {
     args: [],
     fallbackName: '',
     scriptDirectory: terminal.cwd,
-    directives: noDirectives,
+    // What users leave on an interactive machine could exceed the host's limit on results.
+    directives: { ...noDirectives, options: { outputs: [] } },
   }
 }
 
@@ -244,9 +256,11 @@ async function finish(
   } else if (quiet) await terminal.out.write(`${job}\n`)
   else {
     await terminal.out.write(
-      `rental ${style.bold(job)} is confirmed: ${planText(plan, terminal.nowEpochMs())}; ` +
-        `${formatCredits(BigInt(plan.atMost))} are held\n` +
-        (allowance ? `  ${allowanceText(allowance, user)}\n` : ''),
+      hangingText(
+        `rental ${style.bold(job)} is confirmed: ${planText(plan, terminal.nowEpochMs())}; ` +
+          `${amountText(BigInt(plan.atMost))} reserved`,
+        terminal.out.columns(),
+      ) + (allowance ? `  ${allowanceText(allowance, user)}\n` : ''),
     )
   }
   return waits ? watchJob(context, { job, fetchInto, announce: json, quiet }) : exitCodes.done

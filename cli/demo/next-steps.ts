@@ -45,7 +45,7 @@ export async function showKeptSites(demo: Demo, invocation: Invocation): Promise
   await showSuggestions(screen, [
     ['gridnode status', 'list jobs; gridnode status JOB shows one'],
     ['gridnode submit --fetch hello -- echo hello', 'run a job; its output is in hello/stdout'],
-    ['gridnode submit --wait --place remote -- date', 'run a job at another site'],
+    ['gridnode submit --wait --sites remote -- date', 'run a job at another site'],
     ["gridnode sites --where 'speed_permille > 1000'", 'list the fast sites'],
     ['gridnode billing ledger entries', `list the statements that ${home} has signed or received`],
     [

@@ -2,13 +2,15 @@
 // Ctrl-C stops watching without cancelling the job. The command reconnects if the daemon restarts.
 
 import type { JobDetail, JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
+import { shownState } from '../../protocol/api/shown-state.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
 import { exitCodes, messageOf } from '../base/failure.ts'
-import { credits, inLocalTime, printable } from '../base/output.ts'
+import { inLocalTime, printable } from '../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
 import { resumed } from '../base/resume.ts'
 import type { Terminal } from '../base/terminal.ts'
@@ -17,6 +19,7 @@ import { localJob } from './job-home.ts'
 import { endedText, failedTasksText } from './job-text.ts'
 import { printBoth } from './task-output.ts'
 import { unreturnedText } from './unreturned-text.ts'
+import { wasteLine } from './usage-text.ts'
 import { bidText } from './why-text.ts'
 
 export interface Watch {
@@ -25,6 +28,9 @@ export interface Watch {
   /** With --json, whether to print the submission as the first line. */
   readonly announce: boolean
   readonly quiet: boolean
+  readonly timeout?: AbortSignal | undefined
+  /** Called if an interrupt or the timeout ends the watch. */
+  readonly onAbandoned?: () => void
 }
 
 /** Minimum interval between two lines about the same state. */
@@ -35,7 +41,8 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   const { terminal, json } = context
   const interrupted = new AbortController()
   const undo = terminal.onInterrupt(() => interrupted.abort(new Error('interrupted')))
-  context.client().awaitJob(interrupted.signal)
+  const abandoned = AbortSignal.any([interrupted.signal, ...(watch.timeout ? [watch.timeout] : [])])
+  context.client().awaitJob(abandoned)
   const line = liveLine(terminal)
   const display: Display = {
     watch,
@@ -52,14 +59,19 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   }
   try {
     void updateClock(context, display, stopped.signal)
-    const summary = await follow(context, display, interrupted.signal)
+    const summary = await follow(context, display, abandoned)
     stopped.abort()
     line.clear()
     undo()
     return await finish(context, watch, summary)
   } catch (error) {
     line.clear()
-    if (!interrupted.signal.aborted) throw error
+    if (!abandoned.aborted || stopped.signal.aborted) throw error
+    watch.onAbandoned?.()
+    if (!interrupted.signal.aborted) {
+      await terminal.err.write(`timed out: job ${watch.job} has not finished\n`)
+      return exitCodes.timedOut
+    }
     await terminal.err.write(
       `${terminal.err.tty ? '\n' : ''}job ${watch.job} keeps running. Next:\n  ` +
         `${context.suggest('status', watch.job)}   show its state\n  ` +
@@ -152,12 +164,13 @@ async function showEvent(context: Context, event: JobEvent, display: Display): P
   }
   switch (event.kind) {
     case 'state': {
-      const { state, tasks, spent, staging } = event.summary
+      const { tasks, spent, staging } = event.summary
+      const state = shownState(event.summary)
       printState(terminal, display, event.summary)
       const running = tasks.running > 0 ? `, ${tasks.running} running` : ''
       display.status =
         `${bar(tasks.done, tasks.total, 22)} ${staging ? stagingText(staging) : state}, ` +
-        `${tasks.done}/${tasks.total} done${running}, ${credits(spent)} cr`
+        `${tasks.done}/${tasks.total} done${running}, ${amountText(spent)}`
       return showStatus(context, display)
     }
     case 'award':
@@ -195,13 +208,16 @@ function printOnce(terminal: Terminal, display: Display, subject: string, text: 
  * status line shows it.
  */
 function printState(terminal: Terminal, display: Display, summary: JobSummary): void {
-  const { state, note, tasks } = summary
+  const { note, tasks } = summary
+  const state = shownState(summary)
   const now = terminal.nowEpochMs()
-  if (state === display.printedState) {
-    const live = terminal.err.tty && state === 'active'
+  // The shown state of an array of short tasks changes too often to print each change.
+  const phase = tasks.total > 1 ? summary.state : state
+  if (phase === display.printedState) {
+    const live = terminal.err.tty && summary.state === 'active'
     if (live || now - display.printedStateEpochMs < progressIntervalMs) return
   }
-  display.printedState = state
+  display.printedState = phase
   display.printedStateEpochMs = now
   printOnce(terminal, display, 'state', `${state}, ${tasks.done}/${tasks.total} done: ${note}`)
 }
@@ -247,6 +263,8 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
       watch.quiet || !latest.uploads?.files ? '' : `${printable(uploadedText(latest.uploads))}\n`
     await terminal.err.write(uploads + unreturnedText(context, latest))
   }
+  if (!json && !watch.quiet)
+    await terminal.err.write(wasteLine(context, detail ?? (await job.status())))
   if (watch.fetchInto !== undefined) {
     const fetched = await fetchResults(context, job, {
       detail: detail ?? (await job.status()),

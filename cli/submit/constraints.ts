@@ -13,9 +13,11 @@ import { futureEpochMs, timeConstraints, type PastTime } from '../../protocol/sc
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { clockText, printable } from '../base/output.ts'
+import { clockText } from '../base/output.ts'
 import { freshNonce, type User } from '../base/user-key.ts'
+import { resubmitAdvice } from '../jobs/resubmit-advice.ts'
 import { withParentSecrets } from './data/parent-secrets.ts'
+import { printNote } from './notes.ts'
 import { localClock } from './start-conditions.ts'
 
 /** Returns undefined if there are no constraints. Throws a usage failure for a time in the past. */
@@ -54,10 +56,11 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitR
   const response = await post(context, { ...posted, secrets })
   if (response.obstacle) {
     const { detail, advice } = response.obstacle
-    await context.terminal.err.write(
-      `gridnode: warning: no known site can run this job: it ${printable(detail)}\n` +
-        `gridnode: it stays queued until one can; to run it now, ${printable(advice)}\n`,
-    )
+    const { terminal } = context
+    await printNote(terminal, `gridnode: warning: no known site can run this job: it ${detail}`)
+    await printNote(terminal, `gridnode: it stays queued until one can; to run it now, ${advice}`)
+    const command = resubmitAdvice(context, response.job, response.obstacle)
+    if (command !== undefined) await terminal.err.write(`  ${command}\n`)
   }
   return response
 }
@@ -80,8 +83,9 @@ async function post(
       ? constraints
       : withoutNotifications(constraints)
   if (supported !== constraints && !isSilent && (constraints.notify ?? []).length > 0) {
-    await context.terminal.err.write(
-      'note: this site does not send notifications; use gridnode status to check the job\n',
+    await printNote(
+      context.terminal,
+      'note: this site does not send notifications; use gridnode status to check the job',
     )
   }
   if (Object.keys(supported).length === 0) return client.call('POST /v1/jobs', { body: plain })

@@ -5,9 +5,9 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import { isDataPath } from '../../protocol/rules/jobs/data/data-list.ts'
 import { ownerLookup, selfOrAbove } from '../../protocol/rules/jobs/data/list-summary.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { wrap, type Context } from '../base/command.ts'
-import { printable } from '../base/output.ts'
+import type { Context } from '../base/command.ts'
 import type { JobInputs } from './data/job-inputs.ts'
+import { printNote } from './notes.ts'
 
 const largeFileBytesMin = 16 * 2 ** 20
 
@@ -30,5 +30,5 @@ export async function warnOfCopies(
   const text =
     `note: each task gets its own copy of ${large.path} (${formatBytes(large.sizeBytes)}); if the ` +
     'tasks only read it, use --in PATH,readonly'
-  await terminal.err.write(`${wrap(printable(text), terminal.err.columns() - 2).join('\n  ')}\n`)
+  await printNote(terminal, text)
 }

@@ -30,8 +30,9 @@ import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { orUsageFailure } from './job-request.ts'
 import { withNodeSize } from './node-size.ts'
-import { scriptText, type ScriptText } from './script-text.ts'
+import { scriptText, type ScriptSource, type ScriptText } from './script-text.ts'
 import { siteDefaults } from './site-defaults.ts'
+import { withSiteNames } from './site-names.ts'
 import { siteTemplate } from './site-template.ts'
 
 export interface Work {
@@ -43,6 +44,8 @@ export interface Work {
   /** Base directory of relative input paths in the script. */
   readonly scriptDirectory: string
   readonly directives: Directives
+  /** Absent for a command or a template. */
+  readonly source?: ScriptSource
 }
 
 /** Thrown if a script has invalid directives. The caller adds the context. */
@@ -62,8 +65,15 @@ export class ScriptRefused extends Error {
   }
 }
 
-/** @throws ScriptRefused, or a usage failure */
-export async function readWork(context: Context, command = 'submit'): Promise<Work> {
+/**
+ * @param known the script, if it has already been read
+ * @throws ScriptRefused, or a usage failure
+ */
+export async function readWork(
+  context: Context,
+  command = 'submit',
+  known?: ScriptText,
+): Promise<Work> {
   const { args, terminal } = context
   const template = args.value('template')
   const found = template === undefined ? undefined : await siteTemplate(context, template)
@@ -89,7 +99,7 @@ export async function readWork(context: Context, command = 'submit'): Promise<Wo
   const fromStdin = file === '-'
   const { text: script, isUtf8 } =
     found?.text === undefined
-      ? readScript(file, fromStdin ? 0 : resolve(terminal.cwd, file), command)
+      ? (known ?? readScript(file, fromStdin ? 0 : resolve(terminal.cwd, file), command))
       : { text: found.text, isUtf8: true }
   const { dialect, overrides } = commandLineOptions(args)
   const directives = await withNodeSize(context, (node) =>
@@ -109,12 +119,19 @@ export async function readWork(context: Context, command = 'submit'): Promise<Wo
     scriptDirectory:
       fromStdin || template !== undefined ? terminal.cwd : dirname(resolve(terminal.cwd, file)),
     directives: directives.value,
+    ...(!found && {
+      source: { text: script, isUtf8, path: fromStdin ? undefined : resolve(terminal.cwd, file) },
+    }),
   }
 }
 
 /** Like `readWork`, but reports invalid directives as a usage failure. */
-export function readWorkOrFail(context: Context, command?: string): Promise<Work> {
-  return readWork(context, command).catch((error: unknown) => {
+export function readWorkOrFail(
+  context: Context,
+  command?: string,
+  known?: ScriptText,
+): Promise<Work> {
+  return readWork(context, command, known).catch((error: unknown) => {
     throw error instanceof ScriptRefused ? usageFailure(refusedText(error)) : error
   })
 }
@@ -127,7 +144,7 @@ export function refusedText({ file, faults: all }: ScriptRefused): string {
   return `${file} was not submitted:\n${faults.join('\n')}`
 }
 
-function readScript(shown: string, source: string | number, command: string): ScriptText {
+export function readScript(shown: string, source: string | number, command: string): ScriptText {
   let read: BoundedRead
   try {
     read = readAtMost(source, limits.scriptBytes)
@@ -164,10 +181,10 @@ export async function mergedOptions(
 ): Promise<OptionLayers> {
   const commandLine = commandLineOptions(context.args).overrides
   const site = await siteDefaults(context)
-  return optionLayers({ site, script: directives.options, commandLine })
+  return withSiteNames(context, optionLayers({ site, script: directives.options, commandLine }))
 }
 
-function commandLineOptions({ given }: Arguments): GivenOptions {
+export function commandLineOptions({ given }: Pick<Arguments, 'given'>): GivenOptions {
   const read = readGivenOptions(
     given.filter(({ name }) => name === 'dialect' || optionSpellings.has(name)),
   )

@@ -16,16 +16,16 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     name: {
       short: 'J',
       value: 'NAME',
-      help: 'job name, at most 128 bytes (default: the script name)',
+      help: 'job name (default: the script name)',
     },
     array: {
       short: 'a',
       value: 'TASKS',
-      help: 'array indices: 0-15, 1-9:2, 1,5,7-9; %4 runs at most 4 tasks concurrently',
+      help: 'task numbers: 0-15, 1-9:2, 1,5,7; %4: four at a time',
     },
     each: {
       value: 'PATTERN',
-      help: 'run one task per local or s3:// match; a task gets only its match, whose path is in $GRIDNODE_INPUT',
+      help: 'one task per matching file, named in $GRIDNODE_INPUT',
     },
     template: { value: 'NAME', help: "use one of the site's job templates as the script" },
     dialect: { value: 'NAME', help: 'parse directives as slurm, pbs, torque, lsf or grid_engine' },
@@ -35,17 +35,15 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     memory: { short: 'm', value: 'SIZE', help: 'memory per task (default: 1GiB)' },
     walltime: { short: 't', value: 'TIME', help: 'time limit per task: 90s, 2h (default: 1h)' },
     gpus: { value: 'N', help: 'GPUs per task' },
+    nodes: { short: 'N', value: 'N', help: 'nodes per task, each with these resources' },
+    'ntasks-per-node': { value: 'N', help: 'MPI processes per node (default: one per core)' },
     licences: { value: 'LIST', help: 'licenses per task: matlab:2,ansys' },
   }),
   ...under('Files and environment', {
     in: {
       short: 'i',
       value: 'PATH[=NAME]',
-      help:
-        "input for the job's directory (repeatable): a file or directory (append ,readonly to let " +
-        'tasks share it); an http(s) or s3 URL, optionally followed by ,name=PATH ,sha256=HEX ' +
-        ",bytes=A-B or ,token=VARIABLE; or a site's data set, data:NAME[/PATH]. {task} is " +
-        "replaced by the task number. For S3 profiles, see 'gridnode help data'",
+      help: 'input file, directory or URL (repeatable)',
     },
     share: {
       value: 'PATH[,readonly]',
@@ -56,16 +54,12 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     'no-share': { help: 'do not send the software and files that the script uses' },
     image: {
       value: 'IMAGE',
-      help:
-        'container image: docker://REFERENCE, oras://REFERENCE, a .sif or .sqsh file or its URL, ' +
-        'a directory, or data:NAME/PATH',
+      help: 'container image: docker://python:3.13, a .sif file',
     },
     out: {
       short: 'o',
       value: 'PATTERN',
-      help:
-        'output files to return, such as results/*.csv (repeatable); default for a script with ' +
-        'scheduler directives: all new and changed files',
+      help: 'files to return (default: all new and changed files)',
     },
     'out-to': {
       value: 'URL/',
@@ -80,10 +74,10 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     env: {
       short: 'e',
       value: 'NAME[=VALUE]',
-      help: 'set an environment variable; without =VALUE, use its current value (repeatable)',
+      help: 'set or pass on a variable (repeatable)',
     },
   }),
-  ...under('Scheduling', {
+  ...under('Time and place', {
     queue: { value: 'NAME', help: 'queue at the home site' },
     priority: {
       value: 'N',
@@ -92,7 +86,7 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     hold: { help: "hold the job until 'gridnode job release'" },
     after: {
       value: 'LIST',
-      help: 'dependencies: afterok:3f2a:41bb,afterany:77c0 (separate with ? if any one suffices)',
+      help: 'dependencies: afterok:3f2a:41bb,afterany:77c0',
     },
     begin: { value: 'WHEN', help: 'earliest start: now+2hours, 16:00, 2030-01-20T12:00' },
     'start-by': { value: 'WHEN', help: 'every task must start by then' },
@@ -102,13 +96,11 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     },
     deadline: { value: 'WHEN', help: 'every task must end by then; same format as --begin' },
     late: { value: 'HOW', help: 'action for late tasks: end (default) or finish' },
-  }),
-  ...under('Placement', {
-    place: { value: 'PLACE', help: 'anywhere (default), home or remote' },
-    sites: { value: 'A,B', help: 'run only at these sites' },
+    place: { value: 'PLACE', help: 'same as --sites anywhere, home or remote' },
+    sites: { value: 'WHERE', help: 'anywhere (default), home, remote, or site names: A,B' },
     'may-submit': {
       value: 'CREDITS',
-      help: 'let the tasks submit jobs, with this total budget; requires --sites or --place home',
+      help: 'let the tasks submit jobs, with this total budget; requires --sites',
     },
     'sites-max': { value: 'N', help: 'maximum number of sites used concurrently: 1, 2 or 3' },
     policy: { value: 'POLICY', help: 'cheapest, soonest or balanced (default)' },
@@ -118,7 +110,7 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
   ...under('Cost', {
     budget: {
       value: 'CREDITS',
-      help: "maximum cost of the job (default: based on its size, from 100 up to the site's limit)",
+      help: 'maximum cost of the job (default: based on its size)',
     },
     'at-most': { value: 'LIST', help: 'highest acceptable price: core-hour=2,gpu-hour=15' },
     interruptible: {
@@ -138,12 +130,46 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
   }),
 }
 
-/** The options that describe a job, shared by `submit`, `quote`, `rent` and `explain`. */
-export const jobOptionTable: OptionTable = Object.fromEntries(
-  entriesOf(optionHelp).map(([name, help]) => {
-    const option = optionSpellings.get(name)?.option
-    return [name, option ? specOf(option, help) : { kind: 'value', ...help }]
-  }),
+/** The options in the short help of `submit`. */
+const commonOptions = [
+  ...['name', 'array', 'each', 'cores', 'memory', 'walltime', 'gpus', 'nodes', 'ntasks-per-node'],
+  ...['in', 'image', 'out', 'env', 'after', 'begin', 'deadline', 'sites', 'budget', 'project'],
+]
+
+/** The details that the short descriptions omit. */
+export const jobOptionNotes = [
+  '--in takes a file or directory (append ,readonly to let tasks share it); an http(s) or s3 URL, ' +
+    "optionally followed by ,name=PATH ,sha256=HEX ,bytes=A-B or ,token=VARIABLE; or a site's data " +
+    "set, data:NAME[/PATH]. {task} is replaced by the task number. For S3 profiles, see 'gridnode " +
+    "help data'. --each takes a local or s3:// pattern, and a task gets only its own match. " +
+    '--image takes docker://REFERENCE, oras://REFERENCE, a .sif or .sqsh file or its URL, a ' +
+    'directory, or data:NAME/PATH. --out takes a pattern such as results/*.csv, and is repeatable.',
+  'With --nodes, the script runs on the first node and starts its processes with srun or mpirun. ' +
+    '--cores, --memory and --gpus then apply to each node.',
+  'A name has at most 128 bytes. In --after, separate the conditions with ? if any one suffices. ' +
+    "The default budget is from 100 cr up to the site's limit. If a site is named home, remote or " +
+    'anywhere, --sites selects that site.',
+].join('\n\n')
+
+/** Returns the options, marked so that the short help lists only those in `names`. */
+export function showingOnly(names: readonly string[], options: OptionTable): OptionTable {
+  return Object.fromEntries(
+    Object.entries(options).map(([name, spec]) => [
+      name,
+      { ...spec, isAdvanced: !names.includes(name) },
+    ]),
+  )
+}
+
+/** The options that describe a job, shared by `submit`, `quote`, `rent` and `resubmit`. */
+export const jobOptionTable: OptionTable = showingOnly(
+  commonOptions,
+  Object.fromEntries(
+    entriesOf(optionHelp).map(([name, help]) => {
+      const option = optionSpellings.get(name)?.option
+      return [name, option ? specOf(option, help) : { kind: 'value', ...help }]
+    }),
+  ),
 )
 
 export function specOf(name: OptionName, help: OptionHelp): OptionSpec {

@@ -10,6 +10,7 @@ import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure, hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
+import { printNote } from './notes.ts'
 
 export interface Preflight {
   /** The document with the budget to sign. */
@@ -106,11 +107,10 @@ function isUnknownRoute(error: unknown): boolean {
   return hasCode(error, 'not_found')
 }
 
-/** Writes to stderr, so that the output of --quiet, --json and --parsable is unchanged. */
 export async function printNotes(
   { terminal }: Context,
   notes: readonly PreflightNote[],
   prefix: 'note' | 'gridnode' = 'note',
 ): Promise<void> {
-  for (const { text } of notes) await terminal.err.write(`${prefix}: ${printable(text)}\n`)
+  for (const { text } of notes) await printNote(terminal, `${prefix}: ${text}`)
 }

@@ -11,9 +11,9 @@ import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { OptionLayers } from '../../protocol/scripts/option-layers.ts'
 import { spellingsOf, type OptionTable } from '../base/arguments.ts'
-import { wrap, type Context } from '../base/command.ts'
+import type { Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
-import { jsonText, printable } from '../base/output.ts'
+import { jsonText } from '../base/output.ts'
 import { liveLine, type LiveLine } from '../base/progress.ts'
 import { freshNonce, openUser, userName, type User } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
@@ -24,6 +24,7 @@ import { warnOfCopies } from './input-warnings.ts'
 import type { Snapshot } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import { checkExpressions, type Work } from './job-script.ts'
+import { printNote } from './notes.ts'
 import { preflight, preflightIfRunning, printNotes, type Preflight } from './preflight.ts'
 import { withPropagatedLimits } from './resource-limits.ts'
 import { carriedScript } from './script-text.ts'
@@ -82,7 +83,7 @@ export async function prepareJob(
   } = await withShare(context, planned, given, dry ? undefined : line)
   // Nothing may leave unannounced, so these lines also accompany JSON.
   for (const text of shareLines(planned)) {
-    await terminal.err.write(`${printable(text.startsWith('warning') ? text : `note: ${text}`)}\n`)
+    await printNote(terminal, text.startsWith('warning') ? text : `note: ${text}`)
   }
   if (!json && !args.flag('quiet')) {
     await warnOfCopies(context, inputs, snapshot.manifest)
@@ -147,7 +148,7 @@ async function warnOfIgnored({ terminal }: Context, directives: Directives): Pro
       option === 'note'
         ? `note: line ${line}: ${why}`
         : `note: line ${line}: ${option} is ignored: ${why}`
-    await terminal.err.write(`${wrap(text, terminal.err.columns()).join('\n  ')}\n`)
+    await printNote(terminal, text)
   }
 }
 
@@ -165,7 +166,8 @@ async function warnOfScriptOptions(
     (word) => /^--./.test(word) && names.has(word.slice(2).split('=')[0]!),
   )
   if (own === undefined) return
-  await terminal.err.write(
-    `note: ${own} is passed to ${script}; options for ${name} must precede the script\n`,
+  await printNote(
+    terminal,
+    `note: ${own} is passed to ${script}; options for ${name} must precede the script`,
   )
 }

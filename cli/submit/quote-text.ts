@@ -28,8 +28,9 @@ export interface QuotedJob {
 /** Formats the job size, such as `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h`. */
 export function sizeText(document: JobDocument, tasks: number): string {
   const { cores, memory_mib: memory, gpus = 0, walltime_seconds: walltime } = document
+  const nodes = document.chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1
   const each = [
-    plural(cores, 'core'),
+    plural(cores, 'core') + (nodes > 1 ? ` on ${nodes} nodes` : ''),
     formatBytes(memory * 1_048_576),
     ...(gpus > 0 ? [plural(gpus, 'GPU')] : []),
     `at most ${formatDuration(walltime)}`,

@@ -3,19 +3,28 @@
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import { piecesOf, unknownPieces } from '../../protocol/rules/market/locality/pieces.ts'
+import type { OptionLayers } from '../../protocol/scripts/option-layers.ts'
 import type { Context } from '../base/command.ts'
 import { liveLine } from '../base/progress.ts'
 import { openUser } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
 import { measureInputTree, readInputTree } from './data/input-tree.ts'
-import { resolveWorkInputs } from './data/job-inputs.ts'
+import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
 import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
-import { checkExpressions, mergedOptions, readWorkOrFail, taskDirectory } from './job-script.ts'
+import {
+  checkExpressions,
+  mergedOptions,
+  readWorkOrFail,
+  taskDirectory,
+  type Work,
+} from './job-script.ts'
+import { printNote } from './notes.ts'
 import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
+import type { JobShare } from './share/job-share.ts'
 import { sendLayers } from './share/send-layers.ts'
 import { planSubmitShare, withShare } from './share/submit-share.ts'
 import { beginEpochMs } from './start-conditions.ts'
@@ -23,15 +32,28 @@ import { beginEpochMs } from './start-conditions.ts'
 /** Hashing more would make a quote slow, so no site is assumed to have such inputs. */
 const hashedBytesMax = 4 * 2 ** 30
 
+export interface PreviewedJob {
+  readonly work: Work
+  readonly layers: OptionLayers
+  readonly inputs: JobInputs
+  readonly planned: JobShare
+}
+
 /** @throws the same errors as `submit` */
-export async function quotedJob(context: Context): Promise<QuotedJob> {
-  const { terminal } = context
+export async function previewedJob(context: Context): Promise<PreviewedJob> {
   const work = await readWorkOrFail(context)
   const layers = await mergedOptions(context, work.directives)
   await checkExpressions(layers.merged)
   const inputs = await resolveWorkInputs(context, work, layers)
+  return { work, layers, inputs, planned: await planSubmitShare(context, work, inputs) }
+}
+
+export async function quotedJob(
+  context: Context,
+  { work, inputs, planned }: PreviewedJob,
+): Promise<QuotedJob> {
+  const { terminal } = context
   const { data, ...measured } = await measureInputTree(inputs)
-  const planned = await planSubmitShare(context, work, inputs)
   const { options: merged, roots, archives, unpackedBytes } = await sendLayers(context, planned)
   const sizeBytes =
     measured.sizeBytes + planned.draft.selection.bytes + totalBytes(archives) + unpackedBytes
@@ -61,9 +83,10 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const constraints = constraintsOf(merged, terminal.nowEpochMs()) ?? {}
   const { document, notes } = await preflight(context, draft, merged)
   if (merged.dependencies || merged.hold === true) {
-    await terminal.err.write(
+    await printNote(
+      terminal,
       'note: the job has dependencies or a job hold, so its start time is unknown; times and ' +
-        'prices assume that it can start immediately\n',
+        'prices assume that it can start immediately',
     )
   }
   // The plans already show the cost.

@@ -11,6 +11,12 @@ export interface ScriptText {
   readonly isUtf8: boolean
 }
 
+/** A script as it was read. */
+export interface ScriptSource extends ScriptText {
+  /** Undefined for standard input. */
+  readonly path: string | undefined
+}
+
 /** Decodes a script. Returns undefined for a binary file, which is recognized by its NUL bytes. */
 export function scriptText(bytes: Uint8Array): ScriptText | undefined {
   if (bytes.includes(0)) return undefined

@@ -3,7 +3,7 @@
 import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { printable } from '../base/output.ts'
+import { printNote } from './notes.ts'
 
 const namesShown = 20
 
@@ -21,8 +21,7 @@ export async function reportVariables(
       (names) => `variables not sent (too large or invalid name): ${names}`,
     ),
   ]
-  if (lines.length === 0) return
-  await terminal.err.write(lines.map((line) => `gridnode: ${printable(line)}\n`).join(''))
+  for (const line of lines) await printNote(terminal, `gridnode: ${line}`)
 }
 
 function listed(names: readonly string[], line: (names: string) => string): string[] {

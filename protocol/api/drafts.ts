@@ -161,4 +161,12 @@ export interface ResubmissionResponse {
   }
   /** Present if the site no longer has the inputs. */
   readonly inputsGone?: { readonly sizeBytes: number }
+  /** Only for the command line. */
+  readonly original?: {
+    readonly document: Value
+    /** The options that the owner changed after the submission. */
+    readonly altered: ResubmissionResponse['options']
+    /** The inputs cannot be used again without the user's credentials or files. */
+    readonly needsUser: boolean
+  }
 }

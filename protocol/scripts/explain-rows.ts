@@ -8,6 +8,7 @@ import type { OptionLayers } from './option-layers.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { optionNames, optionTable, rowOf, type OptionName } from './options/option-table.ts'
 import { mib } from './options/table/resources.ts'
+import { runVariablesOf } from './options/uniform-nodes.ts'
 import { tasksVariable } from './slurm/layout.ts'
 
 export interface ExplainRow {
@@ -50,7 +51,8 @@ export function explainRows(explained: Explained): ExplainRow[] {
 function optionRow(name: OptionName, options: JobOptions): Row {
   const entry = optionTable[name]
   const [what, value, { key }] = [rowOf(name), entry.explain(options), entry]
-  if (key === 'cores' || key === 'gpus') return [what, value, key, 'chunks']
+  if (key === 'cores') return [what, value, key, 'processesPerNode', 'nodes', 'chunks']
+  if (key === 'gpus') return [what, value, key, 'chunks']
   if (key === 'memoryMib') return [what, value, key, 'memoryMibPerCore']
   if (key === 'place' && options.place === 'home') return [what, value, key, 'nodeSelection']
   if (key === 'environment' && options.wholeEnvironment) {
@@ -66,14 +68,16 @@ function directiveRows({
   options: { merged },
 }: Explained): Partial<Record<OptionName, readonly Row[]>> {
   const { rerun, joinStreams, appendStdout, appendStderr, workDirectory } = merged
-  const processes = merged.runVariables?.find(({ name }) => name === tasksVariable)
+  const processes = runVariablesOf(merged, directives.dialect).find(
+    ({ name }) => name === tasksVariable,
+  )
   const appended = [appendStdout && 'stdout', appendStderr && 'stderr'].filter(Boolean).join(', ')
   const selected = new Set(merged.nodeSelection?.map(({ kind, value }) => `${kind} ${value}`))
   const directory = workDirectory === '.' ? "submission directory (the task's copy)" : workDirectory
   return {
     name: [['interpreter', directives.dialect !== undefined && interpreter, 'shell']],
-    image: [['nodes', nodesText(merged), 'chunks']],
-    gpus: [['processes', processes?.value, 'cores', 'chunks']],
+    image: [['nodes', nodesText(merged), 'nodes', 'chunks']],
+    gpus: [['processes', processes?.value, 'processesPerNode', 'nodes', 'cores', 'chunks']],
     walltime: [['GPU model', merged.gpuModel, 'gpuModel']],
     priority: [['rerun', rerun !== undefined && (rerun ? 'yes' : 'no'), 'rerun']],
     env: [

@@ -22,7 +22,9 @@ import type { Roots } from '../rules/jobs/roots.ts'
 import { sitesRequired } from '../rules/jobs/users/task-token.ts'
 import { requirementWithContainers } from './container-calls.ts'
 import { environmentOf, inheritedVariables } from './job-environment.ts'
-import type { JobOptions } from './options/job-options.ts'
+import { isPerNode, type JobOptions } from './options/job-options.ts'
+import { layoutError } from './options/node-layout.ts'
+import { nodeOf } from './options/uniform-nodes.ts'
 import { requiredModules, shellModules } from './script-modules.ts'
 
 export const jobDefaults = {
@@ -56,8 +58,6 @@ export interface JobRequest {
   readonly after?: ResolvedDependencies
   /** The resolved time of `options.begin`. */
   readonly beginEpochMs?: number | undefined
-  /** Without output patterns, new and changed files are returned, as for a job with a dialect. */
-  readonly returnsChanges?: boolean
   /** The absolute path under which the job sees its directory. */
   readonly seenAt?: string | undefined
   readonly roots?: Roots | undefined
@@ -75,11 +75,12 @@ const bad = (detail: string) => refuse<BadJob>({ reason: 'bad_job', detail })
 export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
   const { options } = request
   const size = sizeOf(options)
+  const invalid = isPerNode(options) ? nodesError(options) : undefined
+  if (invalid !== undefined) return bad(invalid)
   const environment = environmentOf(request)
   if (!environment.ok) return environment
-  // On a cluster, files that a job writes persist, so a scheduler script expects them back.
-  const returnsChanges = request.dialect !== undefined || request.returnsChanges === true
-  const outputs = [...new Set(options.outputs ?? (returnsChanges ? [changedFilesPattern] : []))]
+  // On a cluster, the files that a job writes persist, so users expect them back.
+  const outputs = [...new Set(options.outputs ?? [changedFilesPattern])]
   const patterns = parseOutputPatterns(outputs)
   if (!patterns.ok) return bad(`--out: ${describeStageRefusal(patterns.refusal)}`)
   const document = {
@@ -165,14 +166,16 @@ export function sizeOf(options: JobOptions): {
   gpus: number
   chunks?: NonNullable<JobDocument['chunks']>
 } {
-  if (options.chunks === undefined) {
-    const cores = options.cores ?? jobDefaults.cores
-    return { cores, memory_mib: memoryMibOf(options, cores), gpus: options.gpus ?? 0 }
+  const { nodes: count = 1 } = options
+  const each = isPerNode(options) ? nodeOf(options).cores : (options.cores ?? jobDefaults.cores)
+  if (options.chunks === undefined && count === 1) {
+    return { cores: each, memory_mib: memoryMibOf(options, each), gpus: options.gpus ?? 0 }
   }
-  const chunks = options.chunks.map(({ nodes, cores, memoryMib, gpus }) => ({
+  const requested = options.chunks ?? [{ nodes: count, cores: each, memoryMib: 0, gpus: 0 }]
+  const chunks = requested.map(({ nodes, cores, memoryMib, gpus }) => ({
     nodes,
     cores,
-    gpus,
+    gpus: options.gpus ?? gpus,
     memory_mib: memoryMib > 0 ? memoryMib : memoryMibOf(options, cores),
   }))
   const sum = (of: (chunk: (typeof chunks)[number]) => number): number =>
@@ -183,6 +186,16 @@ export function sizeOf(options: JobOptions): {
     gpus: sum((chunk) => chunk.gpus),
     chunks,
   }
+}
+
+function nodesError(options: JobOptions): string | undefined {
+  const { nodes = 1, gpus = 0 } = options
+  const { cores, processes } = nodeOf(options)
+  if (processes > cores) {
+    return `--ntasks-per-node ${processes} needs at least ${processes} cores per node, but --cores is ${cores}`
+  }
+  const error = layoutError([{ nodes, cores, gpus, memoryMib: memoryMibOf(options, cores) }])
+  return error && `--nodes: ${error}`
 }
 
 function memoryMibOf(options: JobOptions, cores: number): number {
@@ -236,7 +249,9 @@ function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {
   }
 }
 
-function whereOf({ options, dialect, seenAt, roots }: JobRequest) {
+function whereOf({ options, dialect: own, seenAt, roots }: JobRequest) {
+  // Hosts provide srun and the node list only to a job with a dialect.
+  const dialect = own ?? (isPerNode(options) ? 'slurm' : undefined)
   const { stdoutPath: out, stderrPath: error, joinStreams: join } = options
   const placed = out !== undefined || error !== undefined || join !== undefined
   return {

@@ -11,6 +11,7 @@ import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { looksSecret } from '../rules/jobs/secret-variables.ts'
 import { hasQuery, urlsOf } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'
+import { runVariablesOf } from './options/uniform-nodes.ts'
 
 interface EnvironmentRequest {
   readonly options: JobOptions
@@ -48,7 +49,7 @@ export function environmentOf(
   request: EnvironmentRequest,
 ): Outcome<JobDocument['environment'], BadVariable> {
   const { options, env, dialect } = request
-  const named = new Map(options.runVariables?.map(({ name, value }) => [name, value]))
+  const named = new Map(runVariablesOf(options, dialect).map(({ name, value }) => [name, value]))
   // Set as in sbatch, so that the host preserves the output from before a requeue.
   if (dialect === 'slurm' && options.appendStdout) named.set('SLURM_OPEN_MODE', 'a')
   for (const { name, value = env[name] } of options.environment ?? []) {

@@ -1,6 +1,7 @@
 // Parses the options that are given beside a script, and merges a job's options in their order of
 // precedence [SCRIPT-2].
 
+import type { SiteName } from '../base/ids.ts'
 import { dialects, type Dialect } from '../rules/jobs/job.ts'
 import { overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import { joinJobOptions, readSpelledOption } from './options/option-table.ts'
@@ -32,6 +33,18 @@ export function optionLayers(sources: OptionSources): OptionLayers {
   const { site, user = {}, script, commandLine = {} } = sources
   const merged = [user, script, commandLine].reduce(overrideJobOptions, site)
   return { site, commandLine, merged }
+}
+
+/** In a federation with a member named `home`, `--sites home` selects that member. */
+export function withNamedSite(
+  layers: OptionLayers,
+  isMember: (name: SiteName) => boolean,
+): OptionLayers {
+  const { place, isPlaceFromSites, ...rest } = layers.merged
+  const name = place as SiteName
+  return isPlaceFromSites && isMember(name)
+    ? { ...layers, merged: { ...rest, sites: [name] } }
+    : layers
 }
 
 /** Parses the options of a command line, a request or a form. A flag may have no value. */

@@ -25,7 +25,7 @@ const submitCommand = /(?:^|[;&|(`]|\b(?:then|else|do)\s)\s*(sbatch|qsub|qresub|
 
 const ownSoftwareFix =
   "use an image that contains it (--image), put the environment in the job's directory, select " +
-  'sites that have the software with --require, or run the job here with --place home'
+  'sites that have the software with --require, or run the job here with --sites home'
 const remoteDataFix = "use --in URL or a site's data set (--in data:NAME)"
 
 /** Returns the lines of a script without comments and directives. */

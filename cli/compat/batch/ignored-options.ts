@@ -18,7 +18,6 @@ export function ignoredNotes(directives: Directives): readonly string[] {
         (option === 'note' ? why : `${option} is ignored: ${why}`),
     )
   const more = ignored.length - notes.length
-  if (more > 0)
-    notes.push(`and ${more} more; 'gridnode explain' lists the script's ignored options`)
+  if (more > 0) notes.push(`and ${more} more; 'gridnode quote' lists the script's ignored options`)
   return notes.map((note) => `gridnode: ${printable(note)}\n`)
 }

@@ -235,17 +235,21 @@ export function openRecords(terminal: Terminal): Records {
   }
 }
 
-function prune(directory: string): void {
+/** Removes the oldest files of a directory that has more than `max`. */
+export function prune(directory: string, max = recordsMax): void {
   const names = readdirSync(directory)
-  if (names.length <= recordsMax) return
+  if (names.length <= max) return
   const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
   aged.sort((a, b) => a.at - b.at)
-  for (const { name } of aged.slice(0, names.length - recordsMax * 0.9)) {
+  for (const { name } of aged.slice(0, names.length - max * 0.9)) {
     rmSync(join(directory, name), { force: true })
   }
 }
 
-export function stateDirectory({ env }: Terminal, name: 'batch' | 'tes' = 'batch'): string {
+export function stateDirectory(
+  { env }: Terminal,
+  name: 'batch' | 'tes' | 'submissions' = 'batch',
+): string {
   const { XDG_STATE_HOME: states, HOME: home } = env
   return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
 }

@@ -25,7 +25,8 @@ import { readAtMost, type BoundedRead } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, type CommandFailure } from '../../base/failure.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
-import { scriptText, type ScriptText } from '../../submit/script-text.ts'
+import { scriptRecord } from '../../submit/resubmit/submission-record.ts'
+import { scriptText, type ScriptSource, type ScriptText } from '../../submit/script-text.ts'
 import { defaultOptions, fallbackOptions, overridingOptions } from './defaults.ts'
 import { ignoredNotes } from './ignored-options.ts'
 import { emptyDirectory, type JobRecord } from './records.ts'
@@ -38,6 +39,13 @@ export interface GeneratedScript {
   readonly command: string
   /** These override all other options. */
   readonly options: JobOptions
+}
+
+/** What `resubmit` changes when it repeats a command. */
+interface Repetition {
+  /** Replaces the script's file or the standard input. */
+  readonly script?: ScriptText | undefined
+  readonly overrides?: JobOptions
 }
 
 interface BatchScript {
@@ -113,12 +121,15 @@ export async function readBatchScript(
   dialect: Dialect,
   args: readonly string[],
   generated?: GeneratedScript,
+  { script, overrides = {} }: Repetition = {},
 ): Promise<BatchScript> {
   const { terminal } = context
   const conventions = conventionsByDialect[dialect]
   const line = readArguments(dialect, args)
   if (!line.ok) throw refused(conventions.command, line.refusal.faults.map(formatDirectiveError))
-  const found = generated ? fromGenerated(generated) : scriptOf(context, conventions, line.value)
+  const found = generated
+    ? fromGenerated(generated)
+    : scriptOf(context, conventions, line.value, script)
   const errors = scriptErrors(conventions, found)
   if (errors.length > 0) throw refused(conventions.command, errors)
   const variables = overridingOptions(dialect, terminal.env)
@@ -131,12 +142,12 @@ export async function readBatchScript(
       args,
       variables,
       defaults,
-      overrides: defaultValues,
+      overrides: { ...defaultValues, ...overrides },
       node,
     }),
   )
   if (!read.ok) throw refused(conventions.command, read.refusal.faults.map(formatDirectiveError))
-  const options = overrideJobOptions(read.value.options, generated?.options ?? {})
+  const options = overrideJobOptions(read.value.options, generated?.options ?? overrides)
   const name = options.name ?? found.name
   const workDirectory = options.workDirectory ?? '.'
   const directory =
@@ -167,6 +178,13 @@ export async function readBatchScript(
       streams: streamsOf(conventions, options, { name, directory }),
       command: found.path,
       waits: read.value.switches.wait ?? false,
+      ...(!generated && {
+        invocation: {
+          command: { kind: 'batch', dialect, args },
+          given: [],
+          script: scriptRecord(found.source),
+        },
+      }),
     },
   }
 }
@@ -195,13 +213,19 @@ interface FoundScript {
   readonly name: string
   /** The script's path; '(null)' for a wrapped command or a piped script. */
   readonly path: string
+  readonly source?: ScriptSource
 }
 
 function fromGenerated({ script, command }: GeneratedScript): FoundScript {
   return { script, directives: '#!/bin/sh\n', args: [], name: basename(command), path: command }
 }
 
-function scriptOf({ terminal }: Context, conventions: Conventions, line: Directives): FoundScript {
+function scriptOf(
+  { terminal }: Context,
+  conventions: Conventions,
+  line: Directives,
+  known: ScriptText | undefined,
+): FoundScript {
   const { operands, switches } = line
   const none = '(null)'
   if (switches.wrap !== undefined) {
@@ -211,9 +235,17 @@ function scriptOf({ terminal }: Context, conventions: Conventions, line: Directi
   }
   const [first, ...rest] = operands
   if (first === undefined) {
-    const { text: script, isUtf8 } = readText(conventions, 0, 'stdin')
+    const { text: script, isUtf8 } = known ?? readText(conventions, 0, 'stdin')
     const name = conventions.stdinName || script.trim().split('\n', 1)[0]!.slice(0, 120)
-    return { script, isUtf8, directives: script, args: [], name, path: none }
+    return {
+      script,
+      isUtf8,
+      directives: script,
+      args: [],
+      name,
+      path: none,
+      source: { text: script, isUtf8, path: undefined },
+    }
   }
   if (conventions.commandLine || (switches.command ?? false)) {
     const whole = conventions.commandLine || rest.length === 0
@@ -227,11 +259,19 @@ function scriptOf({ terminal }: Context, conventions: Conventions, line: Directi
     }
   }
   const path = locate(first, terminal.cwd, terminal.env['PATH'])
-  const { text: script, isUtf8 } = readText(conventions, path, first)
+  const { text: script, isUtf8 } = known ?? readText(conventions, path, first)
   const own = splitWords(switches.scriptArguments ?? '', { comments: false })
   if (!own) throw refused(conventions.command, ['-F: unterminated quote'])
   const args = [...own, ...rest]
-  return { script, isUtf8, directives: script, args, name: basename(first), path }
+  return {
+    script,
+    isUtf8,
+    directives: script,
+    args,
+    name: basename(first),
+    path,
+    source: { text: script, isUtf8, path },
+  }
 }
 
 /**

@@ -3,6 +3,7 @@
 
 import { realpathSync } from 'node:fs'
 import { isAbsolute, join, relative, resolve } from 'node:path'
+import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
@@ -22,19 +23,21 @@ import {
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
-import { printable } from '../../base/output.ts'
 import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
+import { printNote } from '../../submit/notes.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
+import { recordSubmission, type Invocation } from '../../submit/resubmit/submission-record.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
 import { planJobShare } from '../../submit/share/job-share.ts'
 import { sendLayers, withShellSetup } from '../../submit/share/send-layers.ts'
 import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
 import { destinationOf } from '../../submit/share/share.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
+import { withSiteNames } from '../../submit/site-names.ts'
 import { beginEpochMs, findParents } from '../../submit/start-conditions.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
@@ -66,23 +69,30 @@ export interface BatchJob {
   readonly command: string
   /** The command blocks until the job has finished. */
   readonly waits: boolean
+  /** Absent if the job does not come from a command line. */
+  readonly invocation?: Invocation
 }
 
 export interface Submitted {
   readonly job: string
   /** The id as the batch commands print it. */
   readonly id: string
+  readonly response: SubmitResponse
+  readonly document: JobDocument
 }
 
 /** Maximum number of attempts if the directory changes during the upload. */
 const triesMax = 6
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
-  const { merged } = optionLayers({
-    site: await siteDefaults(context),
-    user: defaultOptions(context.terminal.env),
-    script: batch.options,
-  })
+  const { merged } = await withSiteNames(
+    context,
+    optionLayers({
+      site: await siteDefaults(context),
+      user: defaultOptions(context.terminal.env),
+      script: batch.options,
+    }),
+  )
   const inputs = await resolveInputs(context, {
     options: merged,
     script: batch.script,
@@ -231,7 +241,7 @@ async function submitOnce(
     )
   }
   try {
-    const { job } = await postJob(context, {
+    const response = await postJob(context, {
       note,
       sid,
       user,
@@ -239,12 +249,13 @@ async function submitOnce(
       secrets: data?.secrets,
       isSilent: true,
     })
-    for (const text of shareLines(planned))
-      await terminal.err.write(`gridnode: ${printable(text)}\n`)
+    const { job } = response
+    if (batch.invocation) recordSubmission(terminal, job, batch.invocation, { options, data })
+    for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
     await reportVariables(terminal, options)
     await printNotes(context, notes, 'gridnode')
     startHelper(context)
-    return { job, id: decimalOf(job) }
+    return { job, id: decimalOf(job), response, document }
   } catch (error) {
     // If the response was lost, the job may have been submitted, so keep its record.
     if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(record.job)

@@ -8,7 +8,6 @@ import { dataListPath, localImagePath } from '../../../protocol/rules/jobs/data/
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../base/command.ts'
-import { printable } from '../../base/output.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import {
   findInputs,
@@ -19,6 +18,7 @@ import {
   type Snapshot,
   type Withholds,
 } from '../inputs.ts'
+import { printNote } from '../notes.ts'
 import { openPathRules } from '../share/path-rules.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import { summarizeData, type ResolvedData } from './data-summary.ts'
@@ -46,7 +46,7 @@ export async function readInputTree(
   const withholds: Withholds = (real, source) =>
     rules.privacyOf(real) !== undefined && withheld.push(source) > 0
   const found = await findInputs(local, withholds)
-  if (withheld.length > 0) await terminal.err.write(`${printable(withheldText(withheld))}\n`)
+  if (withheld.length > 0) await printNote(terminal, withheldText(withheld))
   await checkSpoolLimit(context, totalBytes(found.files) + (data?.localImage?.sizeBytes ?? 0))
   const chunks = new Map<Hash, ChunkLocation>()
   const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }

@@ -7,10 +7,10 @@ import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts
 import type { InputOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
-import { printable } from '../../base/output.ts'
 import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
 import { statusOf } from '../local-paths.ts'
+import { printNote } from '../notes.ts'
 import { requireSupport } from '../preflight.ts'
 import type { ResolvedData } from './data-summary.ts'
 import type { DataRequest } from './resolve-data.ts'
@@ -73,10 +73,10 @@ export async function resolveInputs(
     data.localImage?.close()
     throw error
   }
-  for (const text of data.notes) await terminal.err.write(`${printable(text)}\n`)
+  for (const text of data.notes) await printNote(terminal, text)
   const array = data.list.each && { tasks: [[0, data.list.each.length - 1] as const], atOnce: 0 }
   return {
-    options: { ...options, ...(array && { array }) },
+    options: { ...(array && { array }), ...options },
     local: [...local, ...data.local],
     data,
   }

@@ -6,7 +6,7 @@ import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
 import { messageOf } from '../../base/failure.ts'
-import { printable } from '../../base/output.ts'
+import { printNote } from '../notes.ts'
 
 const keyVariables = ['AWS_ACCESS_KEY_ID', 'AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE']
 
@@ -33,7 +33,7 @@ export async function withParentSecrets(
       if (secret) secrets.push(secret)
     } catch (error) {
       // The home rejects the job if it no longer has the parent's key.
-      await context.terminal.err.write(`warning: ${printable(messageOf(error))}\n`)
+      await printNote(context.terminal, `warning: ${messageOf(error)}`)
       break
     }
   }

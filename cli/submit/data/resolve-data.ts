@@ -19,6 +19,7 @@ import {
   isRegistryImage,
   placedName,
 } from '../../../protocol/scripts/data-names.ts'
+import { sizeOf } from '../../../protocol/scripts/job-document.ts'
 import {
   datasetPrefix,
   hasQuery,
@@ -101,8 +102,9 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   }
   try {
     const each = options.each === undefined ? undefined : await addEach(state, options.each)
-    const tasks =
-      each?.map((_, task) => task) ?? (options.array && [...rangesValues(options.array.tasks)])
+    const tasks = options.array
+      ? [...rangesValues(options.array.tasks)]
+      : each?.map((_, task) => task)
     await addInputs(state, tasks)
     // A GET of the output directory may be redirected to a login page, which the host does not need.
     const outTo = options.outTo && (await resolveOutTo({ ...state, client }, options.outTo))
@@ -142,8 +144,10 @@ export function newerFeatureOf({ list, secrets }: ResolvedData): string | undefi
   return hasToken ? 'registry logins with an identity token' : undefined
 }
 
-function checkOptions({ each, array, outTo, outputs, image, chunks = [] }: JobOptions): void {
-  if (each !== undefined && array) {
+function checkOptions(options: JobOptions): void {
+  const { each, array, outTo, outputs, image } = options
+  const { chunks = [] } = sizeOf(options)
+  if (each !== undefined && array && !options.eachMatches) {
     throw usageFailure(
       '--each and --array are mutually exclusive: --each creates one task per match',
     )
@@ -191,22 +195,33 @@ function queryWarnings({ options, script }: DataRequest): string[] {
 }
 
 /** Returns the value of GRIDNODE_INPUT for each task. */
-async function addEach(state: Resolving, option: string): Promise<string[]> {
+async function addEach(state: Resolving, option: string): Promise<readonly string[]> {
   const { text, isReadOnly } = splitReadOnly(option)
-  let paths: string[]
+  let matches: readonly { readonly path: string; add(task: number): unknown }[]
   if (isS3Url(text)) {
-    const matches = await resolveS3Pattern(state, orUsageFailure(readS3Pattern(text)))
-    matches.forEach(({ sources }, task) => addSources(state, sources, task))
-    paths = matches.map(({ path }) => path)
+    const found = await resolveS3Pattern(state, orUsageFailure(readS3Pattern(text)))
+    matches = found.map(({ path, sources }) => ({
+      path,
+      add: (task) => addSources(state, sources, task),
+    }))
   } else {
     const from = state.request.directoryOf('each')
     const { base, rest } = splitPattern(text)
-    paths = localMatches(resolve(from, base), rest).map((match, task) => {
+    matches = localMatches(resolve(from, base), rest).map((match) => {
       const input = { path: base + match, from, ...(isOutside(base) && { name: match }) }
-      return addLocal(state, input, { task, isReadOnly })
+      return { path: pathInJob(input), add: (task) => addLocal(state, input, { task, isReadOnly }) }
     })
   }
-  if (paths.length === 0) throw failure('no_input', `--each: nothing matches ${text}`)
+  if (matches.length === 0) throw failure('no_input', `--each: nothing matches ${text}`)
+  const { eachMatches: paths = matches.map(({ path }) => path), array } = state.request.options
+  const byPath = new Map(matches.map((match) => [match.path, match]))
+  const selected = [...rangesValues(array?.tasks ?? [])].map((task) => ({
+    task,
+    path: paths[task]!,
+    isReadOnly,
+  }))
+  requireNone(selected.filter(({ path }) => !byPath.has(path)))
+  paths.forEach((path, task) => byPath.get(path)?.add(task))
   return paths
 }
 
@@ -315,12 +330,15 @@ function addLocal(
   state: Resolving,
   input: PlacedInput,
   { task, isReadOnly }: Pick<Expanded, 'task' | 'isReadOnly'>,
-): string {
-  const path = orUsageFailure(placedName(nameOf(input), input.path))
+): void {
+  const path = pathInJob(input)
   state.local.push({ ...input, mayRepeat: true })
   if (task !== undefined) checkEntries(state.entries.push({ kind: 'local', path, task }))
   if (isReadOnly) state.readOnly.push(path)
-  return path
+}
+
+function pathInJob(input: PlacedInput): string {
+  return orUsageFailure(placedName(nameOf(input), input.path))
 }
 
 function addSources(

@@ -43,6 +43,7 @@ const searchSeconds = 7 * 86_400
 export const rejectedOptions: Readonly<Record<string, string>> = Object.fromEntries(
   Object.entries({
     array: 'use --machines',
+    nodes: 'use --machines',
     after: 'it starts at a fixed time',
     hold: 'it starts at a fixed time',
     deadline: 'use --start-by',

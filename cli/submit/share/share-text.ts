@@ -74,7 +74,7 @@ export function shareLines(planned: JobShare): string[] {
   const { obstacles, warnings, scan } = draft
   const [first] = isHomeChosen ? [] : obstacles
   const more =
-    obstacles.length > 1 ? ` (and ${obstacles.length - 1} more; see 'gridnode explain')` : ''
+    obstacles.length > 1 ? ` (and ${obstacles.length - 1} more; see 'gridnode quote')` : ''
   const fromScripts = scan.scripts.flatMap(({ file, lines }) =>
     [
       ...(options.maySubmit ? [] : submissionWarnings(lines)),

@@ -110,9 +110,8 @@ export async function withShare(
   }
 }
 
-/** A scheduler script without output patterns returns all changed files anyway. */
+/** A job without output patterns returns all changed files anyway. */
 function withRootOutputs(planned: JobShare, options: JobOptions): JobOptions {
-  const returnsAll = options.outputs === undefined && planned.draft.sends === 'named'
-  if (!returnsToRoots(planned) || returnsAll) return options
-  return { ...options, outputs: [...(options.outputs ?? []), rootsDirectory] }
+  if (!returnsToRoots(planned) || options.outputs === undefined) return options
+  return { ...options, outputs: [...options.outputs, rootsDirectory] }
 }

@@ -31,7 +31,7 @@ import { refused, type ApiRefusal } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { remoteInputsOf } from '../../views/jobs/remote-inputs.ts'
-import { isOwn } from '../../views/jobs/visibility.ts'
+import { isOwn, maySee } from '../../views/jobs/visibility.ts'
 import { verifyRequest } from '../request-target.ts'
 import type { Services } from '../services.ts'
 import { draftContext } from '../submit/draft-context.ts'
@@ -51,8 +51,8 @@ import {
   type DraftContext,
 } from '../submit/job-draft.ts'
 import { withPreflight } from '../submit/preflight.ts'
-import { alteredIn, resubmissionDraft } from '../submit/resubmission.ts'
-import { endpoint, ofJob } from './endpoint.ts'
+import { alteredIn, alteredOptions, resubmissionDraft } from '../submit/resubmission.ts'
+import { endpoint, ofJob, strictReaderOf } from './endpoint.ts'
 import { templateFields } from './templates.ts'
 
 const part = (max: number) => integer({ min: 0, max })
@@ -159,33 +159,49 @@ export const consoleJobEndpoints = [
   /** Returns a job as a draft for editing and resubmission. */
   endpoint(
     'GET /v1/view/jobs/:id/again',
-    { socket: 'none', browser: 'user', remote: 'none' },
+    { socket: 'user', browser: 'user', remote: 'user' },
     noParams,
-    ofJob(async (node, job, _, { viewer }) => {
+    ofJob(async (node, job, _, caller) => {
+      // The response includes the job's variables, which may be secrets.
+      if (!maySee(node.tables, job.id, strictReaderOf(node, caller), 'control')) {
+        return refused('not_owner', `only the owner of job ${job.id} can resubmit it`)
+      }
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const { data } = document
       const stored = data && (await storedData(node.chunks, { ...document, data }))
-      if (stored?.ok === false && stored.refusal === 'needs_command') {
+      const needsUser = stored?.ok === false && stored.refusal === 'needs_command'
+      if (needsUser && caller.via === 'browser') {
         return refused(
           'conflict',
           `job ${job.id} uses credentials, a URL with a query, --out-to or thousands of remote ` +
-            'inputs, which the console cannot copy; resubmit it with gridnode submit',
+            'inputs, which the console cannot copy; resubmit it with gridnode resubmit',
         )
       }
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
       const scripted = withPreflight(
         node,
-        readDraft(alone, await draftContext(node, viewer, alone)),
+        readDraft(alone, await draftContext(node, viewerOf(caller) ?? document, alone)),
       )
       const changed = get(node.tables, 'jobOrders', job.id)?.changed ?? {}
       const latest = { ...document, ...alteredIn(changed) }
       const inputs = parseHash(latest.inputs)
       const kept = inputs && (await storedInputs(node, inputs))
-      const draft = resubmissionDraft(latest, scripted.job)
+      const draft = resubmissionDraft(
+        latest,
+        scripted.job,
+        caller.via === 'browser' ? [] : ['seen_at', 'dialect'],
+      )
       const lostData = data && !kept && ['image, URLs and data sets']
       return ok({
         ...draft,
+        ...(caller.via !== 'browser' && {
+          original: {
+            document: unshape(document) as Value,
+            altered: alteredOptions(latest, changed),
+            needsUser,
+          },
+        }),
         ...(lostData && { leftOut: [...(draft.leftOut ?? []), ...lostData] }),
         ...(kept
           ? { inputs: { ...kept, ...(data && { hasData: true }) } }

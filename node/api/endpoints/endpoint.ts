@@ -31,8 +31,16 @@ export function readerOf(node: Services, caller: Caller): Reader {
   }
 }
 
-function socketReader({ logins, requests }: Services, { isAdmin, signed }: SocketCaller): Reader {
-  const { others } = logins
+/** Like `readerOf`, for data that stays private even if the site shows all jobs to all users. */
+export function strictReaderOf(node: Services, caller: Caller): Reader {
+  return caller.via === 'socket' ? socketReader(node, caller, 'none') : readerOf(node, caller)
+}
+
+function socketReader(
+  { logins, requests }: Services,
+  { isAdmin, signed }: SocketCaller,
+  others = logins.others,
+): Reader {
   if (isAdmin || others === 'all') return 'unrestricted'
   const { user = '', key = '' } =
     (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })) ?? {}

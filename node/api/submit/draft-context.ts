@@ -3,6 +3,7 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import { refuse } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import {
@@ -28,7 +29,7 @@ import { parseScript, type Draft, type DraftContext } from './job-draft.ts'
  */
 export async function draftContext(
   { tables, directory, self, info }: Services,
-  { user, key }: Viewer,
+  { user, key }: Pick<Viewer, 'user' | 'key'>,
   draft?: Pick<Draft, 'script' | 'options'>,
 ): Promise<DraftContext & { readonly defaultsError?: string }> {
   const defaults = await readFile(join(directory, siteDefaultsFile), 'utf8').then(
@@ -45,6 +46,7 @@ export async function draftContext(
     ...(!defaults.ok && { defaultsError: defaults.refusal }),
     home: { site: self.site, scheduler: info().scheduler },
     node: wholeNodeOf(get(tables, 'capacity', 'own')),
+    isMember: (name: SiteName) => get(tables, 'members', name) !== undefined,
   }
   const steps = resolveDependencies(draft && parseScript(draft, context).layers.merged.dependencies)
   let step = steps.next()

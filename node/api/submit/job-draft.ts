@@ -9,6 +9,7 @@ import type {
   LocalTime as ParsedLocalTime,
 } from '../../../protocol/api/drafts.ts'
 import { abbreviate } from '../../../protocol/base/clip.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
@@ -36,7 +37,11 @@ import {
   type Home,
   type SelectionPlan,
 } from '../../../protocol/scripts/node-selection.ts'
-import { optionLayers, readGivenOptions } from '../../../protocol/scripts/option-layers.ts'
+import {
+  optionLayers,
+  readGivenOptions,
+  withNamedSite,
+} from '../../../protocol/scripts/option-layers.ts'
 import { nextTime, type LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { hasDataSyntax } from '../../../protocol/scripts/options/data-options.ts'
 import type {
@@ -76,6 +81,7 @@ export interface DraftContext {
   readonly site: JobOptions
   readonly home: Home
   readonly node: NodeSize | undefined
+  readonly isMember?: (name: SiteName) => boolean
   /** The jobs that the draft depends on. */
   readonly after: Outcome<ResolvedDependencies, BadDependency>
 }
@@ -145,7 +151,7 @@ export function dataOptionsOf(
 /** Parses a script and the options beside it, as far as they are valid. */
 export function parseScript(
   { script, options }: Pick<Draft, 'script' | 'options'>,
-  { site, node }: Pick<DraftContext, 'site' | 'node'>,
+  { site, node, isMember = () => false }: Pick<DraftContext, 'site' | 'node' | 'isMember'>,
 ) {
   const local = options.filter(isLocalInput)
   const given = readGivenOptions(options.filter((one) => !local.includes(one)))
@@ -156,7 +162,10 @@ export function parseScript(
   // Like dropped files, the inputs of the form are added to those of the script.
   const { inputs: scripted = [] } = optionLayers(sources).merged
   const inputs = overrides.inputs && { inputs: [...scripted, ...overrides.inputs] }
-  const layers = optionLayers({ ...sources, commandLine: { ...overrides, ...inputs } })
+  const layers = withNamedSite(
+    optionLayers({ ...sources, commandLine: { ...overrides, ...inputs } }),
+    isMember,
+  )
   const errors = local.map(({ name, value }) => ({
     name,
     detail: `expected a URL that starts with https://, or data:NAME, got '${abbreviate(value)}'`,
@@ -255,7 +264,7 @@ function jobOf(
   if (merged.share) return refuse('--share needs your files; submit the job from the command line')
   const args = splitWords(draft.args, { comments: false })
   if (!args) return refuse(unterminatedQuote)
-  const request = { script: draft.script, fallbackName: draft.fileName, args, returnsChanges: true }
+  const request = { script: draft.script, fallbackName: draft.fileName, args }
   const job = unsignedJob({ ...request, data }, context, parsed)
   if (!job.ok) return job
   const time = (time: BeginOption | undefined): ParsedLocalTime | undefined =>
@@ -276,10 +285,7 @@ const unterminatedQuote = "the script's arguments contain an unterminated quote"
 
 /** Returns the job without its inputs and nonce, and its constraints without their times. */
 export function unsignedJob(
-  request: Pick<
-    JobRequest,
-    'script' | 'fallbackName' | 'args' | 'returnsChanges' | 'beginEpochMs' | 'data'
-  >,
+  request: Pick<JobRequest, 'script' | 'fallbackName' | 'args' | 'beginEpochMs' | 'data'>,
   context: DraftContext,
   { directives, merged }: ParsedScript,
 ): Outcome<{ readonly document: JobDocument; readonly constraints: JobChange }, string> {

@@ -7,11 +7,16 @@ import type { ConstrainedJob } from '../../../protocol/machine/model/current-job
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
+import {
+  isLayoutVariable,
+  layoutVariables,
+} from '../../../protocol/scripts/options/uniform-nodes.ts'
 
 /** The script that `gridnode submit -- COMMAND` submits. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
 
 type Field = keyof ConstrainedJob
+type Options = ResubmissionResponse['options']
 
 const storedOptions = entriesOf(optionTable).flatMap(([name, { stored }]) =>
   stored ? [{ name, ...stored }] : [],
@@ -26,7 +31,7 @@ const omittedFields: readonly (readonly [label: string, field: Field])[] = [
   ['working directory', 'seen_at'],
   ['scheduler environment variables', 'dialect'],
 ]
-/** A multi-node job takes these only from its script. */
+/** A multi-node job takes these from its script or from `layoutOptions`. */
 const sizes: readonly Field[] = ['cores', 'memory_mib', 'gpus']
 
 /** Returns the owner's changes to a job. A value of 0 removes a constraint. */
@@ -36,34 +41,76 @@ export function alteredIn(changed: JobChange): Partial<ConstrainedJob> {
   )
 }
 
-/** @param scripted the job that the script alone would produce; undefined if it cannot be parsed */
+/** Returns the changes from `job alter`. Constraints and the terms of a plan come with a submission. */
+export function alteredOptions(job: ConstrainedJob, changed: JobChange): Options {
+  const ofPlan = changed.whole === undefined ? [] : ['sites', 'budget']
+  return optionsOf(
+    job,
+    (field) => field in changed && !(field in constraintFields) && !ofPlan.includes(field),
+  )
+}
+
+/**
+ * @param scripted the job that the script alone would produce; undefined if it cannot be parsed
+ * @param copied the fields that the client copies from the job itself
+ */
 export function resubmissionDraft(
   job: ConstrainedJob,
   scripted: DraftJob | undefined,
+  copied: readonly Field[] = [],
 ): Omit<ResubmissionResponse, 'inputs' | 'inputsGone'> {
   const fromScript = { ...scripted?.document, ...scripted?.wishes }
   const differsFromScript = (field: Field): boolean =>
     !(job.chunks && sizes.includes(field)) && !isSame(job[field], fromScript[field])
-  const options = storedOptions
-    .flatMap((one) =>
-      'text' in one && differsFromScript(one.field)
-        ? [one.text(job)].flat().map((value) => ({ name: one.name, value }))
-        : [],
-    )
-    .filter(({ value }) => value !== '')
+  const layout =
+    differsFromScript('chunks') || differsFromScript('dialect') ? layoutOptions(job) : []
+  // The new job derives these variables from its own request, which may differ.
+  const environment = job.environment.filter(({ name }) => !isLayoutVariable(name))
+  const options = [...optionsOf({ ...job, environment }, differsFromScript), ...layout]
   // The script's dependencies and times may now resolve differently than they did then.
-  const inScript = new Set([
+  const retained = new Set([
     ...Object.keys(scripted?.moments ?? {}),
+    ...copied,
+    ...(layout.length > 0 ? ['chunks', 'dialect'] : []),
     ...(fromScript['after'] === undefined ? [] : ['after']),
   ])
   const leftOut = omittedFields
-    .filter(([, field]) => isSet(job[field]) && differsFromScript(field) && !inScript.has(field))
+    .filter(([, field]) => isSet(job[field]) && differsFromScript(field) && !retained.has(field))
     .map(([label]) => label)
   const args = job.args.map(quotedWord).join(' ')
   const rest = { options, ...(leftOut.length > 0 && { leftOut }) }
   return job.script === commandScript
     ? { script: `#!/bin/sh\n${args}\n`, args: '', ...rest }
     : { script: job.script, args, ...rest }
+}
+
+function optionsOf(job: ConstrainedJob, isWanted: (field: Field) => boolean): Options {
+  return storedOptions
+    .flatMap((one) =>
+      'text' in one && isWanted(one.field)
+        ? [one.text(job)].flat().map((value) => ({ name: one.name, value }))
+        : [],
+    )
+    .filter(({ value }) => value !== '')
+}
+
+/** Returns no options for a job whose nodes differ from each other. */
+function layoutOptions({ chunks = [], environment }: ConstrainedJob): Options {
+  const [only, ...others] = chunks
+  if (others.length > 0) return []
+  const processes = environment.find(({ name }) => name === layoutVariables.processes)?.value
+  const values = {
+    ...(only && {
+      nodes: only.nodes,
+      cores: only.cores,
+      memory: `${only.memory_mib}MiB`,
+      gpus: only.gpus,
+    }),
+    'ntasks-per-node': Math.floor(Number(processes ?? 0) / (only?.nodes ?? 1)),
+  }
+  return Object.entries(values).flatMap(([name, value]) =>
+    value ? { name, value: String(value) } : [],
+  )
 }
 
 function isSet(value: ConstrainedJob[Field]): boolean {

@@ -188,14 +188,14 @@ function onlyBuyers(sites: readonly string[], isRestricted: boolean): Obstacle {
   return {
     reason: 'placement',
     detail: `can run only at ${where} no scheduler`,
-    advice: isRestricted ? 'change --place or --sites' : 'wait until a site with a scheduler joins',
+    advice: isRestricted ? 'change --sites' : 'wait until a site with a scheduler joins',
   }
 }
 
 function noSiteAllowed(members: number): Obstacle {
   const detail =
     members === 1 ? 'excludes this site, and the federation has no other' : 'excludes every site'
-  return { reason: 'placement', detail, advice: 'change --place or --sites' }
+  return { reason: 'placement', detail, advice: 'change --sites' }
 }
 
 function compiled(text: string): Requirement | undefined {

@@ -177,9 +177,9 @@ export function ineligibilityOf(
   const listed = job.sites.length === 0 || job.sites.includes(offer.site)
   if (!listed) return { reason: 'placement', detail: `the job allows only ${job.sites.join(', ')}` }
   if (job.place === 'home' && !own)
-    return { reason: 'placement', detail: 'excluded by --place home' }
+    return { reason: 'placement', detail: 'excluded by --sites home' }
   if (job.place === 'remote' && own)
-    return { reason: 'placement', detail: 'excluded by --place remote' }
+    return { reason: 'placement', detail: 'excluded by --sites remote' }
   if (isBuyerOnly(offer)) {
     return { reason: 'placement', detail: 'the site has no scheduler and only submits jobs' }
   }

@@ -46,6 +46,8 @@ export interface JobOptions extends PlatformOptions, ShareOptions {
   readonly inputs?: readonly InputOption[]
   /** A pattern: the job is an array with one task per match. */
   readonly each?: string
+  /** The matches of an earlier job, whose task numbers are retained. `array` selects among them. */
+  readonly eachMatches?: readonly string[]
   readonly image?: string
   readonly outputs?: readonly string[]
   readonly outTo?: data.UrlOption
@@ -61,10 +63,15 @@ export interface JobOptions extends PlatformOptions, ShareOptions {
   readonly rank?: string
   readonly place?: 'anywhere' | 'home' | 'remote'
   readonly sites?: readonly SiteName[]
+  /** `place` was given as the value of `--sites`, so it may be a site's name; see `withNamedSite`. */
+  readonly isPlaceFromSites?: true
   readonly startWithinSeconds?: number
   readonly gpus?: number
   /** The required GPU model, matched against a site's `gpu_model`. */
   readonly gpuModel?: string
+  /** With `nodes`, the cores, memory and GPUs are those of each node. */
+  readonly nodes?: number
+  readonly processesPerNode?: number
   /** A task's node groups. Replaces `cores`, `memoryMib` and `gpus`. */
   readonly chunks?: readonly ChunkOption[]
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
@@ -176,16 +183,38 @@ export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): Jo
   const retained = weaker.environment?.filter((variable) => !set.has(variable.name)) ?? []
   const environment = [...retained, ...(stronger.environment ?? [])]
   return {
-    ...withoutConflicts(weaker, stronger),
+    ...withoutConflicts(isPerNode(stronger) ? perNode(weaker, stronger) : weaker, stronger),
     ...stronger,
     ...(environment.length === 0 ? {} : { environment }),
     ...(weaker.share && stronger.share && { share: [...weaker.share, ...stronger.share] }),
   }
 }
 
+/** Returns whether gridnode's own options, rather than a scheduler's, determine the layout. */
+export function isPerNode({ nodes, processesPerNode }: JobOptions): boolean {
+  return nodes !== undefined || processesPerNode !== undefined
+}
+
+/** Restates a layout as copies of its first node, so that `stronger` can override a part of it. */
+function perNode({ chunks, ...weaker }: JobOptions, stronger: JobOptions): JobOptions {
+  const [first] = chunks ?? []
+  const { cores, ...rest }: JobOptions = {
+    ...(first && {
+      nodes: chunks!.reduce((sum, { nodes }) => sum + nodes, 0),
+      cores: first.cores,
+      gpus: first.gpus,
+    }),
+    ...weaker,
+    ...(first && first.memoryMib > 0 && { memoryMib: first.memoryMib }),
+  }
+  // Without cores, their number follows from that of the processes.
+  const isEnough = cores !== undefined && cores >= (stronger.processesPerNode ?? 1)
+  return isEnough ? { ...rest, cores } : rest
+}
+
 /**
  * Drops the options that conflict with `stronger`: memory per task and per core are mutually
- * exclusive, as are a task's cores and its chunks.
+ * exclusive, as are a task's cores and its chunks, and the two kinds of values of `--sites`.
  */
 export function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobOptions {
   let retained = weaker
@@ -201,7 +230,15 @@ export function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobO
     retained = rest
   }
   if (stronger.chunks !== undefined) {
-    const { cores, gpus, runVariables, ...rest } = retained
+    const { cores, gpus, nodes, processesPerNode, runVariables, ...rest } = retained
+    retained = rest
+  }
+  if (retained.isPlaceFromSites && (stronger.sites ?? stronger.place)) {
+    const { place, isPlaceFromSites, ...rest } = retained
+    retained = rest
+  }
+  if (stronger.isPlaceFromSites) {
+    const { sites, ...rest } = retained
     retained = rest
   }
   return retained

@@ -132,7 +132,7 @@ help('lists the main commands on one screen, and at most 30 with --all', async (
   const { out } = await run(ctx, ['help'], { columns: 80 })
   assert.equal(
     out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
-    'submit status logs fetch cancel why quote open init start stop health',
+    'submit status logs wait fetch cancel resubmit why quote open init start stop health',
   )
   assert.ok(out.split('\n').length <= 24, out)
   for (const args of [[], ['--help']]) assert.equal((await run(ctx, args)).out, out)

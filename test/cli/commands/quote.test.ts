@@ -93,7 +93,17 @@ t('shows the placement plans, and why other plans and sites are omitted', async 
   assert.equal(code, 0)
   assert.equal(
     out,
-    `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h
+    `train.sh: parsed as #GRID
+
+  OPTION    VALUE          FROM
+  tasks     1-8 (8 tasks)  line 2: #GRID --array
+  cores     4              line 2: #GRID --cores
+  GPUs      1              line 2: #GRID --gpus
+  walltime  2h             line 2: #GRID --walltime
+  in        data           line 2: #GRID --in
+  budget    200.00 cr      command line
+
+8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h
   #  SITES                  STARTS    DONE BY  AT MOST  TYPICAL
   1  c.example              now         ${localTime}    96.00    62.40
 * 2  b.example + c.example  by ${localTime}    ${localTime}   128.00        -
@@ -120,7 +130,7 @@ t("--all shows every plan and site, and --json prints the daemon's response", as
   const all = await quote(ctx, { ...answer, queue, later }, '--all')
   assert.match(
     all.out,
-    `from ${localTime}, about 51.20 at c.example according to its price list:\n` +
+    `from ${localTime}, about 51.20 cr at c.example according to its price list:\n` +
       `  gridnode submit --dir ${all.directory} --begin ${localTime} train.sh\n`,
   )
   assert.match(all.out, /\n {2}3 {2}c\.example .* 999\.00 /)
@@ -129,10 +139,17 @@ t("--all shows every plan and site, and --json prints the daemon's response", as
   assert.equal(JSON.parse(json.out), answer)
 })
 
+t('--dry-run shows the options and their defaults without requesting a quote', async (ctx) => {
+  const { code, out, asked } = await quote(ctx, answer, '--dry-run')
+  assert.equal([code, JSON.stringify(asked).includes('/v1/quotes')], [0, false])
+  assert.match(out, /cores +4 +line 2: #GRID --cores\n {2}memory +1 GiB +default/)
+})
+
 t('explains why there is no plan, and suggests a fix', async (ctx) => {
   const none = { ...answer, plans: [], shown: 0, all: 0 }
   const alone = await quote(ctx, { ...none, sites: [unfit] })
-  assert.equal([alone.code, alone.out], [1, ''])
+  assert.equal(alone.code, 1)
+  assert.match(alone.out, /#GRID --in\n\n$/)
   assert.match(
     alone.err,
     'no site can currently run the job: 1 site has too few GPUs\n' +

@@ -122,7 +122,7 @@ t(
       [code, out],
       [
         0,
-        `rental ${id} is confirmed: b.example, fri 20:00 to sat 04:00 ${zone}; 128.00 cr are held\n`,
+        `rental ${id} is confirmed: b.example, fri 20:00 to sat 04:00 ${zone}; 128.00 cr reserved\n`,
       ],
     )
     const { begin_ms, start_by_ms, take } = searches[0]!

@@ -63,7 +63,7 @@ job ${job} done: 16 of 16 tasks done at b.example, c.example, 0.64 cr
   assert.equal(
     ran.err,
     `\
-    0s  auctioning, 3/16 done: asked 5 sites
+    0s  placing, 3/16 done: asked 5 sites
     0s  b.example bids 4 slots, 0.04 cr per task, start now, done in 6m40s
     0s  c.example bids 1 slot, 0.12 cr per task, start in 30s, done in 10m
     0s  a.example is not eligible (too_large): a task asks for 2 cores of 512 MiB; the largest \
@@ -73,7 +73,7 @@ task here has 1 core
     0s  awarded: tasks 0-6 to b.example
     0s  awarded: task 7 to c.example
     0s  inputs to b.example: 3.9 KiB
-    0s  active, 3/16 done: 5 tasks run at b.example and c.example, 8 wait for a slot
+    0s  running, 3/16 done: 5 tasks run at b.example and c.example, 8 wait for a slot
 results: gridnode fetch --dir ${directory} ${job}
 `,
   )
@@ -129,7 +129,7 @@ watch('draws a progress bar within the width of the terminal', async (ctx) => {
   const args = ['submit', '--dir', directory, '--wait', '--', 'true']
   const ran = await run(ctx, args, { columns: 60 })
   const drawn = ran.err.split(/[\r\n]/).filter((line) => line.startsWith('['))
-  assert.match(drawn.join('\n'), /^\[#{3}-{17}\] active, 3\/16 done, 5 running/m)
+  assert.match(drawn.join('\n'), /^\[#{3}-{17}\] running, 3\/16 done, 5 running/m)
   assert.ok(
     drawn.every((line) => line.length < 60),
     'no line reaches the last column',

@@ -13,7 +13,7 @@ import { schedulers } from './schedulers.ts'
 
 const intro = `# Scheduler scripts and commands
 
-This page shows how gridnode handles the directives of each scheduler. \`gridnode explain SCRIPT\`
+This page shows how gridnode handles the directives of each scheduler. \`gridnode quote SCRIPT\`
 shows the same information for your own script. The examples assume a site whose nodes have 32 cores
 and 128 GiB. \`npm run docs\` generates this page from the source code.
 

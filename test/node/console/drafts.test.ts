@@ -235,21 +235,12 @@ t('a form exported as a shell command passes its arguments to gridnode intact', 
     '--env',
     'B=$(id)',
   ]
-  const out = ['--out', '**/**']
   const work = ['-', 'one', 'two  $x', `${script}\n`]
-  assert.equal(wordsOf(['data/a']), [
-    ...options,
-    '--sites',
-    'a.example',
-    '--budget=-1',
-    ...out,
-    ...work,
-  ])
+  assert.equal(wordsOf(['data/a']), [...options, '--sites', 'a.example', '--budget=-1', ...work])
   assert.equal(
     wordsOf(['data/a', 'more/b'], taken),
     [
       ...options,
-      ...out,
       '--in',
       'data',
       '--in',

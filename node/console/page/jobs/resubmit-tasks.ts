@@ -7,7 +7,7 @@ import {
 import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
-import type { Obstacle } from '../../../../protocol/rules/jobs/wait-reason.ts'
+import { durationOption } from '../../../web/resubmission.ts'
 
 export function isOutOfMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
   return taskReasonOf(task) === 'memory'
@@ -35,30 +35,6 @@ export function longerQuery(
     ...resubmitQuery(job, rows, false),
     walltime: durationOption(moreWalltimeSeconds(job.walltimeSeconds)),
   }
-}
-
-/** Returns the form option that removes an obstacle, or undefined if no smaller request does. */
-export function smallerRequest({ reason, most }: Obstacle):
-  | {
-      readonly option: 'cores' | 'memory' | 'gpus' | 'walltime'
-      readonly most: number
-      readonly value: string
-    }
-  | undefined {
-  if (most === undefined) return undefined
-  if (reason === 'memory') return { option: reason, most, value: `${most}MiB` }
-  if (reason === 'walltime') return { option: reason, most, value: durationOption(most) }
-  return reason === 'cores' || reason === 'gpus'
-    ? { option: reason, most, value: String(most) }
-    : undefined
-}
-
-function durationOption(seconds: number): string {
-  return seconds % 3_600 === 0
-    ? `${seconds / 3_600}h`
-    : seconds % 60 === 0
-      ? `${seconds / 60}m`
-      : `${seconds}s`
 }
 
 export function peakOf(rows: readonly TaskRow[]): number {

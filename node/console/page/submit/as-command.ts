@@ -4,7 +4,6 @@
 import type { DraftResponse } from '../../../../protocol/api/drafts.ts'
 import type { PlanRow } from '../../../../protocol/api/quotes.ts'
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
-import { changedFilesPattern } from '../../../../protocol/rules/jobs/output-names.ts'
 import { flagNames } from '../../../../protocol/scripts/options/option-table.ts'
 import { splitWords } from '../../../../protocol/scripts/options/script-lines.ts'
 import { credits } from '../shared/format.ts'
@@ -25,17 +24,11 @@ export function submitCommand({
   const { fileName, args, options } = written
   const script = withShell(written.script)
   const isNamed = draft?.rows.some(({ what, from }) => what === 'name' && from !== 'default')
-  // The command returns new and changed files by default only for a script of a scheduler.
-  const needsOut =
-    !draft?.dialect &&
-    !options['out']?.trim() &&
-    String(draft?.job?.document['outputs'] as string[] | undefined) === changedFilesPattern
   const flags = [
     ...(isNamed ? [] : [{ name: 'name', value: fileName }]),
     ...optionList(options).filter(
       ({ name }) => name !== 'in' && (!plan || (name !== 'sites' && name !== 'budget')),
     ),
-    ...(needsOut ? [{ name: 'out', value: changedFilesPattern }] : []),
     ...inputsOf(
       dropped,
       draft,

@@ -2,7 +2,7 @@
 
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
 import type { Obstacle, ObstacleReason } from '../../../../protocol/rules/jobs/wait-reason.ts'
-import { smallerRequest } from '../jobs/resubmit-tasks.ts'
+import { smallerRequest } from '../../../web/resubmission.ts'
 import { Button } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'

@@ -13,8 +13,10 @@ import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { promptValue, withoutPromptValues, withPromptValue } from './prompt-values.ts'
 
+const mpiTitle = 'MPI (cores, memory and GPUs are per node)'
 const titles = [
   'Files and environment',
+  mpiTitle,
   'Placement',
   'Scheduling',
   'Billing',
@@ -37,14 +39,16 @@ interface OptionField extends FieldText {
 
 /** `null`: the form has no field for the option. */
 const fieldTexts: Readonly<Record<OptionName, FieldText | null>> = {
-  name: { group: 'main', label: 'Name' },
-  array: { group: 'main', label: 'Array', example: '1-10' },
+  name: { group: 'main', label: 'Name', otherwise: 'script name' },
+  array: { group: 'main', label: 'Array', example: '1-10', otherwise: 'one task' },
   cores: { group: 'main', label: 'Cores', example: '4' },
   memory: { group: 'main', label: 'Memory', example: '2 GiB' },
-  gpus: { group: 'main', label: 'GPUs', example: '1' },
+  gpus: { group: 'main', label: 'GPUs', otherwise: 'none' },
   walltime: { group: 'main', label: 'Walltime', example: '2 hours' },
   budget: { group: 'main', label: 'Budget', example: '50 cr' },
   place: { group: 'main', label: 'Run at', choices: ['anywhere', 'home', 'remote'] },
+  nodes: { group: mpiTitle, label: 'Nodes', otherwise: '1' },
+  'ntasks-per-node': { group: mpiTitle, label: 'Processes per node', otherwise: 'one per core' },
   out: {
     group: 'Files and environment',
     label: 'Outputs, one pattern per line',
@@ -61,19 +65,19 @@ const fieldTexts: Readonly<Record<OptionName, FieldText | null>> = {
     label: 'Environment variables, one per line',
     example: 'MODEL=large',
   },
-  sites: { group: 'Placement', label: 'Sites' },
+  sites: { group: 'Placement', label: 'Sites', otherwise: 'all' },
   policy: { group: 'Placement', label: 'Policy', choices: ['balanced', 'cheapest', 'soonest'] },
   'sites-max': { group: 'Placement', label: 'Max sites' },
   licences: { group: 'Placement', label: 'Licenses', example: 'matlab:2' },
   require: { group: 'Placement', label: 'Requirements', example: 'cores_total >= 64' },
   rank: { group: 'Placement', label: 'Rank', example: 'speed_permille' },
   queue: { group: 'Scheduling', label: 'Queue' },
-  priority: { group: 'Scheduling', label: 'Priority' },
+  priority: { group: 'Scheduling', label: 'Priority', otherwise: '1024' },
   after: { group: 'Scheduling', label: 'Dependencies', example: 'afterok:3f2a' },
-  begin: { group: 'Scheduling', label: 'Earliest start', example: '16:00' },
+  begin: { group: 'Scheduling', label: 'Earliest start', example: '16:00', otherwise: 'now' },
   'start-by': { group: 'Scheduling', label: 'Start by', example: 'now+2hours' },
   'start-within': { group: 'Scheduling', label: 'Start within' },
-  deadline: { group: 'Scheduling', label: 'Deadline', example: 'tomorrow' },
+  deadline: { group: 'Scheduling', label: 'Deadline', example: 'tomorrow', otherwise: 'none' },
   late: { group: 'Scheduling', label: 'Late tasks', choices: ['end', 'finish'] },
   project: { group: 'Billing', label: 'Project' },
   allocation: { group: 'Billing', label: 'Allocation' },
@@ -101,9 +105,9 @@ const choiceLabels: Readonly<Record<string, string>> = {
   home: 'This site',
   remote: 'Another site',
 }
-/** The `gridnode explain` rows that have a field in the form. That of `in` shows only URLs. */
+/** The rows of a draft that a field shows. Those of `in` and `nodes` show only a part. */
 export const ownFields: ReadonlySet<string> = new Set(
-  allFields.flatMap(({ option }) => (option === 'in' ? [] : rowOf(option))),
+  allFields.flatMap(({ option }) => (option === 'in' || option === 'nodes' ? [] : rowOf(option))),
 )
 
 interface Change {
@@ -114,6 +118,8 @@ interface Change {
 interface Given {
   readonly options: Readonly<Record<string, string>>
   readonly draft: DraftResponse | undefined
+  /** Applies until the form has a script. */
+  readonly defaults: readonly DraftRow[]
   readonly change: (part: Change) => void
 }
 
@@ -250,7 +256,10 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Rende
   )
 }
 
-function fieldsOf(fields: readonly OptionField[], { options, draft, change }: Given): Rendered[] {
+function fieldsOf(
+  fields: readonly OptionField[],
+  { options, draft, defaults, change }: Given,
+): Rendered[] {
   const asks = draft?.asks ?? []
   return fields
     .filter(({ option }) => !asks.some(({ name }) => name === option))
@@ -260,7 +269,7 @@ function fieldsOf(fields: readonly OptionField[], { options, draft, change }: Gi
         field={field}
         value={options[field.option] ?? ''}
         error={draft?.wrong[field.option]}
-        row={draft?.rows.find(({ what }) => what === rowOf(field.option))}
+        row={(draft?.rows ?? defaults).find(({ what }) => what === rowOf(field.option))}
         set={(value: string) => change({ options: { ...options, [field.option]: value } })}
       />
     ))
@@ -289,7 +298,16 @@ function Input({
     // Highlights a value set by the script, which is as effective as one typed here.
     class: row?.from === 'line' ? 'from-script' : undefined,
   }
-  const hint = row?.from === 'line' ? `From line ${row.line}` : example && `Example: ${example}`
+  const isDefault = value === '' && now !== '' && !choices
+  const showsExample = example && !(isDefault && row)
+  const hint =
+    row?.from === 'line'
+      ? `From line ${row.line}`
+      : showsExample
+        ? `Example: ${example}`
+        : isDefault
+          ? 'Default'
+          : undefined
   return (
     <Field label={label} wide={isList} hint={hint} error={error && plain(error)}>
       {choices ? (

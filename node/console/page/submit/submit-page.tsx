@@ -31,7 +31,7 @@ import { fieldLabel, MoreOptions, Options } from './submit-options.tsx'
 import { submitLabel } from './submit-text.ts'
 import { NameDialog, TemplateList, useTemplates } from './templates.tsx'
 import { throttle } from './throttle.ts'
-import { typedOf, useDraft, useResubmit } from './use-draft.ts'
+import { typedOf, useDefaults, useDraft, useResubmit } from './use-draft.ts'
 import { useUploadCheck } from './use-upload-check.ts'
 
 /** What the page is busy with. `share` is from 0 to 1. */
@@ -89,6 +89,7 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
   })
   useResubmit(query, replace, fail)
   const { draft, isPresent, isOffline } = useDraft(form)
+  const defaults = useDefaults()
   // Memoized, because there may be 100,000 files and every keystroke renders the page.
   const files = useMemo(
     () => placed(form.dropped, draft?.inputs ?? []),
@@ -131,9 +132,8 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
       isNewer ? { notes: ['The script was replaced.'], label: 'Undo', before } : undefined,
     )
     if (saved.script.trim() !== '') return
-    // A script in a folder may be only a part of the data, so the user is asked.
     const [only, ...others] = await runnableFiles(saved.dropped)
-    if (only !== undefined && others.length === 0 && !only.includes('/')) await run(only)
+    if (only !== undefined && others.length === 0) await run(only)
   }
   const run = async (path: string): Promise<void> => {
     const before = saved
@@ -223,8 +223,14 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
       key="settings"
       title={form.template === undefined ? 'Resources' : `Template ${plain(form.template)}`}
     >
-      <Options options={form.options} draft={draft} change={change} />
-      <MoreOptions options={form.options} args={form.args} draft={draft} change={change} />
+      <Options defaults={defaults} options={form.options} draft={draft} change={change} />
+      <MoreOptions
+        defaults={defaults}
+        options={form.options}
+        args={form.args}
+        draft={draft}
+        change={change}
+      />
     </Card>
   )
   const remote = (

@@ -1,11 +1,11 @@
 // Hooks that connect the submit form to the daemon: parsing the draft, and loading an earlier job.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { DraftResponse, Template } from '../../../../protocol/api/drafts.ts'
+import type { DraftResponse, DraftRow, Template } from '../../../../protocol/api/drafts.ts'
 import { linkTo, type PageRoute } from '../shared/route.ts'
 import { call, Refused } from '../shared/session.ts'
 import { emptyForm, type Form } from './form-state.ts'
-import { isOf, parseDraft, type DraftText, type ParsedDraft } from './parsed-draft.ts'
+import { draftBody, isOf, parseDraft, type DraftText, type ParsedDraft } from './parsed-draft.ts'
 import { isDefiniteError } from './submit-job.ts'
 
 const priceRefreshMs = 30_000
@@ -45,6 +45,21 @@ export function useDraft(form: DraftText): {
   return { draft: last?.draft, isPresent: isOf(last, form), isOffline }
 }
 
+/** Returns the settings of a job whose script sets none, which include the site's defaults. */
+export function useDefaults(): readonly DraftRow[] {
+  const [rows, setRows] = useState<readonly DraftRow[]>([])
+  useEffect(() => {
+    const stop = new AbortController()
+    call('POST /v1/view/draft', { signal: stop.signal, body: draftBody(emptyForm) }).then(
+      (draft) => setRows(draft.rows.filter(({ what }) => what !== 'name')),
+      // The draft of the user's script also has the defaults, and reports any error.
+      () => undefined,
+    )
+    return () => stop.abort()
+  }, [])
+  return rows
+}
+
 /** Converts options to field values, with repeated options on separate lines. */
 export function typedOf(options: Template['options']): Readonly<Record<string, string>> {
   return Object.fromEntries(
@@ -73,11 +88,13 @@ export function useResubmit(
     const stop = new AbortController()
     call('GET /v1/view/jobs/:id/again', { id: job, signal: stop.signal }).then(
       ({ script, args, options, inputs, inputsGone, leftOut }) => {
+        const typed = typedOf(options)
+        const limit = /%\d+$/.exec(typed['array'] ?? '')?.[0] ?? ''
         replace({
           ...emptyForm,
           script,
           args,
-          options: { ...typedOf(options), ...(tasks && { array: tasks }), ...sizes },
+          options: { ...typed, ...(tasks && { array: tasks + limit }), ...sizes },
           ...(inputs && { again: { ...inputs, job } }),
           ...(inputsGone && { gone: { ...inputsGone, job } }),
           ...(leftOut && { leftOut }),

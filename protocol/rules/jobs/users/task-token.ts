@@ -54,8 +54,7 @@ export function decodeTaskTokenResponse(message: string): TaskTokenResponse {
 
 /** [CHILD-1] A host can read the token, so the owner must name the hosts. */
 export const sitesRequired =
-  '--may-submit lets the site that runs the job act for you: name it with --sites, or use ' +
-  '--place home'
+  '--may-submit lets the site that runs the job act for you: name it with --sites'
 
 export const inheritedSettings = ['project', 'queue', 'allocation'] as const
 export type InheritedSettings = Pick<JobDocument, (typeof inheritedSettings)[number]>

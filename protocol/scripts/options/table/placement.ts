@@ -22,6 +22,8 @@ import {
 } from '../job-options.ts'
 import { creditsText, option, secondsText } from './entry.ts'
 
+const places = ['anywhere', 'home', 'remote'] as const
+
 export const placementOptions = {
   require: option('requirements', {
     read: (text) =>
@@ -111,18 +113,21 @@ export const placementOptions = {
     alter: { change: (at_most) => ({ at_most }), none: { at_most: {} } },
   }),
   place: option('place', {
-    read: (text) => readWord(text, ['anywhere', 'home', 'remote'], (place) => ({ place })),
+    read: (text) => readWord(text, places, (place) => ({ place })),
     format: String,
     api: 'one',
     stored: { field: 'place', text: ({ place }) => place },
     alter: null,
   }),
   sites: option('sites', {
-    read: readSites,
+    read(text) {
+      const place = places.find((one) => one === text)
+      return place ? ok({ place, isPlaceFromSites: true }) : readSites(text)
+    },
     format: (sites) => sites.join(', '),
     api: 'one',
     stored: { field: 'sites', text: ({ sites }) => sites.join(',') },
-    alter: { change: (sites) => ({ sites }), none: { sites: [] } },
+    alter: { read: readSites, change: (sites) => ({ sites }), none: { sites: [] } },
   }),
   'start-within': option('startWithinSeconds', {
     read: (text) => readSeconds(text, (startWithinSeconds) => ({ startWithinSeconds })),

@@ -22,6 +22,7 @@ import {
   type JobOptions,
   type Read,
 } from '../job-options.ts'
+import { nodesMax } from '../node-layout.ts'
 import { readSlurmTime } from '../quantities.ts'
 import { needsClient, option, secondsText, type OptionAlias } from './entry.ts'
 
@@ -71,6 +72,22 @@ export const resourceOptions = {
     read: (text) => dataOption(text, readImage, (image) => ({ image })),
     format: (image) => (isUrl(image) ? withoutQuery(image) : image),
     api: { instead: needsClient },
+    stored: null,
+    alter: null,
+  }),
+  // The layout has its own rows in explain-rows.ts, and resubmission.ts derives it from the chunks.
+  nodes: option('nodes', {
+    read: (text) => readCount(text, nodesMax, (nodes) => ({ nodes })),
+    format: null,
+    api: 'one',
+    stored: null,
+    alter: null,
+  }),
+  'ntasks-per-node': option('processesPerNode', {
+    read: (text) => readCount(text, coresMax, (processesPerNode) => ({ processesPerNode })),
+    format: String,
+    row: 'processes per node',
+    api: 'one',
     stored: null,
     alter: null,
   }),

@@ -35,7 +35,7 @@ t('a new user runs an analysis at another site and downloads the results', async
   await link('Submit job').first().click()
   await page.getByLabel('Run at').waitFor()
   await drop(page, writeAnalysis(ctx.tmp()))
-  await button(/^Run study\/means/).click()
+  await page.getByText('The job starts in study/').waitFor()
   await page.getByLabel('Run at').selectOption({ label: 'Another site' })
   await button(/^Submit 1 job/).click()
   await link('View results').click()
@@ -52,7 +52,7 @@ t('a new user runs an analysis at another site and downloads the results', async
   assert.equal(read('means.csv'), means)
   assert.match(read('plot.svg'), /<svg /)
   assert.match(read('stdout'), /^computed on n[12]\n$/)
-  await portal.finish('first sign-in to downloaded results', 12)
+  await portal.finish('first sign-in to downloaded results', 11)
 })
 
 t('a user finds why a task failed, and resubmits it', async (ctx) => {

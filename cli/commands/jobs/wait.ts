@@ -1,0 +1,91 @@
+// `gridnode wait`: waits until jobs have finished, and exits with their exit code.
+
+import { existsSync } from 'node:fs'
+import { parseDurationSeconds } from '../../../protocol/base/units.ts'
+import type { Command, Context } from '../../base/command.ts'
+import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
+import { openRecords, stateDirectory } from '../../compat/batch/records.ts'
+import type { JobHome } from '../../jobs/job-home.ts'
+import { homeByIdOrName } from '../../jobs/job-lookup.ts'
+import { watchJob } from '../../jobs/watch.ts'
+
+export const wait: Command = {
+  usage: ['[options] JOB...'],
+  about:
+    'Waits until the jobs have finished, and shows their progress. JOB is an id or a name. After ' +
+    'Ctrl-C or a timeout, the jobs keep running.',
+  options: {
+    timeout: {
+      kind: 'value',
+      short: 't',
+      value: 'TIME',
+      help: 'stop waiting after this time: 90s, 2h (default: never)',
+    },
+    fetch: { kind: 'value', value: 'DIR', help: 'then download the results of the job into DIR' },
+    quiet: { kind: 'flag', short: 'q', help: 'print only failures' },
+  },
+  examples: [
+    ['gridnode wait 3f2a --fetch results', 'wait for a job, and download its results'],
+    ['gridnode wait --timeout 2h align count', 'wait up to two hours for two jobs'],
+  ],
+  notes:
+    'Exit codes: 0 all jobs succeeded; 2 usage error; 3 the daemon is not running; 124 timeout; ' +
+    '130 interrupted. Otherwise, the first unsuccessful job in the list returns the exit code of ' +
+    'its first failed task, or 1.',
+  run: runWait,
+}
+
+/** Node's timers overflow after 24.8 days. */
+const timeoutDaysMax = 24
+
+async function runWait(context: Context): Promise<number> {
+  const { args, terminal } = context
+  const [fetchInto, quiet] = [args.value('fetch'), args.flag('quiet')]
+  if (args.words.length === 0)
+    throw usageFailure("expected a job id or name; 'gridnode status' lists the jobs")
+  if (fetchInto !== undefined && args.words.length > 1)
+    throw usageFailure('--fetch requires a single job')
+  const timeout = timeoutOf(args.value('timeout'))
+  const homes: JobHome[] = []
+  for (const word of args.words) homes.push(await localHome(context, word))
+  let result: number = exitCodes.done
+  for (const { job, detail } of homes) {
+    // A job may itself exit with the code of a timeout or an interrupt.
+    let isAbandoned = false
+    const code = await watchJob(context, {
+      job,
+      fetchInto,
+      quiet,
+      announce: false,
+      timeout: detail.endedEpochMs === undefined ? timeout : undefined,
+      onAbandoned: () => (isAbandoned = true),
+    })
+    if (isAbandoned) return code
+    // The next command of a script expects the files of a batch job in its directory.
+    if (existsSync(stateDirectory(terminal)) && openRecords(terminal).get(job)) {
+      await (await import('../../compat/batch/root-results.ts')).finishCopyBack(context, job)
+    }
+    result ||= code
+  }
+  return result
+}
+
+/** As in timeout(1), a number without a unit means seconds. */
+function timeoutOf(text: string | undefined): AbortSignal | undefined {
+  if (text === undefined) return undefined
+  const seconds = /^[0-9]+$/.test(text) ? Number(text) : parseDurationSeconds(text)
+  if (seconds !== undefined && seconds <= timeoutDaysMax * 86_400)
+    return AbortSignal.timeout(seconds * 1_000)
+  throw usageFailure(
+    `--timeout: expected a duration such as 90s or 2h, up to ${timeoutDaysMax}d, got '${text}'`,
+  )
+}
+
+async function localHome(context: Context, word: string): Promise<JobHome> {
+  const home = await homeByIdOrName(context, word)
+  const { job, site, name } = home
+  if (name.tasks !== undefined) throw usageFailure(`expected an entire job, got '${word}'`)
+  if (site !== '')
+    throw failure('conflict', `job ${job} was submitted at ${site}; wait for it there`)
+  return home
+}

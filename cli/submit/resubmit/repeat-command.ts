@@ -1,0 +1,174 @@
+// Resubmits a job by repeating its recorded command: in the same directory and with the same
+// variables, but with the script and the input files as they are now.
+
+import { relative } from 'node:path'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { Arguments } from '../../base/arguments.ts'
+import type { Context } from '../../base/command.ts'
+import { usageFailure } from '../../base/failure.ts'
+import { finishCopyBack } from '../../compat/batch/root-results.ts'
+import { readBatchScript } from '../../compat/batch/script.ts'
+import { submitBatch } from '../../compat/batch/submission.ts'
+import { sitesOfClusters } from '../../compat/slurm/clusters.ts'
+import { commandLineOptions, mergedOptions, readScript, readWorkOrFail } from '../job-script.ts'
+import { printNote } from '../notes.ts'
+import { prepareJob } from '../prepared-job.ts'
+import type { ScriptText } from '../script-text.ts'
+import { printSubmitted, submitPrepared, waitOnRequest } from '../submit-job.ts'
+import { fileOptions, optionsText, withChanges } from './changed-options.ts'
+import { withTasks, type Selection } from './select-tasks.ts'
+import { recordSubmission, type SubmissionRecord } from './submission-record.ts'
+
+interface Repetition {
+  readonly record: SubmissionRecord
+  readonly selection: Selection
+  /** The options that `job alter` has changed. */
+  readonly altered: Arguments['given']
+  readonly onSubmitted: (job: string, document: JobDocument) => Promise<void>
+}
+
+/** These applied only to the first run. */
+const startOptions = ['hold', 'begin', 'deadline', 'start-by', 'late']
+const variablesShownMax = 8
+
+/** Returns the exit code. */
+export async function repeatCommand(context: Context, repetition: Repetition): Promise<number> {
+  const { args } = context
+  const { onSubmitted } = repetition
+  const { record, text, notes } = updatedRecord(context, repetition)
+  const { command, given, tasks, eachMatches } = record
+  if (!args.flag('quiet') && !context.json) {
+    for (const note of notes) await printNote(context.terminal, `  ${note}`)
+  }
+  const earlier = recordedContext(context, record)
+  if (command.kind === 'submit') {
+    const work = await readWorkOrFail(earlier, 'submit', text)
+    const hadInputs = repetition.record.given.some(({ name }) => name === 'in')
+    if (args.flag('in') && !hadInputs && work.directives.options.inputs) {
+      throw usageFailure(
+        "--in would replace the script's inputs; add a '#GRID --in' line to the script instead",
+      )
+    }
+    const all = await mergedOptions(earlier, work.directives)
+    const layers = { ...all, merged: withTasks(all.merged, tasks, eachMatches) }
+    const prepared = await prepareJob(earlier, {
+      work,
+      layers,
+      command: { name: 'resubmit', options: {} },
+    })
+    return submitPrepared(context, prepared, (job, document) => {
+      recordSubmission(earlier.terminal, job, record, prepared)
+      return onSubmitted(job, document)
+    })
+  }
+  const unsupported = ['dry-run', 'out'].find((name) => args.flag(name))
+  if (unsupported)
+    throw usageFailure(`--${unsupported} does not apply to a job from sbatch, qsub or bsub`)
+  const { overrides } = commandLineOptions({ given })
+  const { job, directives } = await readBatchScript(
+    earlier,
+    command.dialect,
+    command.args,
+    undefined,
+    { script: text, overrides },
+  )
+  const isPlaced = overrides.sites ?? overrides.place
+  const sites =
+    !isPlaced && (await sitesOfClusters(context, 'sbatch', directives.switches.clusters))
+  const options = withTasks({ ...job.options, ...(sites && { sites }) }, tasks, eachMatches)
+  // The user writes no further files for this job, so it needs no rescan.
+  const { response, document } = await submitBatch(earlier, {
+    ...job,
+    options,
+    invocation: record,
+    waits: true,
+  })
+  await printSubmitted(context, response, document)
+  await onSubmitted(response.job, document)
+  return waitOnRequest(context, response.job, finishCopyBack)
+}
+
+/** Returns the record of the new job, its script, and notes that state what is used. */
+function updatedRecord(
+  { args, terminal }: Context,
+  { record, selection, altered }: Repetition,
+): {
+  readonly record: SubmissionRecord
+  readonly text: ScriptText | undefined
+  readonly notes: readonly string[]
+} {
+  const { directory } = record
+  const ambiguous = args.given.find(
+    ({ name, value = '/' }) => fileOptions.includes(name) && !/^(\/|\w+:)/.test(value),
+  )
+  if (ambiguous && directory !== terminal.cwd) {
+    throw usageFailure(`--${ambiguous.name} has a relative path; run this command in ${directory}`)
+  }
+  const dropped = selection.replaces
+    ? []
+    : record.given.filter(({ name }) => startOptions.includes(name))
+  const retained = record.given.filter((option) => !dropped.includes(option))
+  const given = withChanges(withChanges(retained, altered), args.given)
+  const named = args.list('env').map((value) => value.split('=')[0])
+  const variables = Object.entries(record.variables).filter(([name]) => !named.includes(name))
+  const differing = variables
+    .filter(([name, value]) => terminal.env[name] !== value)
+    .map(([name]) => name)
+  const more = differing.length > variablesShownMax ? ' and others' : ''
+  const { script, text, note } = currentScript(record)
+  const notes = [
+    note,
+    `input files: as they are now, in ${directory}`,
+    given.length > 0 && `options: ${optionsText(given)}`,
+    dropped.length > 0 && `not repeated: ${optionsText(dropped)}`,
+    differing.length > 0 &&
+      `variables that keep their earlier values: ${differing.slice(0, variablesShownMax).join(' ')}${more}; ` +
+        '--env NAME uses the current one',
+  ].filter((one) => typeof one === 'string')
+  const tasks =
+    args.flag('array') || args.flag('each') ? undefined : (selection.tasks ?? record.tasks)
+  return {
+    record: { ...record, given, script, tasks, variables: Object.fromEntries(variables) },
+    text,
+    notes,
+  }
+}
+
+function currentScript({
+  script,
+  directory,
+}: SubmissionRecord): Pick<SubmissionRecord, 'script'> & {
+  readonly text?: ScriptText
+  readonly note?: string
+} {
+  if (!script) return { script }
+  if (script.kind === 'piped') {
+    return {
+      script,
+      text: script,
+      note: 'script: as read from the pipe; to change it, submit a new job',
+    }
+  }
+  const text = readScript(script.path, script.path, 'submit')
+  const hash = sha256Hex(text.text)
+  const note = `script: ${relative(directory, script.path)}, ${hash === script.hash ? 'unchanged' : 'with your changes'}`
+  return { script: { ...script, hash }, text, note }
+}
+
+function recordedContext(
+  context: Context,
+  { command, given, directory, variables }: SubmissionRecord,
+): Context {
+  const { terminal, args } = context
+  return {
+    ...context,
+    terminal: { ...terminal, cwd: directory, env: { ...terminal.env, ...variables } },
+    args: {
+      ...args,
+      given,
+      value: (name) => given.find((option) => option.name === name)?.value ?? args.value(name),
+      ...(command.kind === 'submit' && { words: command.words, rest: command.rest }),
+    },
+  }
+}

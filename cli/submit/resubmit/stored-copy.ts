@@ -1,0 +1,88 @@
+// Prepares a job from the script and the inputs that the home has stored, as the web console does.
+
+import type { ResubmissionResponse } from '../../../protocol/api/drafts.ts'
+import type { Ranges } from '../../../protocol/base/ranges.ts'
+import { shaped } from '../../../protocol/base/shape.ts'
+import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
+import { readDirectives } from '../../../protocol/scripts/directives.ts'
+import type { Context } from '../../base/command.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
+import { noLine } from '../../base/progress.ts'
+import { constraintsOf } from '../constraints.ts'
+import { jobDocument } from '../job-request.ts'
+import {
+  checkExpressions,
+  commandLineOptions,
+  mergedOptions,
+  refusedText,
+  ScriptRefused,
+} from '../job-script.ts'
+import { withNodeSize } from '../node-size.ts'
+import type { PreparedJob } from '../prepared-job.ts'
+import { beginEpochMs, findParents } from '../start-conditions.ts'
+import { fileOptions, withChanges } from './changed-options.ts'
+import { withTasks } from './select-tasks.ts'
+
+/** @param instead the command that submits the user's own files, for error messages */
+export async function prepareStoredCopy(
+  context: Context,
+  stored: ResubmissionResponse | undefined,
+  { tasks, instead }: { readonly tasks: Ranges | undefined; readonly instead: string },
+): Promise<PreparedJob> {
+  const { args, terminal } = context
+  const parsed = shaped(jobDocumentShape, stored?.original?.document)
+  if (!stored || !parsed.ok || stored.inputsGone) {
+    throw failure(
+      'not_found',
+      `the site cannot provide a copy of the job and its inputs; use '${instead}'`,
+    )
+  }
+  if (stored.original?.needsUser) {
+    throw failure('conflict', `the job's remote data must be resolved again; use '${instead}'`)
+  }
+  const option = fileOptions.find((name) => args.flag(name))
+  if (option)
+    throw usageFailure(`--${option} cannot change the stored copy of a job; use '${instead}'`)
+  const earlier = parsed.value
+  const { script, dialect } = earlier
+  const given = withChanges(stored.options, args.given)
+  const { overrides } = commandLineOptions({ given })
+  const read = await withNodeSize(context, (node) =>
+    readDirectives(script, { dialect, overrides, node }),
+  )
+  if (!read.ok)
+    throw usageFailure(refusedText(new ScriptRefused(earlier.name, script, read.refusal)))
+  const { merged } = await mergedOptions({ ...context, args: { ...args, given } }, read.value)
+  await checkExpressions(merged)
+  // A script that selects nodes stays at its home without an option that says so.
+  const options = withTasks({ place: earlier.place, ...merged }, tasks)
+  const after = await findParents(context, options.dependencies)
+  const now = terminal.nowEpochMs()
+  const manifest = { files: [], directories: [] }
+  return {
+    options,
+    data: undefined,
+    // Nothing is uploaded.
+    snapshot: { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() },
+    line: noLine,
+    constraints: constraintsOf(options, now),
+    returning: undefined,
+    describe: (user, nonce) =>
+      jobDocument({
+        options,
+        fallbackName: earlier.name,
+        script,
+        args: earlier.args,
+        inputs: { treeHash: earlier.inputs, sizeBytes: earlier.inputs_bytes },
+        data: earlier.data,
+        user,
+        nonce,
+        env: terminal.env,
+        dialect,
+        after,
+        beginEpochMs: beginEpochMs(options.begin, now),
+        seenAt: earlier.seen_at,
+        roots: earlier.roots,
+      }),
+  }
+}

@@ -1,0 +1,162 @@
+// Uploads, signs and submits a prepared job, prints the result, and waits for the job on request.
+
+import type { SubmitResponse } from '../../protocol/api/jobs.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
+import { formatBytes, plural } from '../../protocol/base/units.ts'
+import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
+import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'
+import { jobIdOf, signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { isArchivePath, isRootPath } from '../../protocol/rules/jobs/roots.ts'
+import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
+import type { OptionTable } from '../base/arguments.ts'
+import type { Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { clockText, jsonText } from '../base/output.ts'
+import { allowanceText } from '../jobs/allowance-text.ts'
+import { watchJob } from '../jobs/watch.ts'
+import { postJob } from './constraints.ts'
+import { totalBytes } from './inputs.ts'
+import { hangingText } from './notes.ts'
+import { choiceOf, quotedTimes, settleChoice, type Choice } from './plan-selection.ts'
+import { printNotes } from './preflight.ts'
+import { checkedJob, printDraft, type PreparedJob } from './prepared-job.ts'
+import { uploadAndPost } from './upload.ts'
+
+interface Sent {
+  readonly files: number
+  readonly sizeBytes: number
+  readonly bytes: number
+  readonly choice: Choice | undefined
+}
+
+export const submissionOptions: OptionTable = {
+  wait: { kind: 'flag', short: 'w', help: "show progress and exit with the job's exit code" },
+  fetch: { kind: 'value', value: 'DIR', help: 'wait, then download the results into DIR' },
+  'dry-run': {
+    kind: 'flag',
+    isAdvanced: true,
+    help: 'print the job document without submitting it',
+  },
+  quiet: { kind: 'flag', short: 'q', help: 'print only the job id' },
+}
+
+/** Returns the exit code. `onSubmitted` runs before the command waits for the job. */
+export async function submitPrepared(
+  context: Context,
+  prepared: PreparedJob,
+  onSubmitted: (job: string, document: JobDocument) => Promise<void> | void,
+): Promise<number> {
+  const { args, json } = context
+  const { options: merged, data, snapshot, line, constraints } = prepared
+  const isQuoted = args.flag('choose') || args.value('take') !== undefined
+  if (args.flag('dry-run')) {
+    if (isQuoted) {
+      throw usageFailure(
+        "--dry-run does not contact any site; use 'gridnode quote' to estimate the cost",
+      )
+    }
+    return printDraft(context, prepared)
+  }
+  const { user, document, notes } = await checkedJob(context, prepared)
+  const pieces = isQuoted
+    ? piecesOf({ ...snapshot, dataList: data?.list, owner: document.key })
+    : undefined
+  const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged), pieces }
+  const choice = await choiceOf(context, request)
+  const { note, sid } = signJob(document, user.signer)
+  const signed = choice ? { ...constraints, ...choice.change } : constraints
+  const isSilent = json || args.flag('quiet')
+  const { returning } = prepared
+  const copyBack = returning && (await import('../compat/batch/root-results.ts'))
+  const post = () =>
+    postJob(context, { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets })
+  const { response, sentBytes } = await uploadAndPost(snapshot, context.client(), line, () =>
+    copyBack
+      ? copyBack.withRecord(context, { ...returning, job: jobIdOf(sid), document }, post)
+      : post(),
+  )
+
+  data?.localImage?.close()
+  // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
+  const redundant = [
+    ...(isSilent ? [] : ['budget_raised', 'no_notifications']),
+    ...(choice ? ['budget_raised', 'budget_limited'] : []),
+  ]
+  await printNotes(
+    context,
+    notes.filter(({ code }) => !redundant.includes(code)),
+  )
+  if (choice) await settleChoice(context, response.job, { ...request, choice })
+  const files = snapshot.manifest.files.filter(
+    ({ path }) => path !== dataListPath && !isRootPath(path) && !isArchivePath(path),
+  )
+  const sent = { files: files.length, sizeBytes: totalBytes(files), bytes: sentBytes, choice }
+  await printSubmitted(context, response, { ...document, ...signed }, sent)
+  await onSubmitted(response.job, document)
+  return waitOnRequest(context, response.job, copyBack?.finishCopyBack)
+}
+
+function waits({ args }: Context): boolean {
+  return args.flag('wait') || args.value('fetch') !== undefined
+}
+
+/** Implements --wait and --fetch, and returns the exit code. */
+export async function waitOnRequest(
+  context: Context,
+  job: string,
+  copyBack?: (context: Context, job: string) => Promise<void>,
+): Promise<number> {
+  const { args, json } = context
+  if (!waits(context)) return exitCodes.done
+  const code = await watchJob(context, {
+    job,
+    fetchInto: args.value('fetch'),
+    announce: json,
+    quiet: args.flag('quiet'),
+  })
+  await copyBack?.(context, job)
+  return code
+}
+
+export function printSubmitted(
+  context: Context,
+  response: SubmitResponse,
+  document: JobDocument & Constraints,
+  sent: Sent = { files: 0, sizeBytes: 0, bytes: 0, choice: undefined },
+): Promise<void> {
+  const { out } = context.terminal
+  if (context.json) return out.write(waits(context) ? '' : jsonText(response))
+  if (context.args.flag('quiet')) return out.write(`${response.job}\n`)
+  return out.write(submittedText(context, response, document, sent))
+}
+
+function submittedText(
+  context: Context,
+  { job, allowance }: SubmitResponse,
+  document: JobDocument & Constraints,
+  { choice, ...sent }: Sent,
+): string {
+  const inputs =
+    sent.files === 0
+      ? ''
+      : `  ${plural(sent.files, 'input file')}, ${formatBytes(sent.sizeBytes)}, ` +
+        `${formatBytes(sent.bytes)} sent\n`
+  const now = context.terminal.nowEpochMs()
+  const { deadline_ms: deadline, start_by_ms: startBy, at_most: atMost } = document
+  const parts = [`at most ${amountText(document.budget)}`]
+  if (atMost) parts.push(`bids up to ${ceilingsText(atMost)}`)
+  if (startBy !== undefined) parts.push(`started by ${clockText(startBy, now)}`)
+  if (deadline !== undefined) parts.push(`done by ${clockText(deadline, now)}`)
+  if (document.late === 'finish') parts.push('or later')
+  const columns = context.terminal.out.columns()
+  const summary = [document.name, ...parts].join(', ')
+  const plan = choice
+    ? `  ${document.sites.join(' + ')}, done by ` + `${clockText(now + choice.doneInMs, now)}\n`
+    : ''
+  return (
+    hangingText(`job ${context.style.bold(job)} submitted: ${summary}`, columns) +
+    plan +
+    inputs +
+    (allowance ? hangingText(`  ${allowanceText(allowance, document.user)}`, columns) : '')
+  )
+}

@@ -1,0 +1,49 @@
+// Implements `--nodes` and `--ntasks-per-node`, which request identical nodes. The job gets the same
+// layout and variables as from a scheduler's directives, so hosts of every version can run it.
+
+import type { Dialect } from '../../rules/jobs/job.ts'
+import { isPerNode, type JobOptions } from './job-options.ts'
+
+type Variables = NonNullable<JobOptions['runVariables']>
+
+export const layoutVariables = {
+  processes: 'SLURM_NTASKS',
+  processesPerNode: 'SLURM_NTASKS_PER_NODE',
+  coresPerProcess: 'SLURM_CPUS_PER_TASK',
+  slots: 'GRIDNODE_SLOTS',
+} as const
+
+export function isLayoutVariable(name: string): boolean {
+  return Object.values<string>(layoutVariables).includes(name)
+}
+
+/** Returns the cores and processes of one node. A process has one core, unless the script sets more. */
+export function nodeOf(options: JobOptions): {
+  readonly cores: number
+  readonly processes: number
+} {
+  const { runVariables = [], processesPerNode } = options
+  const stated = runVariables.find(({ name }) => name === layoutVariables.coresPerProcess)
+  const coresEach = Number(stated?.value) || 1
+  const cores = options.cores ?? (processesPerNode ?? 1) * coresEach
+  return { cores, processes: processesPerNode ?? Math.max(1, Math.floor(cores / coresEach)) }
+}
+
+/** Returns the variables from which srun and mpirun take the number of processes. */
+export function runVariablesOf(options: JobOptions, dialect: Dialect = 'slurm'): Variables {
+  const { runVariables = [], nodes = 1 } = options
+  if (!isPerNode(options)) return runVariables
+  const { cores, processes } = nodeOf(options)
+  const values =
+    dialect === 'slurm'
+      ? {
+          [layoutVariables.processes]: nodes * processes,
+          [layoutVariables.processesPerNode]: processes,
+          [layoutVariables.coresPerProcess]: Math.floor(cores / processes),
+        }
+      : { [layoutVariables.slots]: `${nodes}x${processes}` }
+  return [
+    ...runVariables.filter(({ name }) => !isLayoutVariable(name) && name !== 'SLURM_HET_SIZE'),
+    ...Object.entries(values).map(([name, value]) => ({ name, value: String(value) })),
+  ]
+}
