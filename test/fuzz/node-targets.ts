@@ -428,6 +428,7 @@ const texts: readonly Target[] = [
     cost: 1,
     seeds: () => [
       'end exited 0 123\n0m1.25s 0m0.03s\n1m1s 0m2.5s\ndone\n',
+      'end exited 0 1\n0m0s 0m0s\n0m1s 0m0s\npeak 4096 0\ncpu 2500000\ndone\n',
       'end lost -1 0\n\n\ndone\n',
     ],
     check(input) {
