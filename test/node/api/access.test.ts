@@ -161,7 +161,7 @@ sweoA -u-a -  GET /v1/view/jobs/:id/map
 -w-oA -u-a -  GET /v1/view/jobs/:id/log
 ----- -u-a -  POST /v1/view/draft
 sweoA -u-a -  POST /v1/view/tree
------ -u-a -  GET /v1/view/jobs/:id/again
+-w-oA -u-a -  GET /v1/view/jobs/:id/again
 ----- -u-a -  GET /v1/view/jobs/:id/inputs
 ----- -u-a -  POST /v1/view/jobs/:id/order
 ----- -u-a -  POST /v1/view/jobs/:id/peek

@@ -300,7 +300,7 @@ test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; 
       if (name === 'dropped') {
         await page.waitForSelector('.drop')
         await drop(page, study)
-        await page.waitForSelector('text=Which file do you want to run?')
+        await page.waitForSelector('text=The job starts in study/')
       }
       if (name === 'menu') await page.waitForSelector('button:text-is("Release")')
       if (name === 'offers') await page.getByLabel('Earliest start').fill(inThreeHours())

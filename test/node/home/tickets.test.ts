@@ -283,5 +283,5 @@ t('the console refuses to resubmit a job with remote data', async (ctx) => {
   const again = endpoints.find(({ path }) => path === '/v1/view/jobs/:id/again')!
   const caller = { via: 'browser', viewer: { user: 'ada', key: 'ada', isAdmin: true } }
   const reply = await again.handle({ tables } as never, { id: job }, caller as never)
-  assert.match(JSON.stringify(reply), /resubmit it with gridnode submit/)
+  assert.match(JSON.stringify(reply), /resubmit it with gridnode resubmit/)
 })
