@@ -6,8 +6,8 @@ import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
-import { cancelOwnJob, homeOf, requestValue } from '../jobs/job-home.ts'
-import { jobName } from '../jobs/job-name.ts'
+import { cancelOwnJob, requestValue } from '../jobs/job-home.ts'
+import { homeByUniqueName, resolveNames } from '../jobs/job-lookup.ts'
 import { paintState, tasksText } from '../jobs/job-text.ts'
 
 export const cancel: Command = {
@@ -15,7 +15,7 @@ export const cancel: Command = {
   about:
     'Cancels jobs. Pending tasks are not started, running tasks are terminated, and existing ' +
     'results are retained. Only the owner of a job or an operator can cancel it. Cancelling a ' +
-    'finished job has no effect.',
+    'finished job has no effect. JOB is an id, or a name that only one of your unfinished jobs has.',
   options: {
     ...filterOptions,
     children: {
@@ -36,8 +36,7 @@ const endedStates: readonly string[] = ['done', 'failed', 'cancelled', 'expired'
 
 async function runCancel(context: Context): Promise<number> {
   const { args, terminal, json, style } = context
-  const names = await selectJobs(context, args.words)
-  for (const jobArg of names) jobName(jobArg)
+  const names = await resolveNames(context, await selectJobs(context, args.words))
   if (names.length === 0) {
     return printResult(context, [], () => 'no matching unfinished jobs\n')
   }
@@ -81,7 +80,7 @@ async function runCancel(context: Context): Promise<number> {
 
 async function cancelOne(context: Context, jobArg: string): Promise<JobDetail> {
   const isOperator = context.args.flag('operator')
-  const home = await homeOf(context, jobArg, isOperator)
+  const home = await homeByUniqueName(context, jobArg, { isOperator })
   const { site, job } = home
   const { tasks } = home.name
   const children = context.args.flag('children') && { children: 1 }

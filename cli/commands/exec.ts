@@ -9,7 +9,8 @@ import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import type { Sink } from '../base/terminal.ts'
 import { freshNonce } from '../base/user-key.ts'
-import { homeOf, requestFromTask, type JobHome } from '../jobs/job-home.ts'
+import { requestFromTask, type JobHome } from '../jobs/job-home.ts'
+import { homeByUniqueName } from '../jobs/job-lookup.ts'
 import { selectTask } from '../jobs/select-task.ts'
 import { openSession, TooOld, type Session, type SessionStart } from '../jobs/session.ts'
 
@@ -62,7 +63,7 @@ async function runExec(context: Context): Promise<number> {
   if (command.length === 0) {
     throw usageFailure('expected a job and a command, such as 3f2a -- ps ax')
   }
-  const home = await homeOf(context, jobArg)
+  const home = await homeByUniqueName(context, jobArg)
   const number = selectTask(context, home)
   const forwardsInput = context.args.flag('input')
   return runSession(context, home, { task: number, command, terminal: 0, forwardsInput })
@@ -71,7 +72,7 @@ async function runExec(context: Context): Promise<number> {
 async function runShell(context: Context): Promise<number> {
   const { args, terminal } = context
   const [jobArg, ...more] = args.words
-  const home = await homeOf(context, jobArg)
+  const home = await homeByUniqueName(context, jobArg)
   const number = selectTask(context, home)
   const line = [...more, ...(args.rest ?? [])].join(' ')
   if (line !== '') {

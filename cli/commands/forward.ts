@@ -15,7 +15,8 @@ import {
   type CommandFailure,
 } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
-import { homeOf, type JobHome } from '../jobs/job-home.ts'
+import type { JobHome } from '../jobs/job-home.ts'
+import { homeByUniqueName } from '../jobs/job-lookup.ts'
 import { copyConnection } from '../jobs/port-connection.ts'
 import { runReverse } from '../jobs/reverse/reverse-forward.ts'
 import { selectTask } from '../jobs/select-task.ts'
@@ -106,7 +107,7 @@ async function runForward(context: Context): Promise<number> {
   if (timeoutSeconds === undefined) {
     throw usageFailure(`--timeout: expected a duration such as 30s, got '${args.value('timeout')}'`)
   }
-  const home = await homeOf(context, jobArg)
+  const home = await homeByUniqueName(context, jobArg)
   const task = selectTask(context, home)
   const ending = new AbortController()
   const { signal } = ending

@@ -2,16 +2,17 @@
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../protocol/api/route-request.ts'
+import { stateFilters } from '../../protocol/api/state-filter.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
+import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
-import { age, credits, itemTable, jsonText, printable } from '../base/output.ts'
+import { jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
-import { passes, stateOption } from '../jobs/job-filter.ts'
-import { paintState } from '../jobs/job-text.ts'
+import { passes, selectedJobs, stateOption, stateQuery } from '../jobs/job-filter.ts'
+import { detailsHint, listText } from '../jobs/list-text.ts'
 
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
@@ -27,7 +28,11 @@ export const status: Command = {
     user: { kind: 'value', short: 'u', value: 'NAME', help: 'only jobs of this user' },
     'all-users': { kind: 'flag', short: 'A', help: 'jobs of all users, with a USER column' },
     name: { kind: 'value', value: 'NAME', help: 'only jobs with this name; * and ? are wildcards' },
-    state: { kind: 'value', value: 'STATE', help: 'only jobs in this state: held, active, ...' },
+    state: {
+      kind: 'value',
+      value: 'STATE',
+      help: 'only jobs in this state: pending, running, ...',
+    },
     site: { kind: 'value', value: 'SITE', help: 'only jobs with tasks at this site' },
     queue: { kind: 'value', short: 'q', value: 'NAME', help: 'only jobs in this queue' },
     project: { kind: 'value', value: 'NAME', help: 'only jobs of this project' },
@@ -36,16 +41,22 @@ export const status: Command = {
   },
   examples: [
     ['gridnode status', 'list current and recent jobs'],
-    ['gridnode status 3f2a', 'show the tasks, contracts and cost of a job'],
+    ['gridnode status 3f2a', 'show the start, usage, cost and failures of a job'],
     ["gridnode status --json | jq -r '.[] | .job'", 'print the job ids for a script'],
   ],
   notes:
-    "The details of a pending job include its position in the home's queue and its priority " +
-    'points. A job may start before its turn in a slot that the jobs before it cannot use. ' +
-    'CPU time and memory usage are shown if the sites have measured them; short tasks may ' +
-    'finish before their memory is sampled. Failed tasks are grouped by the last line of their ' +
-    'standard error, and the end of that log is shown. At a shared site, the list contains only ' +
-    "your own jobs, and the scripts and logs of other users' jobs are private.",
+    `The states are ${stateFilters.join(', ')}. --state pending selects every job that has not ` +
+    'started. The details of such a job include its expected start, which assumes that the jobs ' +
+    'before it keep their order and run as long as their finished tasks, or else for their ' +
+    'walltime. Failed tasks are grouped by exit code and error message, ignoring numbers and ' +
+    'paths. At a shared site, the list contains only your own jobs, and the scripts and logs of ' +
+    "other users' jobs are private.",
+  advanced: {
+    notes:
+      '--state also accepts the states of the JSON output: waiting, auctioning and active. A job ' +
+      'is active from its first award to its end. A job may start before its turn in a slot that ' +
+      'the jobs before it cannot use. Short tasks may finish before their memory is sampled.',
+  },
   run: runStatus,
 }
 
@@ -81,13 +92,15 @@ async function runStatus(context: Context): Promise<number> {
     args.value('user') !== undefined ||
     args.value('home') !== undefined
   const state = chosen[0] ?? 'all'
-  const { state: is, ...facts } = filter
+  const { state: wanted, ...facts } = filter
+  // The list also shows a job as held if its tasks were placed first.
+  const byState = wanted === 'held' ? { shown: wanted } : stateQuery(wanted)
   const home = args.value('home')
   if (args.flag('all-users') && (home ?? args.value('user')) !== undefined) {
     throw usageFailure('--all-users cannot be combined with --user or --home')
   }
   const own = home === undefined ? await defaultUser(context) : undefined
-  const query = { state, is, ...facts, ...named, user: args.value('user') ?? own } as const
+  const query = { state, ...byState, ...facts, ...named, user: args.value('user') ?? own } as const
   const remoteLimit = isFiltered ? remoteJobsMax : Math.min(remoteJobsMax, limit)
   const remoteJobs =
     home === undefined
@@ -106,7 +119,7 @@ async function runStatus(context: Context): Promise<number> {
             (name === undefined || matchesNamePattern(name, job.name)),
         )
         .slice(0, limit)
-    : await context.client().call('GET /v1/jobs', { query: { ...query, limit } })
+    : await selectedJobs(context, { ...query, limit })
   const isTruncated = remoteJobs
     ? remoteJobs.length === remoteLimit
     : !json && listed.length === limit && (await hasOlder(context, { ...query, skip: limit }))
@@ -124,6 +137,7 @@ async function runStatus(context: Context): Promise<number> {
     await terminal.out.write(
       listText(context, jobs) +
         older +
+        detailsHint(context, jobs) +
         (await assignmentsText(context, jobs)) +
         (await allowanceWarnings(context, jobs)),
     )
@@ -158,7 +172,9 @@ async function assignmentsText(context: Context, jobs: readonly JobSummary[]): P
     assignedMachines(context.terminal, job).map((task) => {
       const note = `${printable(job.user)} has assigned you a machine`
       const command = context.suggest('shell', job.job, '--task', `${task}`)
-      return `${withTimeLeft(note, job.rental, context.terminal.nowEpochMs())}: ${command}\n`
+      const text = withTimeLeft(note, job.rental, context.terminal.nowEpochMs())
+      const fits = text.length + command.length + 2 <= context.terminal.out.columns()
+      return `${text}:${fits ? ' ' : '\n  '}${command}\n`
     }),
   )
   return lines.join('')
@@ -188,29 +204,10 @@ async function allowanceWarnings(
   const own = userName(terminal)
   const lines = jobs.flatMap(({ allowance, user }) =>
     allowance && user === own
-      ? [`nearly exhausted: ${printable(allowanceText(allowance, user))}\n`]
+      ? [`nearly exhausted: ${printable(allowanceText(allowance, user))}`]
       : [],
   )
-  return [...new Set(lines)].join('')
-}
-
-function listText(context: Context, jobs: readonly JobSummary[]): string {
-  const { style, terminal } = context
-  const now = terminal.nowEpochMs()
-  const hasUser = context.args.flag('all-users')
-  return itemTable(context, jobs, [
-    { title: 'JOB', cell: (job) => job.job },
-    hasUser && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
-    { title: 'NAME', shrinkTo: 8, cell: (job) => job.name },
-    { title: 'STATE', paint: (text) => paintState(text, style), cell: (job) => job.state },
-    { title: 'DONE', align: 'right', cell: ({ tasks }) => `${tasks.done}/${tasks.total}` },
-    { title: 'RUN', align: 'right', cell: ({ tasks }) => String(tasks.running) },
-    { title: 'COST', align: 'right', cell: (job) => credits(job.spent) },
-    {
-      title: 'TIME',
-      align: 'right',
-      cell: (job) => age(job.submittedEpochMs, job.endedEpochMs ?? now),
-    },
-    { title: 'SITES', shrinkTo: 6, cell: (job) => job.sites.join(',') },
-  ])
+  return [...new Set(lines)]
+    .map((line) => `${wrap(line, terminal.out.columns()).join('\n')}\n`)
+    .join('')
 }

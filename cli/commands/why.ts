@@ -1,11 +1,18 @@
 // `gridnode why`: shows the auctions of a job, with each site's bid or its reason for not bidding.
 
-import type { WhyResponse, WhyRow } from '../../protocol/api/jobs.ts'
+import {
+  totalClaimed,
+  type ContractRow,
+  type WhyResponse,
+  type WhyRow,
+} from '../../protocol/api/jobs.ts'
 import {
   noRoundYetText,
   revisionText,
   schedulingFacts,
 } from '../../protocol/api/scheduling-text.ts'
+import { startText } from '../../protocol/api/start-text.ts'
+import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
 import { formatDuration, plural } from '../../protocol/base/units.ts'
@@ -13,9 +20,9 @@ import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.t
 import { numberOption } from '../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
-import { age, clockText, credits, inLocalTime, printable, table } from '../base/output.ts'
+import { age, clockText, inLocalTime, itemTable, printable, table } from '../base/output.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
-import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
+import { adviceLines, paintState, returnedTasksText } from '../jobs/job-text.ts'
 import { withTimeLeft } from '../jobs/rental-text.ts'
 import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
 
@@ -23,8 +30,9 @@ export const why: Command = {
   usage: ['[options] JOB'],
   about:
     'Explains the placement of a job. For a pending job, it shows what the job waits for, its ' +
-    "position and its priority. For each auction, it shows the bids ranked by the job's " +
-    'policy, the awards, and the reason of each site that did not bid.',
+    'expected start, its position and its priority. For each auction, it shows the bids ranked ' +
+    "by the job's policy, the awards, and the reason of each site that did not bid. The job's " +
+    'contracts follow, with their charges.',
   options: {
     round: {
       kind: 'value',
@@ -51,7 +59,8 @@ async function runWhy(context: Context): Promise<number> {
   const [jobArg, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length}`)
   const chosen = numberOption(args, 'round', {})
-  const response = await (await homeByIdOrName(context, jobArg)).why()
+  const home = await homeByIdOrName(context, jobArg)
+  const response = await home.why()
   const rounds =
     chosen === undefined ? response.rounds : response.rounds.filter(({ round }) => round === chosen)
   if (chosen !== undefined && rounds.length === 0 && response.rounds.length > 0) {
@@ -62,7 +71,11 @@ async function runWhy(context: Context): Promise<number> {
     )
   }
   const shown = { ...response, rounds }
-  return printResult(context, shown, () => whyText(context, shown))
+  return printResult(
+    context,
+    shown,
+    () => whyText(context, shown) + contractsText(context, home.detail.contracts),
+  )
 }
 
 function whyText(context: Context, response: WhyResponse): string {
@@ -70,10 +83,12 @@ function whyText(context: Context, response: WhyResponse): string {
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
   const note = withTimeLeft(printable(inLocalTime(response.note, now)), response.rental, now)
+  const clock = (at: number): string => clockText(at, now)
+  const start = response.start ? [['start', startText(response.start, now, clock)]] : []
   const head = [
     ...wrap(`job ${response.job}: ${note}`, width),
     ...adviceLines(response.wait, width),
-    ...schedulingFacts(response.scheduling, (at) => clockText(at, now)).flatMap(([label, text]) =>
+    ...[...start, ...schedulingFacts(response.scheduling, clock)].flatMap(([label, text]) =>
       wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
     ),
   ]
@@ -97,6 +112,27 @@ function whyText(context: Context, response: WhyResponse): string {
     )
   }
   return parts.join('\n')
+}
+
+function contractsText(context: Context, contracts: readonly ContractRow[]): string {
+  const { style } = context
+  if (contracts.length === 0) return ''
+  const text = itemTable(context, contracts, [
+    { title: 'CONTRACT', cell: (row) => row.contract },
+    { title: 'SITE', shrinkTo: 8, cell: (row) => row.site },
+    {
+      title: 'STATE',
+      paint: (text) => paintState(text, style),
+      shrinkTo: 6,
+      cell: (row) => row.state,
+    },
+    { title: 'SLOTS', align: 'right', cell: (row) => String(row.slots) },
+    { title: 'TASKS', align: 'right', cell: (row) => String(row.tasks) },
+    { title: 'RESERVED', align: 'right', cell: (row) => roundedCredits(row.held) },
+    { title: 'CLAIMED', align: 'right', cell: (row) => roundedCredits(totalClaimed(row)) },
+    { title: 'PAID', align: 'right', cell: (row) => roundedCredits(row.accepted) },
+  ])
+  return `\n${style.bold('contracts')}, with amounts in cr\n${text}`
 }
 
 function rowsText(context: Context, rows: readonly WhyRow[]): string {
@@ -126,9 +162,9 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
         row.rank === undefined ? '' : String(row.rank),
         row.site,
         row.slots === undefined ? '' : String(row.slots),
-        row.taskPrice === undefined ? '' : credits(row.taskPrice),
+        row.taskPrice === undefined ? '' : amountText(row.taskPrice),
         ...(hasTransfer ? [toMoveText(row)] : []),
-        startText(row.startInSeconds),
+        delayText(row.startInSeconds),
         row.completionInSeconds === undefined ? '' : formatDuration(row.completionInSeconds),
         row.awardedTasks === undefined ? '' : String(row.awardedTasks),
       ]),
@@ -155,7 +191,7 @@ function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][n
   return listed(`${plural(sites, 'more site')}: ${reasons}`, context.terminal.out.columns())
 }
 
-function startText(seconds: number | undefined): string {
+function delayText(seconds: number | undefined): string {
   if (seconds === undefined) return ''
   return seconds <= 0 ? 'now' : formatDuration(seconds)
 }

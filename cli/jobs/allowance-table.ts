@@ -1,8 +1,9 @@
 // Formats a table of allowances with their limit, spending and remaining credits.
 
 import type { AllowanceRow } from '../../protocol/api/users.ts'
+import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import type { Context } from '../base/command.ts'
-import { credits, itemTable } from '../base/output.ts'
+import { itemTable } from '../base/output.ts'
 import { exhaustedText, lastDay } from './allowance-text.ts'
 
 export function allowanceTable(context: Context, allowances: readonly AllowanceRow[]): string {
@@ -10,13 +11,21 @@ export function allowanceTable(context: Context, allowances: readonly AllowanceR
   return itemTable(context, allowances, [
     { title: 'ALLOCATION', shrinkTo: 9, cell: (row) => row.project ?? 'personal' },
     { title: 'LIMIT', align: 'right', cell: limitText },
-    { title: isShared ? 'SPENT HERE' : 'SPENT', align: 'right', cell: (row) => credits(row.spent) },
-    { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },
-    isShared && { title: 'GRANTED', align: 'right', cell: (row) => credits(row.granted ?? '0') },
+    {
+      title: isShared ? 'SPENT HERE' : 'SPENT',
+      align: 'right',
+      cell: (row) => roundedCredits(row.spent),
+    },
+    { title: 'RESERVED', align: 'right', cell: (row) => roundedCredits(row.held) },
+    isShared && {
+      title: 'GRANTED',
+      align: 'right',
+      cell: (row) => roundedCredits(row.granted ?? '0'),
+    },
     {
       title: 'LEFT',
       align: 'right',
-      cell: ({ left }) => (left === undefined ? '-' : credits(left)),
+      cell: ({ left }) => (left === undefined ? '-' : roundedCredits(left)),
     },
     { title: 'UNTIL', cell: lastDay },
     {
@@ -28,5 +37,7 @@ export function allowanceTable(context: Context, allowances: readonly AllowanceR
 
 function limitText({ of, gets, period }: AllowanceRow): string {
   if (of !== undefined && gets === '0') return `on request from ${of}`
-  return of === undefined ? `${credits(gets)}/${period}` : `${credits(gets)} from ${of}`
+  return of === undefined
+    ? `${roundedCredits(gets)}/${period}`
+    : `${roundedCredits(gets)} from ${of}`
 }

@@ -1,7 +1,8 @@
 // Describes the remaining allowance of a user or a project.
 
 import type { AllowanceRow } from '../../protocol/api/users.ts'
-import { credits, day } from '../base/output.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
+import { day } from '../base/output.ts'
 
 /** The effect on jobs when an allowance is exhausted. */
 export const exhaustedText = {
@@ -16,25 +17,25 @@ export function lastDay({ untilEpochMs }: AllowanceRow): string {
 }
 
 /**
- * Formats a line such as `physics has 410.00 left until 2026-12-31`, plus the spending from 90% on.
+ * Formats a line such as `physics has 410.00 cr left until 2026-12-31`, plus spending from 90% on.
  */
 export function allowanceText(row: AllowanceRow, user: string): string {
   const { project, left, held, gets, beyond, of, nearlySpent: nearly } = row
   const spent = String(BigInt(row.spent) + BigInt(row.granted ?? 0))
   const more =
     nearly && left !== undefined
-      ? `: ${credits(nearly.spent)} of ${credits(nearly.gets)} spent`
+      ? `: ${amountText(nearly.spent)} of ${amountText(nearly.gets)} spent`
       : ''
   if (of !== undefined) {
     return (
-      `${project} has ${credits(left ?? '0')} left at this site and requests more from ` +
+      `${project} has ${amountText(left ?? '0')} left at this site and requests more from ` +
       `${of}${more}`
     )
   }
   const rest =
     left === undefined
-      ? `has spent ${credits(spent)} of ${credits(gets)}`
-      : `has ${credits(left)} left`
+      ? `has spent ${amountText(spent)} of ${amountText(gets)}`
+      : `has ${amountText(left)} left`
   const isSlow = beyond === 'slow' && BigInt(spent) + BigInt(held) >= BigInt(gets)
   const last = isSlow ? '; its jobs have the lowest priority' : ''
   return `${project ?? user} ${rest} until ${lastDay(row)}${more}${last}`

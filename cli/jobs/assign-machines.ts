@@ -10,7 +10,8 @@ import { printResult, sharedOptions, type Context } from '../base/command.ts'
 import { failure, hasCode, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
-import { homeOf, requestValue } from './job-home.ts'
+import { requestValue } from './job-home.ts'
+import { homeByUniqueName } from './job-lookup.ts'
 import { taskRanges } from './task-rows.ts'
 
 const allowedOptions = ['assign', 'shared-account', 'operator', ...Object.keys(sharedOptions)]
@@ -29,7 +30,7 @@ export async function runAssign(context: Context): Promise<number> {
     site,
     detail,
     name: { tasks },
-  } = await homeOf(context, args.words[0], isOperator)
+  } = await homeByUniqueName(context, args.words[0], { isOperator })
   const machines = taskRanges(tasks ?? detail.taskNumbers)
   if (users.length > rangesSize(machines)) {
     throw usageFailure(

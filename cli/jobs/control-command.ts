@@ -1,5 +1,5 @@
-// Shared implementation of the job control commands: selects jobs by id or filter, sends the signed
-// requests, and waits a limited time for the hosts to respond.
+// Shared implementation of the job control commands: selects jobs by id, name or filter, sends the
+// signed requests, and waits a limited time for the hosts to respond.
 
 import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
 import type { JobAction } from '../../protocol/rules/jobs/request.ts'
@@ -8,8 +8,9 @@ import { printResult, wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
-import { allJobs, stateOption, type Filter } from './job-filter.ts'
-import { homeOf, requestValue, type JobHome, type RequestParams } from './job-home.ts'
+import { selectedJobs, stateOption, stateQuery, type Filter } from './job-filter.ts'
+import { requestValue, type JobHome, type RequestParams } from './job-home.ts'
+import { homeByUniqueName, resolveNames } from './job-lookup.ts'
 
 export const filterOptions: OptionTable = {
   name: { kind: 'value', value: 'NAME', help: 'select unfinished jobs with this name' },
@@ -17,7 +18,7 @@ export const filterOptions: OptionTable = {
   state: {
     kind: 'value',
     value: 'STATE',
-    help: 'select jobs in this state: waiting, held, active, ...',
+    help: 'select jobs in this state: pending, running, held, ...',
   },
   site: { kind: 'value', value: 'SITE', help: 'select unfinished jobs with tasks at this site' },
   queue: { kind: 'value', short: 'q', value: 'NAME', help: 'select unfinished jobs in this queue' },
@@ -55,8 +56,15 @@ export async function selectJobs(context: Context, jobArgs: readonly string[]): 
   if (jobArgs.length > 0) return [...jobArgs]
   if (!isFiltered) throw usageFailure("expected a job id; run 'gridnode status' to list jobs")
   const user = filter.user ?? userName(context.terminal)
-  const { name, state: is, site, queue } = filter
-  const jobs = await allJobs(context, { state: 'open', user, name, is, site, queue })
+  const { name, state, site, queue } = filter
+  const jobs = await selectedJobs(context, {
+    state: 'open',
+    user,
+    name,
+    ...stateQuery(state),
+    site,
+    queue,
+  })
   return jobs.map(({ job }) => job)
 }
 
@@ -95,7 +103,7 @@ export async function sendControl(
   const untilMs = terminal.nowEpochMs() + seconds * 1_000
   const results: ControlResult[] = []
   let firstRefusal: CommandFailure | undefined
-  for (const word of selected) {
+  for (const word of await resolveNames(context, selected, targetOf(verb))) {
     try {
       results.push(await requestOne(context, { verb, word, params, untilMs, prepare }))
       if (!json) await terminal.out.write(resultText(context, results.at(-1)!))
@@ -113,6 +121,10 @@ export async function sendControl(
   return firstRefusal || isRefused ? exitCodes.failed : exitCodes.done
 }
 
+function targetOf(verb: JobAction): { readonly state: 'open' | 'ended' } {
+  return { state: verb === 'purge' ? 'ended' : 'open' }
+}
+
 interface ControlRequest {
   readonly verb: JobAction
   readonly word: string
@@ -127,7 +139,7 @@ async function requestOne(
   { verb, word, params, untilMs, prepare }: ControlRequest,
 ): Promise<ControlResult> {
   const isOperator = context.args.flag('operator')
-  const home = await homeOf(context, word, isOperator)
+  const home = await homeByUniqueName(context, word, { ...targetOf(verb), isOperator })
   if (!isOperator) await prepare?.(home)
   const nonce = freshNonce()
   const { tasks } = home.name

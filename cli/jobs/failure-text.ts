@@ -1,56 +1,106 @@
-// Formats the failed tasks of a job: one paragraph per cause, with the end of the log.
+// Formats the failed tasks of a job: one row per cause, or the end of the log if there is only one
+// cause, followed by the commands that show a log and rerun the tasks.
 
 import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
+import { shortRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { cut, printable } from '../base/output.ts'
+import { printable, table } from '../base/output.ts'
 
 const groupsShown = 10
+const rangesWidth = 18
 
 /** Returns text that ends in a newline, or '' if no task has failed. */
 export function failuresText(context: Context, detail: JobDetail, columns: number): string {
-  const failed = detail.taskRows
-    .filter(({ state }) => state === 'failed')
-    .toSorted((a, b) => a.task - b.task)
   // A home that runs an older version does not send groups.
-  const groups = (
+  const groups =
     detail.failures ??
-    failed.map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first }))
-  ).slice(0, groupsShown)
+    detail.taskRows
+      .filter(({ state }) => state === 'failed')
+      .toSorted((a, b) => a.task - b.task)
+      .slice(0, groupsShown)
+      .map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first }))
   if (groups.length === 0) return ''
-  const width = Math.min(columns, 100) - 4
-  const lines = groups.flatMap((group) => groupLines(group, width))
-  const more = detail.tasks.failed - groups.reduce((sum, { count }) => sum + count, 0)
-  if (more > 0) lines.push(`and ${more} more`)
-  const which = detail.tasks.total > 1 ? ['--task', String(groups[0]!.first.task)] : []
-  const stream = groups[0]!.tail?.stream ?? 'stderr'
-  // A task whose inputs could not be fetched has no log.
-  if (groups[0]!.first.reason !== 'source_failed') {
-    lines.push(`full log: ${context.suggest('logs', detail.job, ...which, '--stream', stream)}`)
+  const width = Math.min(columns, 100) - 2
+  const { job, tasks, failuresOther: other, failuresUnread: unread } = detail
+  const lines =
+    groups.length === 1
+      ? groupLines(groups[0]!, width - 2)
+      : tableLines(context, groups, other, width)
+  const counted = [...groups, other, unread].reduce((sum, one) => sum + (one?.count ?? 0), 0)
+  if (tasks.failed > counted) lines.push(`and ${tasks.failed - counted} more`)
+  if (unread) {
+    lines.push(`not examined: ${plural(unread.count, 'more failed task')}, whose causes may differ`)
+    lines.push(`continue: ${context.suggest('status', `'${job}[${unread.next}]'`)}`)
   }
-  return lines.map((line) => `  ${line}\n`).join('')
+  // A task whose inputs could not be fetched has no log.
+  const logged = groups.find(({ first }) => first.reason !== 'source_failed')
+  if (logged && !detail.isSummary && !detail.isPurged) {
+    const which = tasks.total > 1 ? ['--task', String(logged.first.task)] : []
+    const stream = logged.tail?.stream ?? 'stderr'
+    lines.push(`full log: ${context.suggest('logs', job, ...which, '--stream', stream)}`)
+  }
+  if (!detail.isOthers && !detail.rental) {
+    const what = tasks.total > 1 ? ` ${plural(tasks.failed, 'failed task')}` : ''
+    lines.push(`rerun${what}: ${context.suggest('resubmit', job)}`)
+  }
+  return lines.map((line) => (line === '' ? '\n' : `  ${line}\n`)).join('')
 }
 
-function groupLines({ tasks, count, first, tail }: FailureGroup, width: number): string[] {
+function tableLines(
+  { style }: Context,
+  groups: readonly FailureGroup[],
+  other: JobDetail['failuresOther'],
+  width: number,
+): string[] {
+  const cells = (count: number, tasks: string, [first = '', ...more]: readonly string[]) => [
+    [String(count), shortRanges(tasks, rangesWidth), first],
+    ...more.map((text) => ['', '', text]),
+  ]
+  const rows = groups.flatMap((group) =>
+    cells(group.count, group.tasks, [failureText(group.first), ...remarksOn(group)]),
+  )
+  if (other) rows.push(...cells(other.count, other.tasks, [plural(other.causes, 'other cause')]))
+  const columns = [
+    { title: 'FAILED', align: 'right' },
+    { title: 'TASKS' },
+    { title: 'CAUSE AND EXAMPLE' },
+  ] as const
+  return table(columns, rows, { width, style }).split('\n')
+}
+
+function groupLines(group: FailureGroup, width: number): string[] {
+  const { tasks, count, first, tail } = group
   const subject =
     count === 1
       ? `task ${first.task} failed at ${first.site}`
-      : `${plural(count, 'task')} (${cut(tasks, 40)}) failed`
-  const cause = causeText(first)
-  const advice = adviceFor(first)
+      : `${plural(count, 'task')} (${shortRanges(tasks, 40)}) failed`
+  const isQuoted = !tail || tail.lines.some((line) => line.includes(first.message ?? ''))
+  const cause = isQuoted ? causeText(first) : failureText(first)
   const [head = '', ...rest] = wrap(
     printable(cause === '' ? subject : `${subject}, ${cause}`),
     width,
   )
-  const of = count === 1 ? '' : ` of task ${first.task}`
+  const quoted = (tail?.lines ?? [])
+    .map(printable)
+    .flatMap((line) => (line.length > width - 2 ? wrap(line, width - 2) : line))
   const more = [
     ...rest,
-    ...(tail ? [`end of ${tail.stream}${of}:`, ...tail.lines.map((line) => `| ${line}`)] : []),
-    ...(advice === undefined ? [] : wrap(`hint: ${advice}`, width)),
+    ...(tail ? [`end of ${tail.stream}${count === 1 ? '' : ` of task ${first.task}`}:`] : []),
+    ...quoted.map((line) => `| ${line}`),
+    ...remarksOn(group).flatMap((text) => wrap(text, width)),
   ]
   return [head, ...more.map((line) => `  ${printable(line)}`)]
+}
+
+function remarksOn({ first, isLogMissing }: FailureGroup): string[] {
+  const advice = adviceFor(first)
+  return [
+    ...(isLogMissing ? ['the log is unavailable'] : []),
+    ...(advice ? [`hint: ${advice}`] : []),
+  ]
 }
 
 function adviceFor(row: TaskRow): string | undefined {
@@ -58,6 +108,10 @@ function adviceFor(row: TaskRow): string | undefined {
   if (reason === 'walltime') return 'request more time with --walltime'
   if (reason === 'memory') return 'request more memory with --memory'
   return reason === 'exit_code' ? exitCodeAdvice(row.exitCode) : undefined
+}
+
+function failureText(row: TaskRow): string {
+  return row.message === undefined ? causeText(row) : `${causeText(row)}: ${row.message}`
 }
 
 function causeText(row: TaskRow): string {

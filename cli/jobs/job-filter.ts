@@ -1,7 +1,9 @@
 // Filters jobs by name, user, state, site, queue or project.
 
-import type { JobStateName, JobSummary } from '../../protocol/api/jobs.ts'
+import { jobStates } from '../../protocol/api/job-states.ts'
+import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../protocol/api/route-request.ts'
+import { parseStateFilter, stateFilters, stateFiltersOf } from '../../protocol/api/state-filter.ts'
 import { matchesNamePattern, matchesSitePattern } from '../../protocol/base/name-pattern.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'
@@ -17,29 +19,40 @@ export interface Filter {
   readonly project?: string | undefined
 }
 
-const states: Readonly<Record<JobStateName, true>> = {
-  waiting: true,
-  held: true,
-  auctioning: true,
-  active: true,
-  done: true,
-  failed: true,
-  cancelled: true,
-  expired: true,
-}
-
 /** Returns the value of --state. Throws a usage failure if it is not a job state. */
 export function stateOption(args: Arguments): string | undefined {
-  const state = args.value('state')
-  if (state === undefined || Object.hasOwn(states, state)) return state
-  throw usageFailure(`--state: expected one of ${Object.keys(states).join(', ')}, got '${state}'`)
+  const text = args.value('state')
+  if (text === undefined) return undefined
+  const state = parseStateFilter(text)
+  if (state !== undefined) return state
+  throw usageFailure(`--state: expected one of ${stateFilters.join(', ')}, got '${text}'`)
+}
+
+/** Returns the query for a value of --state. A state of the API keeps its meaning. */
+export function stateQuery(state: string | undefined): QueryOf<'GET /v1/jobs'> {
+  return jobStates.some((one) => one === state) ? { is: state } : { shown: state }
+}
+
+/** Runs a query. For a daemon that does not know `shown`, it filters the unfinished jobs here. */
+export function selectedJobs(
+  context: Context,
+  query: QueryOf<'GET /v1/jobs'>,
+): Promise<readonly JobSummary[]> {
+  const { shown, limit, ...rest } = query
+  const response =
+    limit === undefined ? allJobs(context, query) : context.client().call('GET /v1/jobs', { query })
+  if (shown === undefined) return response
+  return orWithEarlierVersion(response, async () => {
+    const open = rest.state === 'ended' ? [] : await allJobs(context, { ...rest, state: 'open' })
+    return open.filter((job) => passes(job, { state: shown })).slice(0, limit)
+  })
 }
 
 /** Applies the filter on the client, because a remote site returns all of the user's jobs. */
 export function passes(job: JobSummary, { name, state, site, queue, project }: Filter): boolean {
   return (
     (name === undefined || job.name === name) &&
-    (state === undefined || job.state === state) &&
+    (state === undefined || stateFiltersOf(job).includes(state)) &&
     (site === undefined || job.sites.some((one) => matchesSitePattern(site, one))) &&
     (queue === undefined || matchesNamePattern(queue, job.queue ?? '')) &&
     (project === undefined ||

@@ -1,10 +1,12 @@
 // Formats the job descriptions that several commands share.
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../protocol/api/jobs.ts'
+import { stateText } from '../../protocol/api/shown-state.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { age, credits, inLocalTime, printable, type Style } from '../base/output.ts'
+import { age, inLocalTime, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
 
 /**
@@ -14,7 +16,7 @@ export function tasksText(tasks: TaskCounts): string {
   const parts = [`${tasks.done} of ${plural(tasks.total, 'task')} done`]
   const others = ['failed', 'cancelled', 'returning', 'running', 'queued', 'waiting'] as const
   for (const state of others) {
-    if (tasks[state] > 0) parts.push(`${tasks[state]} ${state}`)
+    if (tasks[state] > 0) parts.push(`${tasks[state]} ${stateText(state)}`)
   }
   return parts.join(', ')
 }
@@ -29,8 +31,10 @@ export function paintState(state: string, style: Style): string {
     case 'down':
       return style.red(state)
     case 'cancelled':
+    case 'cannot run':
+    case 'held':
+    case 'suspended':
       return style.yellow(state)
-    case 'active':
     case 'running':
     case 'returning':
       return style.cyan(state)
@@ -43,7 +47,7 @@ export function endedText(summary: JobSummary, style: Style): string {
   const sites = summary.sites.length === 0 ? '' : ` at ${summary.sites.join(', ')}`
   return (
     `job ${summary.job} ${paintState(summary.state, style)}: ${tasksText(summary.tasks)}` +
-    `${sites}, ${credits(summary.spent)} cr`
+    `${sites}, ${amountText(summary.spent)}`
   )
 }
 

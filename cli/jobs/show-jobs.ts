@@ -3,13 +3,15 @@
 import {
   taskRowsMax,
   type AskedRow,
-  type ContractRow,
   type JobDetail,
   type TaskRow,
   type UsedRow,
 } from '../../protocol/api/jobs.ts'
 import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
-import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
+import { shownState, stateText } from '../../protocol/api/shown-state.ts'
+import { startText } from '../../protocol/api/start-text.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
+import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
 import { inputFacts } from '../../protocol/rules/jobs/data/input-text.ts'
@@ -17,17 +19,9 @@ import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
 import { preemptionText } from '../../protocol/rules/jobs/preemption-text.ts'
+import { signalOf } from '../../protocol/rules/jobs/task-reason.ts'
 import { printResult, wrap, type Context } from '../base/command.ts'
-import {
-  age,
-  clockText,
-  credits,
-  cut,
-  inLocalTime,
-  instant,
-  itemTable,
-  printable,
-} from '../base/output.ts'
+import { age, clockText, inLocalTime, instant, itemTable, printable } from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
@@ -35,8 +29,11 @@ import { homeByIdOrName } from './job-lookup.ts'
 import { adviceLines, paintState, returnedTasksText, tasksText } from './job-text.ts'
 import { withTimeLeft } from './rental-text.ts'
 import { silenceTexts } from './silence-text.ts'
-import { taskRowsOf } from './task-rows.ts'
+import { taskRanges, taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
+
+/** Maximum length of the task table, unless the user has selected tasks. */
+const linesMax = 20
 
 export async function showJobs(context: Context): Promise<number> {
   const { args } = context
@@ -47,17 +44,18 @@ export async function showJobs(context: Context): Promise<number> {
     details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
   }
   return printResult(context, details.length === 1 ? details[0] : details, () =>
-    details.map((detail) => detailText(context, detail)).join('\n'),
+    details
+      .map((detail, at) => detailText(context, detail, args.words[at]!.includes('[')))
+      .join('\n'),
   )
 }
 
 /** Returns the job with the rows and failures of the given tasks only. */
 async function ofTasks(home: JobHome, tasks: string): Promise<JobDetail> {
-  const { failures: _, ...detail } = home.detail
+  const { failures: _, failuresOther: _other, failuresUnread: _unread, ...detail } = home.detail
   const taskRows = await taskRowsOf(home, home.detail, tasks)
-  const failed = taskRows.filter(({ state }) => state === 'failed').slice(0, taskRowsMax)
-  const { failures } = failed.length === 0 ? {} : await home.status(tasksRanges(failed))
-  return { ...detail, taskRows, ...(failures && { failures }) }
+  if (!taskRows.some(({ state }) => state === 'failed')) return { ...detail, taskRows }
+  return { ...detail, ...(await home.status(tasks)), script: detail.script, taskRows }
 }
 
 function tasksRanges(rows: readonly TaskRow[]): string {
@@ -82,15 +80,17 @@ function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, n
   ]
 }
 
-function detailText(context: Context, detail: JobDetail): string {
+function detailText(context: Context, detail: JobDetail, isSelection: boolean): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const width = Math.min(terminal.out.columns(), 100)
-  const lines = [
-    `job ${style.bold(detail.job)} ${printable(detail.name)}, user ${printable(detail.user)}: ` +
-      paintState(detail.state, style),
-  ]
-  if (!isCountsNote(detail)) {
+  const title = printable(`${detail.name}, user ${detail.user}:`)
+  const state = shownState(detail)
+  const lines = wrap(`job ${detail.job} ${title}`, width - state.length - 1)
+  lines[0] = lines[0]!.replace(detail.job, style.bold(detail.job))
+  lines.push(`${lines.pop()} ${paintState(state, style)}`)
+  // The note of a failed array names only the first of its causes.
+  if (!isCountsNote(detail) && !(state === 'failed' && (detail.failures?.length ?? 0) > 1)) {
     const rental = detail.endedEpochMs === undefined ? detail.rental : undefined
     const note = withTimeLeft(printable(inLocalTime(detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
@@ -98,10 +98,19 @@ function detailText(context: Context, detail: JobDetail): string {
   lines.push(...adviceLines(detail.wait, width))
   const fact = (name: string, text: string): void => {
     const [first = '', ...more] = wrap(printable(text), width - 13)
-    lines.push(`  ${style.dim(name.padEnd(9))}  ${first}`)
+    lines.push(`  ${style.dim(name.padEnd(10))} ${first}`)
     lines.push(...more.map((line) => `${' '.repeat(13)}${line}`))
   }
+  if (detail.start)
+    fact(
+      'start',
+      startText(detail.start, now, (at) => clockText(at, now)),
+    )
+  if (state === 'held' && !detail.isOthers)
+    fact('start', `after '${context.suggest('release', detail.job)}'`)
   fact('tasks', tasksText(detail.tasks))
+  if (detail.tasks.total > linesMax && detail.sites.length > 0)
+    fact('hosts', detail.sites.join(', '))
   if (detail.rental?.assignments) {
     fact(
       'assigned',
@@ -135,16 +144,16 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.children) {
     const { jobs, unfinished, spent, budget } = detail.children
     const counts = `${plural(jobs, 'job')} submitted, ${unfinished} unfinished`
-    fact('children', `${counts}; ${credits(spent)} cr spent, budget ${credits(budget)} cr`)
+    fact('children', `${counts}; ${amountText(spent)} spent, budget ${amountText(budget)}`)
   }
   if (detail.atMost) fact('max price', ceilingsText(detail.atMost))
-  if (detail.refunded !== undefined) fact('refund', `${credits(detail.refunded)} cr`)
+  if (detail.refunded !== undefined) fact('refund', `${amountText(detail.refunded)}`)
   fact(
     'cost',
-    `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr reserved, budget ` +
-      `${credits(detail.budget)} cr; ${detail.policy}`,
+    `${amountText(detail.spent)} spent, ${amountText(detail.held)} reserved, budget ` +
+      `${amountText(detail.budget)}; ${detail.policy}`,
   )
-  if (detail.allowance) fact('allowance', allowanceText(detail.allowance, detail.user))
+  if (detail.allowance) fact('allocation', allowanceText(detail.allowance, detail.user))
   if (detail.used !== undefined) fact('used', usedText(detail.used, detail.cores))
   if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
   if (detail.queue !== undefined) fact('queue', detail.queue)
@@ -162,8 +171,7 @@ function detailText(context: Context, detail: JobDetail): string {
   let text = `${lines.join('\n')}\n${returnedTasksText(context, detail.givenBack)}`
   text += unreturnedText(context, detail)
   if (detail.asked !== undefined) text += `\n${requestsText(context, detail.asked)}`
-  if (detail.contracts.length > 0) text += `\n${contractsText(context, detail.contracts)}`
-  if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail)}`
+  if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail, isSelection)}`
   const failures = failuresText(context, detail, width)
   return failures === '' ? text : `${text}\n${failures}`
 }
@@ -203,25 +211,6 @@ function requestsText(context: Context, requests: readonly AskedRow[]): string {
   return `${lines.join('\n')}\n`
 }
 
-function contractsText(context: Context, contracts: readonly ContractRow[]): string {
-  const { style } = context
-  return itemTable(context, contracts, [
-    { title: 'CONTRACT', cell: (row) => row.contract },
-    { title: 'SITE', shrinkTo: 8, cell: (row) => row.site },
-    {
-      title: 'STATE',
-      paint: (text) => paintState(text, style),
-      shrinkTo: 6,
-      cell: (row) => row.state,
-    },
-    { title: 'SLOTS', align: 'right', cell: (row) => String(row.slots) },
-    { title: 'TASKS', align: 'right', cell: (row) => String(row.tasks) },
-    { title: 'RESERVED', align: 'right', cell: (row) => credits(row.held) },
-    { title: 'CLAIMED', align: 'right', cell: (row) => credits(row.claimed) },
-    { title: 'PAID', align: 'right', cell: (row) => credits(row.accepted) },
-  ])
-}
-
 interface TaskGroup {
   readonly tasks: TaskRow[]
   readonly row: TaskRow
@@ -229,9 +218,8 @@ interface TaskGroup {
 }
 
 /** Groups tasks with the same outcome and run time on one line. */
-function taskRowsText(context: Context, detail: JobDetail): string {
-  const { style, terminal } = context
-  const now = terminal.nowEpochMs()
+function taskRowsText(context: Context, detail: JobDetail, isSelection: boolean): string {
+  const now = context.terminal.nowEpochMs()
   const groups = new Map<string, TaskGroup>()
   for (const row of detail.taskRows.toSorted((a, b) => a.task - b.task)) {
     const ran =
@@ -241,22 +229,40 @@ function taskRowsText(context: Context, detail: JobDetail): string {
     if (group) group.tasks.push(row)
     else groups.set(key, { tasks: [row], row, ran })
   }
-  const rows = [...groups.values()]
+  const all = [...groups.values()]
+  const isComplete = isSelection || (all.length <= linesMax && detail.taskRows.length < taskRowsMax)
+  if (isComplete) return taskTable(context, all)
+  // The counts and the causes of failures summarize the finished tasks of a large array.
+  const active = all.filter(({ row }) => !['done', 'failed', 'cancelled'].includes(row.state))
+  const some = formatRanges(takeRanges(taskRanges(detail.taskNumbers), 5).taken)
+  const command = context.suggest('status', `'${detail.job}[${some}]'`)
+  const shown = active.length > 0 ? taskTable(context, active.slice(0, linesMax)) : ''
+  return `${shown}  list ${shown ? 'other ' : ''}tasks: ${command}\n`
+}
+
+function taskTable(context: Context, rows: readonly TaskGroup[]): string {
+  const { style, terminal } = context
+  const now = terminal.nowEpochMs()
   return itemTable(context, rows, [
-    { title: 'TASKS', cell: ({ tasks }) => cut(tasksRanges(tasks), 24) },
-    { title: 'STATE', paint: (text) => paintState(text, style), cell: ({ row }) => row.state },
-    { title: 'SITE', shrinkTo: 8, cell: ({ row }) => row.site },
+    { title: 'TASKS', cell: ({ tasks }) => shortRanges(tasksRanges(tasks), 18) },
+    {
+      title: 'STATE',
+      paint: (text) => paintState(text, style),
+      cell: ({ row }) => stateText(row.state),
+    },
+    { title: 'SITE', shrinkTo: 16, cell: ({ row }) => row.site },
     {
       title: 'EXIT',
       align: 'right',
       cell: ({ row }) => (row.exitCode === undefined ? '' : String(row.exitCode)),
     },
     { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
-    { title: 'DETAIL', shrinkTo: 10, cell: ({ row }) => inLocalTime(detailOf(row), now) },
+    { title: 'DETAIL', cell: ({ row }) => inLocalTime(detailOf(row), now) },
   ])
 }
 
-function detailOf({ detail, preempted, recalled }: TaskRow): string {
-  const text = detail ?? (preempted && preemptionText(preempted))
+function detailOf({ detail, message, reason, exitCode, preempted, recalled }: TaskRow): string {
+  const signal = reason === 'exit_code' ? signalOf(exitCode) : undefined
+  const text = signal ?? message ?? detail ?? (preempted && preemptionText(preempted))
   return [text, recalled && recallText(recalled)].filter(Boolean).join('; ')
 }

@@ -4,7 +4,13 @@
 // milliseconds, and sizes are bytes. Every non-2xx response carries an `ApiError`.
 
 import type { FailoverStatus } from './health.ts'
-import type { givenBackRow, scheduling, whyResponse, whyRow } from './schemas/auctions.ts'
+import type {
+  givenBackRow,
+  scheduling,
+  startEstimate,
+  whyResponse,
+  whyRow,
+} from './schemas/auctions.ts'
 import type {
   jobDetail,
   jobEvent,
@@ -86,11 +92,17 @@ export type LogTail = NonNullable<FailureGroup['tail']>
 export type GivenBackRow = Described<typeof givenBackRow>
 export type AskedRow = NonNullable<JobDetail['asked']>[number]
 export type Scheduling = Described<typeof scheduling>
+export type StartEstimate = Described<typeof startEstimate>
 export type WhyRow = Described<typeof whyRow>
 export type WhyResponse = Described<typeof whyResponse>
 export type JobEvent = Described<typeof jobEvent>
 export type ResultFile = Described<typeof resultFile>
 export type OfferRow = Described<typeof offerRow>
+
+/** `claimed` covers only the unsettled tranches of a contract, and `accepted` the settled ones. */
+export function totalClaimed({ claimed, accepted }: ContractRow): string {
+  return String(BigInt(claimed) + BigInt(accepted))
+}
 
 export interface PeerTransfer {
   /** `striped` uses parallel connections; `single` is one stream, as with older versions. */

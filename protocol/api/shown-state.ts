@@ -37,12 +37,14 @@ export function shownState(
   const { state, tasks, wait, rental, taskRows = [] } = job
   if (state === 'active') {
     if (tasks.running > 0) {
+      // An older daemon sends only the rows.
       const suspended = taskRows.filter((row) => row.state === 'suspended')
-      return suspended.length === tasks.running ? 'suspended' : 'running'
+      return (job.tasksSuspended ?? suspended.length) === tasks.running ? 'suspended' : 'running'
     }
     if (tasks.returning > 0) return 'returning'
-    if (tasks.queued > 0) return rental?.confirmed && !rental.failure ? 'booked' : 'queued'
-    if (tasks.waiting === 0) return 'running'
+    if (tasks.queued > (job.tasksHeld ?? 0))
+      return rental?.confirmed && !rental.failure ? 'booked' : 'queued'
+    if (tasks.waiting === 0) return job.tasksHeld ? 'held' : 'running'
     if (wait?.reason === 'held') return 'held'
   } else if (state !== 'waiting' && state !== 'auctioning') return state
   if (wait?.obstacle) return 'cannot run'
@@ -52,8 +54,10 @@ export function shownState(
 /** Returns '' if the state needs no explanation. The text is untrusted, and its times are in UTC. */
 export function shownReason(job: JobSummary): string {
   const { state, wait, isOthers, rental, tasks } = job
-  if (state === 'held' && wait?.reason === 'held' && !isOthers) return 'release it to continue'
-  if (shownState(job) === 'suspended' && !isOthers) return 'resume it to continue'
+  const shown = shownState(job)
+  if (shown === 'held' && (wait?.reason ?? 'held') === 'held' && !isOthers)
+    return 'release it to continue'
+  if (shown === 'suspended' && !isOthers) return 'resume it to continue'
   // The note of another user's job is only a reason code.
   if (isOthers && wait?.obstacle) return 'no known site can run it'
   if (isOthers && wait?.reason === 'too_dear') return 'the bids exceed its price limit'

@@ -28,6 +28,12 @@ export function formatRanges(ranges: Ranges): string {
   return ranges.map(([a, b]) => (a === b ? String(a) : `${a}-${b}`)).join(',')
 }
 
+/** Shortens formatted ranges for display, without cutting a number: `1-3,7,…`. */
+export function shortRanges(text: string, lengthMax: number): string {
+  const end = Math.max(text.lastIndexOf(',', lengthMax - 2), text.indexOf(','))
+  return text.length <= lengthMax || end < 0 ? text : `${text.slice(0, end)},…`
+}
+
 export function rangesSize(ranges: Ranges): number {
   return ranges.reduce((sum, [a, b]) => sum + b - a + 1, 0)
 }

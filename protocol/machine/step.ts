@@ -85,7 +85,7 @@ import type { Effect } from './model/effects.ts'
 import type { Event } from './model/events.ts'
 import { decodeMessage, type Message } from './model/messages.ts'
 import type { CoreTables, Self } from './model/tables.ts'
-import { change, count, isUp, type Turn } from './model/turn.ts'
+import { beginTurn, change, count, isUp, type Turn } from './model/turn.ts'
 import { onAdminAction } from './operator/admin-log.ts'
 import { onOperatorRequest } from './operator/operator.ts'
 import { refresh } from './refresh.ts'
@@ -106,19 +106,7 @@ export interface Stepped {
  */
 export function step(self: Self, tables: Tables, ...events: readonly [Event, ...Event[]]): Stepped {
   const view = draft<CoreTables>(tables)
-  const turn: Turn = {
-    self,
-    view,
-    now: events.at(-1)!.at,
-    effects: [],
-    trailing: [],
-    toDeliver: new Set(),
-    toReport: new Set(),
-    toAck: new Set(),
-    toPlace: new Set(),
-    accused: new Set(),
-    cosigned: new Set(),
-  }
+  const turn = beginTurn(self, view, events.at(-1)!.at)
   const before = issuedToAll(self, view)
   for (const event of events) route(turn, event)
   dropBidsToAccused(turn)

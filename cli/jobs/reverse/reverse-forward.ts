@@ -15,7 +15,7 @@ import type { Context } from '../../base/command.ts'
 import { exitCodes, failure, hasCode, messageOf, usageFailure } from '../../base/failure.ts'
 import { jsonText, printable } from '../../base/output.ts'
 import { freshNonce, userName } from '../../base/user-key.ts'
-import { homeOf } from '../job-home.ts'
+import { homeByUniqueName } from '../job-lookup.ts'
 import { assignedMachines } from '../select-task.ts'
 import { ignoreTemporary, openWhenRunning } from '../task-port.ts'
 import { noListenerText, serveReverse, type ReversePorts } from './reverse-session.ts'
@@ -113,7 +113,7 @@ async function selectTasks(
     const find = tasksByName(context, name, note)
     return { find, selection: { name }, title: `your jobs named ${name}` }
   }
-  const home = await homeOf(context, args.words[0])
+  const home = await homeByUniqueName(context, args.words[0])
   const assigned = formatRanges(rangesOf(assignedMachines(context.terminal, home.detail)))
   // A session would be refused only once the task runs and the user's server listens.
   if (home.detail.isOthers && home.detail.user !== userName(context.terminal) && assigned === '') {

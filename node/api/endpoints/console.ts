@@ -1,6 +1,6 @@
 // Local API endpoints for the web console.
 
-import { jobStates } from '../../../protocol/api/job-states.ts'
+import { parseStateFilter, stateFilters } from '../../../protocol/api/state-filter.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -59,8 +59,10 @@ const anyOf = optional(
   `as comma-separated values of at most ${filterBytesMax} bytes`,
   atMost(filterBytesMax),
 )
-const anyState = optional(`as one or more of ${jobStates.join(', ')}, comma-separated`, (states) =>
-  states.split(',').every((one) => jobStates.some((state) => state === one)) ? states : undefined,
+const anyState = optional(
+  `as one or more of ${stateFilters.join(', ')}, comma-separated`,
+  (states) =>
+    states.split(',').every((one) => parseStateFilter(one) === one) ? states : undefined,
 )
 
 /** Job filters. A field name selects matching jobs; with a leading `-` it excludes them. */

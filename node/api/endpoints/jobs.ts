@@ -7,6 +7,7 @@ import {
 } from '../../../protocol/api/chunk-bundle.ts'
 import { jobStates, taskStates } from '../../../protocol/api/job-states.ts'
 import type { JobEvent, TasksPage } from '../../../protocol/api/jobs.ts'
+import { stateFilters } from '../../../protocol/api/state-filter.ts'
 import { seal } from '../../../protocol/base/envelope.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -39,13 +40,14 @@ import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { batchJobsMax, batchText } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
-import { withFailures } from '../../views/jobs/failures.ts'
+import { withFailures, withMessages } from '../../views/jobs/failures.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
 import { jobEnd, jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../../views/jobs/job-view.ts'
 import { resultDownload, resultsTar, resultsZip } from '../../views/jobs/result-downloads.ts'
 import { resultTree, treeFile } from '../../views/jobs/result-tree.ts'
+import { estimateStart } from '../../views/jobs/start/start-estimate.ts'
 import { taskPage, taskPageMax } from '../../views/jobs/task-page.ts'
 import {
   asSeen,
@@ -88,7 +90,7 @@ export const taskQuery = query({
 
 export const listTasks = ofJob(
   async (
-    { tables },
+    { tables, chunks },
     job,
     params: Parameters<typeof taskPage>[2] & { readonly id: string },
     { reader },
@@ -96,7 +98,7 @@ export const listTasks = ofJob(
     const page = taskPage(tables, job, params)
     return ok(
       maySee(tables, job.id, reader, 'contents')
-        ? page
+        ? { ...page, rows: await withMessages({ tables, chunks }, job.id, page.rows) }
         : { ...page, rows: page.rows.map(publicTask) },
     )
   },
@@ -141,6 +143,7 @@ export const jobEndpoints = [
       skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
       before: jobCursor,
       is: oneOf(jobStates, undefined),
+      shown: oneOf(stateFilters, undefined),
       name: stringParam,
       like: stringParam,
       owner: stringParam,
@@ -177,11 +180,14 @@ export const jobEndpoints = [
       const detail = asSeen(tables, reader, {
         ...jobDetail(tables, job, tasks),
         ...schedulingOf(node, job, clock.now()),
+        ...(!tasks && estimateStart(node, job, clock.now())),
         ...(!tasks && estimateCompletion(tables, job, clock.now())),
       })
       if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
       const controls = maySee(tables, job.id, reader, 'control')
-      return ok(await withFailures(node, { ...detail, ...(controls && users.nearlySpentFor(job)) }))
+      return ok(
+        await withFailures(node, { ...detail, ...(controls && users.nearlySpentFor(job)) }, tasks),
+      )
     }, 'summary'),
   ),
 
@@ -201,6 +207,7 @@ export const jobEndpoints = [
       const why = {
         ...whyResponse(tables, job),
         ...schedulingOf({ tables, self }, job, clock.now()),
+        ...estimateStart({ tables, self }, job, clock.now()),
       }
       return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
     }, 'summary'),

@@ -9,6 +9,7 @@ import { matchesNamePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables, Write } from '../../../protocol/base/tables.ts'
 import { finishedKind } from '../../../protocol/machine/model/archive-records.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { JobClass } from '../../../protocol/machine/model/queue-records.ts'
 import { get, resident } from '../../loop/tables.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 import { partitionPoint } from '../partition-point.ts'
@@ -109,6 +110,7 @@ export function openCachedLists(tables: Tables): CachedLists {
     writing(writes) {
       for (const write of writes) {
         if (write.table === 'keys') ownersKnown.clear()
+        if (changesObstacle(tables, write)) lists.clear()
         const id = lists.size === 0 ? undefined : jobOf(tables, write)
         if (id === undefined || recent.has(id)) continue
         recent.add(id)
@@ -151,9 +153,16 @@ export function openCachedLists(tables: Tables): CachedLists {
 
 /** Returns the job whose state, sites or queue a write may change. */
 function jobOf(tables: Tables, { table, key, value }: Write): string | undefined {
-  if (table === 'jobs' || table === 'jobOrders') return key
-  if (table !== 'homeContracts' && table !== 'auctions') return undefined
+  if (table === 'jobs' || table === 'jobOrders' || table === 'pendingJobs') return key
+  if (table !== 'homeContracts' && table !== 'auctions' && table !== 'homeTasks') return undefined
   return ((value ?? tables.get(table)?.get(key)) as { readonly job: string } | undefined)?.job
+}
+
+/** [QUEUE-9] Such a write changes the displayed state of jobs that are not written themselves. */
+function changesObstacle(tables: Tables, { table, key, value }: Write): boolean {
+  if (table !== 'jobClasses') return false
+  const [old, now] = [resident(tables, table, key), value as JobClass | undefined]
+  return now !== undefined && !old?.why?.wait.obstacle !== !now.why?.wait.obstacle
 }
 
 export function kindOf({ state }: Job): JobKind {

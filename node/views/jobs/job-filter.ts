@@ -1,13 +1,14 @@
 // Filters jobs by type, state, site, queue, project, name and user, either including or excluding
 // the given values.
 
+import { stateFiltersOf } from '../../../protocol/api/state-filter.ts'
 import { matchesNamePattern, matchesSitePattern } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import { viewOf } from '../../loop/tables.ts'
-import { sitesOf, stateName } from './job-view.ts'
+import { jobSummary, sitesOf } from './job-view.ts'
 
 /** Ordered by cost, so that the cheapest checks run first. */
 const filterFields = ['type', 'name', 'user', 'state', 'queue', 'project', 'site'] as const
@@ -30,7 +31,7 @@ export function valuesOf(tables: Tables, job: Job, field: FilterField): readonly
     case 'type':
       return [job.rental ? 'rental' : 'batch']
     case 'state':
-      return [stateName(tables, job)]
+      return job.state.kind === 'ended' ? [job.state.how] : stateFiltersOf(jobSummary(tables, job))
     case 'site': {
       const sites = sitesOf(tables, job)
       return sites.length === 0 ? [''] : sites

@@ -18,6 +18,7 @@ import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { archivedRange } from '../../store/archive-range.ts'
 import { archivedOwnersOf, keysSpokenFor } from './archived-jobs.ts'
+import { valuesOf } from './job-filter.ts'
 import { jobSummary, sitesOf, stateName } from './job-view.ts'
 import { newestFirst, type Ordered } from './lists/job-order.ts'
 import { takeTurn } from './lists/take-turn.ts'
@@ -38,6 +39,8 @@ export interface JobsQuery {
   /** Selects the jobs that this key controls [NAME-4]. */
   readonly ownedBy?: string | undefined
   readonly is?: JobStateName | undefined
+  /** One of `stateFilters`. */
+  readonly shown?: string | undefined
   /** Selects jobs with tasks at this site. */
   readonly site?: string | undefined
   /** An empty string selects jobs without a queue. */
@@ -90,8 +93,9 @@ export async function* matchingJobs(
       : query.name === undefined
         ? indexScopes.user(user)
         : indexScopes.name(user, query.name)
-  const isFinished = query.is && ['done', 'failed', 'cancelled', 'expired'].includes(query.is)
-  const state = query.is === undefined ? query.state : isFinished ? 'ended' : 'open'
+  const wanted = query.is ?? query.shown
+  const isFinished = wanted && ['done', 'failed', 'cancelled', 'expired'].includes(wanted)
+  const state = wanted === undefined ? query.state : isFinished ? 'ended' : 'open'
   let after = query.before
   for (
     let size = Math.min(pageSizeMax, Math.max(1, expected));
@@ -159,9 +163,10 @@ function matchesResident(
 
 function matchesRow(
   row: Pick<IndexRow, 'user' | 'name' | 'key' | 'endedEpochMs'> & Partial<Pick<IndexRow, 'kind'>>,
-  { state, user, name, like, since = 0, is }: JobsQuery,
+  { state, user, name, like, since = 0, ...query }: JobsQuery,
   keys: ReadonlySet<string> | undefined,
 ): boolean {
+  const is = query.is ?? query.shown
   return (
     (state === 'all' || row.endedEpochMs < Infinity === (state === 'ended')) &&
     row.endedEpochMs >= since &&
@@ -178,11 +183,12 @@ function matchesRow(
 function matchesRecords(
   tables: Tables,
   id: string,
-  { is, site, queue, project }: JobsQuery,
+  { is, shown, site, queue, project }: JobsQuery,
 ): boolean {
-  if ([is, site, queue, project].every((value) => value === undefined)) return true
+  if ([is, shown, site, queue, project].every((value) => value === undefined)) return true
   const job = get(tables, 'jobs', id)
   if (!job || (is !== undefined && stateName(tables, job) !== is)) return false
+  if (shown !== undefined && !valuesOf(tables, job, 'state').includes(shown)) return false
   if (site !== undefined && !sitesOf(tables, job).some((one) => matchesSitePattern(site, one))) {
     return false
   }

@@ -4,6 +4,7 @@ import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import type { JobControl } from '../../../protocol/machine/model/control-records.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
+import { exitCodeText, signalOf } from '../../../protocol/rules/jobs/task-reason.ts'
 import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
 import { delayOf } from './task-row.ts'
 
@@ -16,6 +17,9 @@ export function noteOf(
     readonly running: number
     readonly returning: number
     readonly queued: number
+    /** Included in `queued` and `running`, respectively. */
+    readonly held: number
+    readonly suspended: number
     readonly failed: HomeTask | undefined
     readonly delayed: HomeTask | undefined
     /** The hosts of the queued tasks. */
@@ -29,9 +33,12 @@ export function noteOf(
   if (job.state.kind === 'ended') {
     const { failed } = now
     if (!failed || job.state.how !== 'failed') return job.note
-    if (job.total === 1) return failed.detail
+    const code = failed.report?.exit_code ?? 0
+    const cause =
+      failed.reason === 'exit_code' && signalOf(code) ? exitCodeText(code) : failed.detail
+    if (job.total === 1) return cause
     // The other tasks may have failed for other reasons.
-    return `${job.note}${job.failed > 1 ? `; task ${failed.task}` : ''}: ${failed.detail}`
+    return `${job.note}${job.failed > 1 ? `; task ${failed.task}` : ''}: ${cause}`
   }
   if (job.state.kind === 'cancelling') return job.note
   if (now.running + now.returning + now.queued === 0) return job.note
@@ -40,8 +47,11 @@ export function noteOf(
     return job.note + (now.staging ? `; ${stagingText(now.staging)}` : running)
   }
   const waiting = rangesSize(job.waiting)
-  const parts = now.running > 0 ? [`${now.running} running`] : []
-  if (now.queued > 0) parts.push(`${now.queued} queued at ${hostsText(now.hosts, now.delayed)}`)
+  const [running, queued] = [now.running - now.suspended, now.queued - now.held]
+  const parts = running > 0 ? [`${running} running`] : []
+  if (now.suspended > 0) parts.push(`${now.suspended} suspended`)
+  if (queued > 0) parts.push(`${queued} queued${hostsText(now.hosts, now.delayed)}`)
+  if (now.held > 0) parts.push(`${now.held} held`)
   if (now.staging) parts.push(stagingText(now.staging))
   const why = job.resultsWait ? ` (${job.resultsWait})` : ''
   if (now.returning > 0) parts.push(`${now.returning} returning results${why}`)
@@ -54,8 +64,8 @@ export function noteOf(
 
 /** Names the hosts of queued tasks, with the scheduler's reason if a host has reported one. */
 function hostsText(hosts: readonly string[], delayed: HomeTask | undefined): string {
-  const names =
-    hosts.length > hostsNamedMax ? `${hosts.length} sites` : hosts.join(' and ') || 'their hosts'
-  if (!delayed) return names
-  return `${names} (${names === delayed.host ? '' : `${delayed.host}: `}${delayOf(delayed)})`
+  const names = hosts.length > hostsNamedMax ? `${hosts.length} sites` : hosts.join(' and ')
+  if (names === '') return delayed ? ` at ${delayed.host} (${delayOf(delayed)})` : ''
+  if (!delayed) return ` at ${names}`
+  return ` at ${names} (${names === delayed.host ? '' : `${delayed.host}: `}${delayOf(delayed)})`
 }

@@ -109,7 +109,7 @@ function countsOf(tables: Tables, id: JobId): JobCounts {
 
 export function jobSummary(tables: Tables, stored: Job): JobSummary {
   const job = withCurrentReason(tables, stored)
-  const { states, failed, delayed } = countsOf(tables, job.id)
+  const { states, failed, delayed, held = 0, suspended = 0 } = countsOf(tables, job.id)
   const { queued, running, returning } = states
   const now = { queued, running, returning }
   const control = get(tables, 'jobOrders', job.id)
@@ -142,6 +142,8 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
       ...now,
       failed,
       delayed,
+      held,
+      suspended,
       hosts: queued > 0 ? queuingHosts(tables, job) : [],
       waitsFor: placing.text,
       parkedFor,
@@ -163,6 +165,8 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
       failed: job.failed,
       cancelled: job.cancelled,
     },
+    ...(held > 0 && { tasksHeld: held }),
+    ...(suspended > 0 && { tasksSuspended: suspended }),
     spent: String(job.spent),
     ...(job.refunded !== undefined && { refunded: String(job.refunded) }),
     held: String(job.reserved),

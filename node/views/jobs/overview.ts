@@ -45,6 +45,9 @@ export interface JobCounts {
   readonly failed: HomeTask | undefined
   /** The queued task with the lowest number that its host cannot start. */
   readonly delayed?: HomeTask | undefined
+  /** The queued tasks that are held, and the running ones that are suspended. Absent if 0. */
+  readonly held?: number
+  readonly suspended?: number
 }
 
 interface Entry {
@@ -58,6 +61,8 @@ interface Entry {
   readonly failedOrActive: Set<number>
   /** Numbers of the delayed tasks. Most jobs never have any. */
   delayed?: Set<number>
+  held?: number
+  suspended?: number
   /** Its peak is NaN if it must be recomputed. */
   used: TaskUsage
   /** Built on the first request, and discarded if one of its tasks changes. */
@@ -129,7 +134,16 @@ export function countTasks(tasks: readonly HomeTask[]): JobCounts {
   for (const { state } of tasks) states[state]++
   const delayed = tasks.find((task) => delayOf(task) !== undefined)
   const failed = tasks.find(({ state }) => state === 'failed')
-  return { states, failed, ...(delayed && { delayed }) }
+  const [held, suspended] = ['held', 'suspended'].map(
+    (state) => tasks.filter((task) => shownState(task) === state).length,
+  )
+  return {
+    states,
+    failed,
+    ...(delayed && { delayed }),
+    ...(held && { held }),
+    ...(suspended && { suspended }),
+  }
 }
 
 /** Builds the index from the existing records. It is then updated on every write. */
@@ -179,6 +193,7 @@ function indexOf(tables: Tables, own: string): Overview {
     const bytes = by * resultBytesOf(task)
     if (bytes !== 0) for (const user of [entry.user, undefined]) addCount(resultBytes, user, bytes)
     const shown = shownState(task)
+    if (shown === 'held' || shown === 'suspended') entry[shown] = (entry[shown] ?? 0) + by
     if (activeStates.some((state) => state === shown)) {
       addCount(active, `${shown}/${task.host === own ? 'home' : 'away'}`, by)
     }
@@ -279,7 +294,14 @@ function indexOf(tables: Tables, own: string): Overview {
       let number = Infinity
       for (const task of entry.delayed ?? []) number = Math.min(number, task)
       const delayed = number < Infinity && get(tables, 'homeTasks', taskKey(job, number))
-      return { states: entry.states, failed: firstFailed(job, entry), ...(delayed && { delayed }) }
+      const { states, held, suspended } = entry
+      return {
+        states,
+        failed: firstFailed(job, entry),
+        ...(delayed && { delayed }),
+        ...(held && { held }),
+        ...(suspended && { suspended }),
+      }
     },
     failedOrActiveOf: (job) =>
       entries.get(job)?.failedOrActive ??

@@ -4,6 +4,7 @@
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { QueuedTranche } from '../../../protocol/machine/model/queue-records.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
 
@@ -29,8 +30,11 @@ export function withCurrentReason(tables: Tables, job: Job): Job {
 
 /** Returns the hosts at which tasks of the job wait to start. */
 export function queuingHosts(tables: Tables, job: Job): SiteName[] {
-  const hosts = job.contracts
+  return [...new Set(queuedTranchesOf(tables, job).map(({ host }) => host))].sort(compareBytes)
+}
+
+export function queuedTranchesOf(tables: Tables, job: Job): QueuedTranche[] {
+  return job.contracts
     .flatMap((id) => get(tables, 'homeContracts', id)?.tranches ?? [])
-    .flatMap((id) => get(tables, 'queuedTranches', id)?.host ?? [])
-  return [...new Set(hosts)].sort(compareBytes)
+    .flatMap((id) => get(tables, 'queuedTranches', id) ?? [])
 }

@@ -128,6 +128,33 @@ export const scheduling = named(
   ),
 )
 
+export const startEstimate = named(
+  'StartEstimate',
+  object(
+    {
+      basis: code(
+        [
+          'forecast',
+          'bid',
+          'scheduler',
+          'earliest',
+          'dependency',
+          'staging',
+          'placing',
+          'overdue',
+          'other_work',
+          'long_queue',
+          'blocked',
+        ],
+        'The source of the estimate, or why there is none.',
+      ),
+      epochMs: optional(integer('Absent if unknown. It is not a promise.')),
+      site: optional(string('The host, if the task is queued at one.')),
+    },
+    'When the next task starts. Present while the job is pending or queued and no task runs.',
+  ),
+)
+
 export const rental = named(
   'Rental',
   object(
@@ -217,6 +244,7 @@ export const whyResponse = named(
     note: string(),
     wait: optional(wait),
     scheduling: optional(scheduling),
+    start: optional(startEstimate),
     // Only while the job is open.
     rental: optional(rental),
     givenBack: optional(list(givenBackRow)),

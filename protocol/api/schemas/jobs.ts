@@ -8,7 +8,15 @@ import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import { lossReasons } from '../../rules/market/lost-work.ts'
 import { jobStates, taskStates } from '../job-states.ts'
 import { allowanceRow } from './account.ts'
-import { givenBackRow, obstacle, recalled, rental, scheduling, wait } from './auctions.ts'
+import {
+  givenBackRow,
+  obstacle,
+  recalled,
+  rental,
+  scheduling,
+  startEstimate,
+  wait,
+} from './auctions.ts'
 import {
   amount,
   anyOf,
@@ -83,6 +91,8 @@ const summaryFields = {
       cancelled: integer(),
     }),
   ),
+  tasksHeld: optional(integer('Number of queued tasks that are held at their hosts.')),
+  tasksSuspended: optional(integer('Number of running tasks that are suspended.')),
   spent: amount('The charges accepted so far.'),
   refunded: optional(amount("The refunded part of the job's cost. Absent if there is none.")),
   held: amount('The amount that is still reserved.'),
@@ -136,6 +146,7 @@ export const taskRow = named(
     exitCode: optional(integer()),
     reason: optional(code(taskReasons, 'Why the task failed.')),
     detail: optional(string('The message for users.')),
+    message: optional(string('The error message in the log of a failed task, if it was read.')),
     startedEpochMs: optional(integer()),
     endedEpochMs: optional(integer()),
     ...metricFields,
@@ -197,6 +208,8 @@ const failureGroup = named(
       tasks: string('As ranges.'),
       count: integer(),
       first: taskRow,
+      signal: optional(string('The signal that the exit code indicates, such as `SIGSEGV`.')),
+      isLogMissing: flag('The logs were purged or cannot be read.'),
       tail: optional(
         object(
           {
@@ -207,7 +220,7 @@ const failureGroup = named(
         ),
       ),
     },
-    'Failed tasks with the same cause and the same last line on stderr.',
+    'Failed tasks with the same reason, exit code and error message, apart from numbers and paths.',
   ),
 )
 
@@ -295,6 +308,7 @@ export const jobDetail = named(
   object({
     ...summaryFields,
     scheduling: optional(scheduling),
+    start: optional(startEstimate),
     script: string('Empty with `?tasks=`.'),
     argsText: optional(string("The script's arguments for display; shortened if they are long.")),
     cores: integer(),
@@ -340,6 +354,18 @@ export const jobDetail = named(
     ),
     failures: optional(
       list(failureGroup, 'The causes of the failed tasks, for callers that may read the logs.'),
+    ),
+    failuresOther: optional(
+      object(
+        { causes: integer(), count: integer(), tasks: string('As ranges.') },
+        'The failed tasks with other causes than the ten in `failures`.',
+      ),
+    ),
+    failuresUnread: optional(
+      object(
+        { count: integer(), next: string('The value of `?tasks=` that examines the next ones.') },
+        'The failed tasks that were not examined. One request examines at most 1,000.',
+      ),
     ),
     contracts: list(contractRow),
     used: optional(

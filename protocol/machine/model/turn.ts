@@ -36,6 +36,22 @@ export interface Turn {
   readonly cosigned: Set<SiteName>
 }
 
+export function beginTurn(self: Self, view: Turn['view'], now: number): Turn {
+  return {
+    self,
+    view,
+    now,
+    effects: [],
+    trailing: [],
+    toDeliver: new Set(),
+    toReport: new Set(),
+    toAck: new Set(),
+    toPlace: new Set(),
+    accused: new Set(),
+    cosigned: new Set(),
+  }
+}
+
 /**
  * Updates fields of a record, always starting from its latest state, because a copy read earlier in
  * the step may be stale. Has no effect if the record does not exist. For jobs use `changeJob`,

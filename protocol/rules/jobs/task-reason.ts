@@ -36,9 +36,36 @@ const exitCodeMeanings: Readonly<Record<number, string>> = {
   127: 'command not found',
 }
 
+/** The signals that end a process, by their numbers on Linux. */
+const signals: Readonly<Record<number, readonly [name: string, meaning: string]>> = {
+  1: ['SIGHUP', 'hangup'],
+  2: ['SIGINT', 'interrupted'],
+  3: ['SIGQUIT', 'quit'],
+  4: ['SIGILL', 'illegal instruction'],
+  5: ['SIGTRAP', 'trace trap'],
+  6: ['SIGABRT', 'aborted'],
+  7: ['SIGBUS', 'bus error'],
+  8: ['SIGFPE', 'arithmetic error'],
+  9: ['SIGKILL', 'killed'],
+  10: ['SIGUSR1', 'user signal'],
+  11: ['SIGSEGV', 'segmentation fault'],
+  12: ['SIGUSR2', 'user signal'],
+  13: ['SIGPIPE', 'broken pipe'],
+  14: ['SIGALRM', 'timer expired'],
+  15: ['SIGTERM', 'terminated'],
+  24: ['SIGXCPU', 'CPU time limit exceeded'],
+  25: ['SIGXFSZ', 'file size limit exceeded'],
+  31: ['SIGSYS', 'bad system call'],
+}
+
+/** Shells and drivers report a signal as 128 plus its number. */
+export function signalOf(exitCode = 0): string | undefined {
+  return signals[exitCode - 128]?.[0]
+}
+
 /** Formats an exit code: `exit code 3`, `exit code 127 (command not found)`. */
 export function exitCodeText(code: number): string {
-  const meaning = exitCodeMeanings[code]
+  const meaning = exitCodeMeanings[code] ?? signals[code - 128]?.join(', ')
   return meaning === undefined ? `exit code ${code}` : `exit code ${code} (${meaning})`
 }
 

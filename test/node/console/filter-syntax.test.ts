@@ -1,7 +1,7 @@
 // Tests the syntax of the job filter, and how menus edit it.
 
 import { parseFilter, withFilterValue } from '../../../node/console/page/jobs/filter-syntax.ts'
-import { jobStates } from '../../../protocol/api/job-states.ts'
+import { stateFilters } from '../../../protocol/api/state-filter.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('job filter syntax')
@@ -31,9 +31,10 @@ t('field:value terms become query parameters, and other terms match part of the 
 t('an unknown state is reported as an error and omitted from the request', () => {
   assert.equal(parseFilter('state:broken x'), {
     params: { like: 'x' },
-    error: `state: expected ${jobStates.join(', ')}`,
+    error: `state: expected ${stateFilters.join(', ')}`,
   })
   assert.equal(parseFilter('state:a').params, { state: 'auctioning,active' })
+  assert.equal(parseFilter('state:Run state:"Cannot run"').params, { state: 'running,cannot-run' })
 })
 
 t('a filter menu replaces only its own field:value term', () => {

@@ -1,7 +1,7 @@
 // Drop-down menus that edit the job filter text.
 
 import type { JobValues } from '../../../../protocol/api/console.ts'
-import { jobStates } from '../../../../protocol/api/job-states.ts'
+import { stateFilters } from '../../../../protocol/api/state-filter.ts'
 import { capitalized, grouped } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { useResponse } from '../shared/live.ts'
@@ -50,7 +50,7 @@ export function FilterMenus({
     <div class="form menus" role="group" aria-label="job filters">
       {menu(
         'state',
-        jobStates.map((state) => [state, state]),
+        stateFilters.map((state) => [state, capitalized(state.replace('-', ' '))]),
       )}
       {(['site', 'queue', 'project'] as const).map((field) =>
         (value && value[field].length > 0) || filterValue(text, field) !== ''

@@ -1,7 +1,11 @@
 // The job filter syntax, such as `align state:failed site:birch -name:test*`: parses it into query
 // parameters, edits it for the menus, and builds the equivalent command.
 
-import { jobStates } from '../../../../protocol/api/job-states.ts'
+import {
+  parseStateFilter,
+  stateAliases,
+  stateFilters,
+} from '../../../../protocol/api/state-filter.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
 const fields = ['state', 'site', 'queue', 'project', 'name', 'user'] as const
@@ -28,7 +32,7 @@ export function parseFilter(text: string): ParsedFilter {
       const value =
         field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase() : typed
       if (value !== '') asked[not + field] = [asked[not + field], value].filter(Boolean).join()
-      else if (typed !== '') error = `${not}${field}: expected ${jobStates.join(', ')}`
+      else if (typed !== '') error = `${not}${field}: expected ${stateFilters.join(', ')}`
       return before
     },
   )
@@ -42,7 +46,11 @@ function statesLike(typed: string): string {
     .toLowerCase()
     .split(',')
     .filter((part) => part !== '')
-  return jobStates.filter((state) => parts.some((part) => state.startsWith(part))).join()
+  const names = [...stateFilters, ...stateAliases]
+  const states = parts.flatMap(
+    (part) => parseStateFilter(part) ?? names.filter((name) => name.startsWith(part)),
+  )
+  return [...new Set(states)].join()
 }
 
 /** Returns the value of a field in the filter text, or ''. */

@@ -2,6 +2,8 @@
 // with the other actions.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
+import { shownState } from '../../../../protocol/api/shown-state.ts'
+import { startText } from '../../../../protocol/api/start-text.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'
@@ -72,7 +74,12 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
       <p class="sentence">
         <JobBadge job={job} /> <KindBadge job={job} /> {reason}
       </p>
-      <ReadOut text={`${job.state}: ${noteText(job)}`} />
+      {job.start && (
+        <p class="start">
+          <b>Expected start:</b> {plain(startText(job.start, Date.now(), clockText))}
+        </p>
+      )}
+      <ReadOut text={`${shownState(job)}: ${noteText(job)}`} />
       {actions.feedback}
     </div>
   )

@@ -4,7 +4,7 @@ import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { stateText } from '../../../../protocol/api/shown-state.ts'
 import { Ago, Table, Typed, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
-import { capitalized, grouped } from '../shared/format.ts'
+import { capitalized, grouped, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -12,10 +12,11 @@ import { linkTo, type PageRoute } from '../shared/route.ts'
 import { Empty, Pending, StateBadge } from '../shared/status.tsx'
 import { TaskActions } from './job-actions.tsx'
 import { JobFacts, JobStats, QueuePosition, RentalBooking } from './job-facts.tsx'
+import { JobFailures } from './job-failures.tsx'
 import { JobInputs, Transfers } from './job-inputs.tsx'
 import { JobProblems } from './job-problems.tsx'
 import { TaskFields } from './task-map.tsx'
-import { causesOf, describeTask } from './task-text.ts'
+import { describeTask } from './task-text.ts'
 
 const states = ['done', 'running', 'returning', 'queued', 'waiting', 'failed', 'cancelled'] as const
 
@@ -131,15 +132,8 @@ function Failed({ job, from }: { job: JobDetail; from: number }): Rendered {
   const known = job.taskRows.filter(({ state }) => state === 'failed')
   const rows = known.filter(({ task }) => task >= from).slice(0, rowsMax + 1)
   const isKnown = rows.length > rowsMax || known.length === job.tasks.failed
-  const causes = causesOf(known)
-  const about =
-    known.length < 2
-      ? ''
-      : known.length < job.tasks.failed
-        ? `Of the first ${known.length}: ${causes}`
-        : causes
   return (
-    <Card title={job.tasks.total > 1 ? 'Failed tasks' : 'Task'} subtitle={about} flush>
+    <Card title={job.tasks.total > 1 ? 'Failed tasks' : 'Task'} flush>
       {isKnown ? <FailedRows job={job} rows={rows} /> : <FailedBeyond job={job} from={from} />}
     </Card>
   )
@@ -179,17 +173,20 @@ function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Rendered
   const title = `${/^\d+$/.test(numbers) ? 'Task' : 'Tasks'} ${numbers}`
   const actions = <TaskActions key={numbers} job={job} tasks={numbers} />
   return (
-    <Card title={title} actions={job.endedEpochMs === undefined && actions} flush>
-      {!value ? (
-        <Pending error={error} />
-      ) : value.taskRows.length > 0 ? (
-        <Rows job={job} rows={value.taskRows} label={`tasks ${numbers}`} />
-      ) : (
-        <Empty title="Not started" icon="clock">
-          No site has received these tasks. The job has tasks {job.taskNumbers}.
-        </Empty>
-      )}
-    </Card>
+    <>
+      {job.failuresUnread && value && <JobFailures job={value} />}
+      <Card title={title} actions={job.endedEpochMs === undefined && actions} flush>
+        {!value ? (
+          <Pending error={error} />
+        ) : value.taskRows.length > 0 ? (
+          <Rows job={job} rows={value.taskRows} label={`tasks ${numbers}`} />
+        ) : (
+          <Empty title="Not started" icon="clock">
+            No site has received these tasks. The job has tasks {job.taskNumbers}.
+          </Empty>
+        )}
+      </Card>
+    </>
   )
 }
 
@@ -212,7 +209,13 @@ function Rows({
       cell: ({ startedEpochMs, endedEpochMs }) =>
         startedEpochMs === undefined ? '–' : <Ago at={startedEpochMs} until={endedEpochMs} />,
     },
-    { title: 'Details', wide: true, cell: (row) => capitalized(describeTask(row, job.memoryMib)) },
+    {
+      title: 'Details',
+      wide: true,
+      cell: (row) =>
+        capitalized(describeTask(row, job.memoryMib)) +
+        (row.message ? `: ${plain(row.message)}` : ''),
+    },
     { title: 'Log', plain: true, cell: (row) => !job.isSummary && logLink(job, row) },
   ]
   return <Table label={label} columns={columns} rows={rows} keyOf={(row) => row.task} />

@@ -9,8 +9,6 @@ import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { grouped, jobName, noteText, plain, plural } from '../shared/format.ts'
 import { isOutOfMemory } from './resubmit-tasks.ts'
 
-const causesMax = 3
-
 /** @param memoryMib the memory that the task requested */
 export function describeTask(row: TaskRow, memoryMib: number): string {
   const { preempted, restarts = 0 } = row
@@ -56,24 +54,6 @@ export function inFormTerms(hint: string): string {
     .replace(/(?<= )--([a-z-]+)/g, (option, name: string) =>
       Object.hasOwn(fieldLabels, name) ? `“${fieldLabels[name]}”` : option,
     )
-}
-
-/** Summarizes the most frequent causes, such as `2 out of memory, 1 exit code 3`. */
-export function causesOf(failed: readonly TaskRow[]): string {
-  const causes = Map.groupBy(failed, (row) =>
-    isOutOfMemory(row)
-      ? 'out of memory'
-      : taskReasonOf(row) === 'walltime'
-        ? 'timed out'
-        : (row.exitCode ?? 0) > 0
-          ? `exit code ${row.exitCode}`
-          : plain(row.detail ?? ''),
-  )
-  const all = [...causes]
-    .map(([words, rows]) => ({ words, count: rows.length }))
-    .toSorted((one, other) => other.count - one.count)
-  const listed = all.slice(0, causesMax).map(({ words, count }) => `${grouped(count)} ${words}`)
-  return [...listed, ...(all.length > causesMax ? ['others'] : [])].join(', ')
 }
 
 /** Returns the text of a browser notification, such as `sweep: 3 of 1,000 tasks failed`. */

@@ -1,0 +1,32 @@
+// Formats the expected start of a job for the command line and the console.
+
+import { formatDuration, minuteMs } from '../base/units.ts'
+import type { StartEstimate } from './jobs.ts'
+
+/** @param clockText formats a time in the reader's time zone */
+export function startText(
+  { basis, epochMs, site = 'the eligible sites' }: StartEstimate,
+  nowEpochMs: number,
+  clockText: (epochMs: number) => string,
+): string {
+  const minutes = Math.round(((epochMs ?? 0) - nowEpochMs) / minuteMs)
+  const left = minutes > 0 ? ` (in ${formatDuration(minutes * 60)})` : ''
+  const time = epochMs === undefined ? '' : `${clockText(epochMs)}${left}`
+  const about = minutes > 0 ? `at about ${time}` : 'at any moment'
+  const estimate = minutes > 0 ? `${about}; sooner if the jobs before it end early` : about
+  const texts: Readonly<Record<string, string>> = {
+    forecast: estimate,
+    bid: estimate,
+    scheduler: `${about}, according to the scheduler of ${site}`,
+    earliest: `not before ${time}`,
+    dependency: `after the jobs that it depends on${time && `, which should end by ${time}`}`,
+    staging: 'after its inputs have been transferred',
+    placing: 'as soon as a site accepts it',
+    overdue: `unknown: it is overdue at ${site}, and moves if another site can start it sooner`,
+    other_work: `unknown: it waits for other jobs at ${site}, whose end times are not reported`,
+    long_queue: 'unknown: too many tasks are ahead of it for an estimate',
+    blocked: 'unknown until the reason above is resolved',
+  } satisfies Record<StartEstimate['basis'], string>
+  // A newer home may send another basis.
+  return Object.hasOwn(texts, basis) ? texts[basis]! : 'unknown'
+}
