@@ -37,6 +37,28 @@ export function styleFor(colors: boolean): Style {
   }
 }
 
+export function paintState(state: string, style: Style): string {
+  switch (state) {
+    case 'done':
+    case 'up':
+      return style.green(state)
+    case 'failed':
+    case 'expired':
+    case 'down':
+      return style.red(state)
+    case 'cancelled':
+    case 'cannot run':
+    case 'held':
+    case 'suspended':
+      return style.yellow(state)
+    case 'running':
+    case 'returning':
+      return style.cyan(state)
+    default:
+      return state
+  }
+}
+
 export interface Column extends ColumnSize {
   /** Applied after the column widths have been computed. */
   readonly paint?: (text: string, row: number) => string
@@ -107,7 +129,18 @@ export function cut(text: string, width: number): string {
   return `${[...text].slice(0, Math.max(0, width - 1)).join('')}…`
 }
 
-/** Formats microcredits, which may be negative or a decimal string, as credits. */
+/** Omits the middle of each word that would not fit on a line, such as a long path. */
+export function shortWords(text: string, width: number): string {
+  const half = Math.max(1, Math.floor((width - 1) / 2))
+  return text.replace(/\S+/g, (word) => {
+    const letters = [...word]
+    return letters.length > width
+      ? letters.toSpliced(half, letters.length - 2 * half, '…').join('')
+      : word
+  })
+}
+
+/** Formats microcredits exactly, for ledgers, invoices and rates. See also `amountText`. */
 export function credits(amount: string | bigint): string {
   return formatCredits(BigInt(amount)).replace(' cr', '')
 }

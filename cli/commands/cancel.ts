@@ -4,11 +4,11 @@ import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
-import { jsonText, printable } from '../base/output.ts'
+import { jsonText, paintState, printable } from '../base/output.ts'
 import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
 import { cancelOwnJob, requestValue } from '../jobs/job-home.ts'
 import { homeByUniqueName, resolveNames } from '../jobs/job-lookup.ts'
-import { paintState, tasksText } from '../jobs/job-text.ts'
+import { tasksText } from '../jobs/job-text.ts'
 
 export const cancel: Command = {
   usage: ['[options] JOB...', '[options] --name NAME'],

@@ -2,16 +2,14 @@
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../protocol/api/route-request.ts'
-import { stateFilters } from '../../protocol/api/state-filter.ts'
+import { shownStates } from '../../protocol/api/shown-state.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
-import { allowanceText } from '../jobs/allowance-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
-import { passes, selectedJobs, stateOption, stateQuery } from '../jobs/job-filter.ts'
 import { detailsHint, listText } from '../jobs/list-text.ts'
 
 export const status: Command = {
@@ -45,7 +43,7 @@ export const status: Command = {
     ["gridnode status --json | jq -r '.[] | .job'", 'print the job ids for a script'],
   ],
   notes:
-    `The states are ${stateFilters.join(', ')}. --state pending selects every job that has not ` +
+    `The states are ${shownStates.join(', ')}. --state pending selects every job that has not ` +
     'started. The details of such a job include its expected start, which assumes that the jobs ' +
     'before it keep their order and run as long as their finished tasks, or else for their ' +
     'walltime. Failed tasks are grouped by exit code and error message, ignoring numbers and ' +
@@ -75,9 +73,12 @@ async function runStatus(context: Context): Promise<number> {
   if (chosen.length > 1) throw usageFailure(`--${chosen.join(' and --')} are mutually exclusive`)
   const limit =
     numberOption(args, 'limit', { max: localJobsMax }) ?? (chosen[0] === 'all' ? localJobsMax : 20)
+  const filters = ['state', 'home'].some((option) => args.value(option) !== undefined)
+    ? await import('../jobs/job-filter.ts')
+    : undefined
   const filter = {
     name: args.value('name'),
-    state: stateOption(args),
+    state: filters?.stateOption(args),
     site: args.value('site'),
     queue: args.value('queue'),
     project: args.value('project'),
@@ -94,7 +95,7 @@ async function runStatus(context: Context): Promise<number> {
   const state = chosen[0] ?? 'all'
   const { state: wanted, ...facts } = filter
   // The list also shows a job as held if its tasks were placed first.
-  const byState = wanted === 'held' ? { shown: wanted } : stateQuery(wanted)
+  const byState = wanted === 'held' ? { shown: wanted } : filters?.stateQuery(wanted)
   const home = args.value('home')
   if (args.flag('all-users') && (home ?? args.value('user')) !== undefined) {
     throw usageFailure('--all-users cannot be combined with --user or --home')
@@ -115,11 +116,12 @@ async function runStatus(context: Context): Promise<number> {
     ? remoteJobs
         .filter(
           (job) =>
-            passes(job, { ...filter, name: undefined }) &&
+            filters!.passes(job, { ...filter, name: undefined }) &&
             (name === undefined || matchesNamePattern(name, job.name)),
         )
         .slice(0, limit)
-    : await selectedJobs(context, { ...query, limit })
+    : await (filters?.selectedJobs(context, { ...query, limit }) ??
+        context.client().call('GET /v1/jobs', { query: { ...query, limit } }))
   const isTruncated = remoteJobs
     ? remoteJobs.length === remoteLimit
     : !json && listed.length === limit && (await hasOlder(context, { ...query, skip: limit }))
@@ -136,8 +138,8 @@ async function runStatus(context: Context): Promise<number> {
   else if (jobs.length > 0) {
     await terminal.out.write(
       listText(context, jobs) +
-        older +
         detailsHint(context, jobs) +
+        older +
         (await assignmentsText(context, jobs)) +
         (await allowanceWarnings(context, jobs)),
     )
@@ -201,6 +203,7 @@ async function allowanceWarnings(
 ): Promise<string> {
   if (!jobs.some(({ allowance }) => allowance)) return ''
   const { userName } = await import('../base/user-key.ts')
+  const { allowanceText } = await import('../jobs/allowance-text.ts')
   const own = userName(terminal)
   const lines = jobs.flatMap(({ allowance, user }) =>
     allowance && user === own

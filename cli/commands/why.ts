@@ -20,9 +20,17 @@ import { toMoveText } from '../../protocol/rules/market/locality/transfer-text.t
 import { numberOption } from '../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
-import { age, clockText, inLocalTime, itemTable, printable, table } from '../base/output.ts'
+import {
+  age,
+  clockText,
+  inLocalTime,
+  itemTable,
+  paintState,
+  printable,
+  table,
+} from '../base/output.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
-import { adviceLines, paintState, returnedTasksText } from '../jobs/job-text.ts'
+import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
 import { withTimeLeft } from '../jobs/rental-text.ts'
 import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
 

@@ -7,7 +7,7 @@ import { plural } from '../../protocol/base/units.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { printable, table } from '../base/output.ts'
+import { printable, shortWords, table } from '../base/output.ts'
 
 const groupsShown = 10
 const rangesWidth = 18
@@ -56,7 +56,7 @@ function tableLines(
   width: number,
 ): string[] {
   const cells = (count: number, tasks: string, [first = '', ...more]: readonly string[]) => [
-    [String(count), shortRanges(tasks, rangesWidth), first],
+    [String(count), shortRanges(tasks, rangesWidth), shortWords(first, width - rangesWidth - 12)],
     ...more.map((text) => ['', '', text]),
   ]
   const rows = groups.flatMap((group) =>
@@ -80,12 +80,14 @@ function groupLines(group: FailureGroup, width: number): string[] {
   const isQuoted = !tail || tail.lines.some((line) => line.includes(first.message ?? ''))
   const cause = isQuoted ? causeText(first) : failureText(first)
   const [head = '', ...rest] = wrap(
-    printable(cause === '' ? subject : `${subject}, ${cause}`),
+    printable(cause === '' ? subject : `${subject}, ${shortWords(cause, width)}`),
     width,
   )
   const quoted = (tail?.lines ?? [])
     .map(printable)
-    .flatMap((line) => (line.length > width - 2 ? wrap(line, width - 2) : line))
+    .flatMap((line) =>
+      line.length > width - 2 ? wrap(shortWords(line, width - 2), width - 2) : line,
+    )
   const more = [
     ...rest,
     ...(tail ? [`end of ${tail.stream}${count === 1 ? '' : ` of task ${first.task}`}:`] : []),

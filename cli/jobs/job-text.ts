@@ -6,8 +6,10 @@ import { amountText } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { age, inLocalTime, printable, type Style } from '../base/output.ts'
+import { age, inLocalTime, paintState, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
+
+export { paintState } from '../base/output.ts'
 
 /**
  * Formats task counts, such as `3 of 16 tasks done, 5 running`. States without tasks are omitted.
@@ -19,28 +21,6 @@ export function tasksText(tasks: TaskCounts): string {
     if (tasks[state] > 0) parts.push(`${tasks[state]} ${stateText(state)}`)
   }
   return parts.join(', ')
-}
-
-export function paintState(state: string, style: Style): string {
-  switch (state) {
-    case 'done':
-    case 'up':
-      return style.green(state)
-    case 'failed':
-    case 'expired':
-    case 'down':
-      return style.red(state)
-    case 'cancelled':
-    case 'cannot run':
-    case 'held':
-    case 'suspended':
-      return style.yellow(state)
-    case 'running':
-    case 'returning':
-      return style.cyan(state)
-    default:
-      return state
-  }
 }
 
 export function endedText(summary: JobSummary, style: Style): string {

@@ -5,35 +5,58 @@ import { shownReason, shownState } from '../../protocol/api/shown-state.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { wrap, type Context } from '../base/command.ts'
-import { age, clockText, cut, inLocalTime, itemTable } from '../base/output.ts'
-import { paintState } from './job-text.ts'
+import {
+  age,
+  clockText,
+  cut,
+  inLocalTime,
+  itemTable,
+  paintState,
+  shortWords,
+} from '../base/output.ts'
 
 /** A narrower terminal has one column for the sites and the reason, like squeue. */
 const wideColumns = 120
 const reasonLengthMax = 48
+const wordMax = 20
 
 export function listText(context: Context, jobs: readonly JobSummary[]): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const isWide = terminal.out.columns() >= wideColumns
-  return itemTable(context, jobs, [
-    { title: 'JOB', cell: (job) => job.job },
-    context.args.flag('all-users') && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
-    { title: 'NAME', shrinkTo: 10, cell: (job) => job.name },
-    { title: 'STATE', paint: (text) => paintState(text, style), cell: shownState },
-    { title: 'DONE', align: 'right', cell: ({ tasks }) => `${tasks.done}/${tasks.total}` },
-    isWide && { title: 'RUN', align: 'right', cell: ({ tasks }) => String(tasks.running) },
-    { title: 'COST (cr)', align: 'right', cell: (job) => roundedCredits(job.spent) },
-    (isWide || !context.args.flag('all-users')) && {
-      title: 'TIME',
-      align: 'right',
-      cell: (job) => age(job.submittedEpochMs, job.endedEpochMs ?? now),
-    },
-    isWide && { title: 'SITES', shrinkTo: 16, cell: (job) => job.sites.join(',') },
-    isWide
-      ? { title: 'REASON', cell: (job) => briefReason(job, now) }
-      : { title: 'REASON OR SITE', cell: (job) => briefReason(job, now) || sitesText(job) },
-  ])
+  const withColumns = (optional: readonly string[]): string =>
+    itemTable(context, jobs, [
+      { title: 'JOB', cell: (job) => job.job },
+      context.args.flag('all-users') && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
+      { title: 'NAME', shrinkTo: 10, cell: (job) => job.name },
+      { title: 'STATE', paint: (text) => paintState(text, style), cell: shownState },
+      { title: 'DONE', align: 'right', cell: ({ tasks }) => `${tasks.done}/${tasks.total}` },
+      isWide && { title: 'RUN', align: 'right', cell: ({ tasks }) => String(tasks.running) },
+      optional.includes('cost') && {
+        title: 'COST (cr)',
+        align: 'right',
+        cell: (job) => roundedCredits(job.spent),
+      },
+      optional.includes('time') && {
+        title: 'TIME',
+        align: 'right',
+        cell: (job) => age(job.submittedEpochMs, job.endedEpochMs ?? now),
+      },
+      isWide && { title: 'SITES', shrinkTo: 16, cell: (job) => job.sites.join(',') },
+      isWide
+        ? { title: 'REASON', cell: (job) => briefReason(job, now) }
+        : {
+            title: 'REASON OR SITE',
+            cell: (job) =>
+              shortWords(briefReason(job, now), wordMax) || cut(sitesText(job), wordMax),
+          },
+    ])
+  // A blank line means that the table continues in a second block.
+  for (const optional of [['cost', 'time'], ['cost']]) {
+    const text = withColumns(optional)
+    if (!text.includes('\n\n')) return text
+  }
+  return withColumns([])
 }
 
 /** Points a user at a terminal to the details, if a job waits or has failed tasks. */

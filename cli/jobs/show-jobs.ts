@@ -5,7 +5,6 @@ import {
   type AskedRow,
   type JobDetail,
   type TaskRow,
-  type UsedRow,
 } from '../../protocol/api/jobs.ts'
 import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
 import { shownState, stateText } from '../../protocol/api/shown-state.ts'
@@ -21,16 +20,26 @@ import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
 import { preemptionText } from '../../protocol/rules/jobs/preemption-text.ts'
 import { signalOf } from '../../protocol/rules/jobs/task-reason.ts'
 import { printResult, wrap, type Context } from '../base/command.ts'
-import { age, clockText, inLocalTime, instant, itemTable, printable } from '../base/output.ts'
+import {
+  age,
+  clockText,
+  inLocalTime,
+  instant,
+  itemTable,
+  paintState,
+  printable,
+  shortWords,
+} from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
-import { adviceLines, paintState, returnedTasksText, tasksText } from './job-text.ts'
+import { adviceLines, returnedTasksText, tasksText } from './job-text.ts'
 import { withTimeLeft } from './rental-text.ts'
 import { silenceTexts } from './silence-text.ts'
 import { taskRanges, taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
+import { usageText } from './usage-text.ts'
 
 /** Maximum length of the task table, unless the user has selected tasks. */
 const linesMax = 20
@@ -119,11 +128,12 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   }
   if (detail.isPurged) fact('results', 'purged')
   for (const row of schedulingFacts(detail.scheduling, (at) => clockText(at, now))) fact(...row)
-  fact(
-    'per task',
-    `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
-      `at most ${formatDuration(detail.walltimeSeconds)}`,
-  )
+  if (!detail.usage)
+    fact(
+      'per task',
+      `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
+        `at most ${formatDuration(detail.walltimeSeconds)}`,
+    )
   const ended =
     detail.endedEpochMs === undefined
       ? `, ${age(detail.submittedEpochMs, now)} ago`
@@ -154,7 +164,6 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
       `${amountText(detail.budget)}; ${detail.policy}`,
   )
   if (detail.allowance) fact('allocation', allowanceText(detail.allowance, detail.user))
-  if (detail.used !== undefined) fact('used', usedText(detail.used, detail.cores))
   if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)
@@ -170,20 +179,11 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
     )
   let text = `${lines.join('\n')}\n${returnedTasksText(context, detail.givenBack)}`
   text += unreturnedText(context, detail)
+  text += usageText(context, detail, width)
   if (detail.asked !== undefined) text += `\n${requestsText(context, detail.asked)}`
   if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail, isSelection)}`
   const failures = failuresText(context, detail, width)
   return failures === '' ? text : `${text}\n${failures}`
-}
-
-function usedText({ cpuMs, cpuMsMax, memoryBytesPeak }: UsedRow, cores: number): string {
-  const part =
-    cpuMsMax === 0
-      ? ''
-      : ` (${Math.round((100 * cpuMs) / cpuMsMax)} % of ` +
-        `${cores === 1 ? 'its core' : `its ${cores} cores`})`
-  const memory = memoryBytesPeak === 0 ? '' : `; peak memory ${formatBytes(memoryBytesPeak)}`
-  return `${formatDuration(Math.round(cpuMs / 1_000))} of CPU time${part}${memory}`
 }
 
 const requestsShown = 5
@@ -257,7 +257,10 @@ function taskTable(context: Context, rows: readonly TaskGroup[]): string {
       cell: ({ row }) => (row.exitCode === undefined ? '' : String(row.exitCode)),
     },
     { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
-    { title: 'DETAIL', cell: ({ row }) => inLocalTime(detailOf(row), now) },
+    {
+      title: 'DETAIL',
+      cell: ({ row }) => shortWords(inLocalTime(detailOf(row), now), terminal.out.columns() / 3),
+    },
   ])
 }
 

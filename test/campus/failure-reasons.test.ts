@@ -21,7 +21,7 @@ t.before(async (ctx) => {
   ada().write('work/keep', '')
 })
 
-t('submit --wait and status group failed tasks by the last line of their stderr', async () => {
+t('submit --wait and status group failed tasks by their error message', async () => {
   ada().write(
     'array.sh',
     `#!/bin/sh
@@ -36,13 +36,10 @@ exit 3
   )
   const job = ran.out.trim()
   for (const text of [ran.err, await ada().run(`gridnode status ${job}`)]) {
-    assert.match(
-      text,
-      '  2 tasks (1-2) failed, exit code 3\n    end of stderr of task 1:\n' +
-        '    | reading sample 1\n    | reference index missing\n',
-    )
-    assert.match(text, 'task 3 failed at slurm.example, exit code 127 (command not found)')
-    assert.match(text, /\| .*no-such-tool: not found\n +hint: /)
+    assert.match(text, /^ +2 +1-2 +exit code 3: reference index missing$/m)
+    assert.match(text, /^ +1 +3 +exit code 127 \(command not found\): /m)
+    assert.match(text, /no-such-tool:\s+not\s+found\n +hint: /)
+    assert.match(text, `rerun 3 failed tasks: gridnode resubmit ${job}`)
   }
   const one = JSON.parse(await ada().run(`gridnode status --json '${job}[3]'`)) as JobDetail
   assert.equal(

@@ -107,7 +107,7 @@ export const activeDetail: JobDetail = {
       slots: 4,
       tasks: 7,
       held: '280000',
-      claimed: '120000',
+      claimed: '0',
       accepted: '120000',
       state: 'open',
       leaseUntilEpochMs: fixtureEpochMs + 300 * second,

@@ -41,9 +41,10 @@ status('lists jobs within 80 columns', async (ctx) => {
     code: 0,
     err: '',
     out: `\
-JOB           NAME             STATE   DONE  RUN   COST   TIME  SITES
-3f2a91c0b7d4  count-words      active  3/16    5   0.12  1m35s  b.example,c.exa…
-3f2b000000aa  a name that is…  done     1/1    0  12.00  3m20s  cluster-with-a-…
+JOB           NAME         STATE    DONE  COST (cr)   TIME  REASON OR SITE
+3f2a91c0b7d4  count-words  running  3/16       0.12  1m35s  2 sites
+3f2b000000aa  a name tha…  done      1/1      12.00  3m20s  cluster-with-a-long…
+'gridnode status JOB' shows when a job will start or why it failed
 `,
   })
 })
@@ -55,12 +56,12 @@ status('does not truncate piped output, and reports an empty list', async (ctx) 
   const none = await ask(ctx, { 'GET /v1/jobs': { json: [] } }, ['status'])
   assert.equal(none.out, "no jobs. Submit one with 'gridnode submit SCRIPT'.\n")
   const choice = ['status', '--state', 'held']
-  const chosen = ({ query }: Asked) => ({ json: query['is'] === 'held' ? [] : [doneJob] })
+  const chosen = ({ query }: Asked) => ({ json: query['shown'] === 'held' ? [] : [doneJob] })
   const part = await ask(ctx, { 'GET /v1/jobs': chosen }, choice)
   assert.equal(part.out, "no matching jobs; run 'gridnode status' to list all jobs\n")
-  const slip = await ask(ctx, {}, ['status', '--state', 'running'])
+  const slip = await ask(ctx, {}, ['status', '--state', 'busy'])
   assert.equal(slip.code, 2)
-  assert.match(slip.err, /--state: expected one of waiting, held, [^]*got\s+'running'/)
+  assert.match(slip.err, /--state: expected one of pending, held, [^]*got\s+'busy'/)
 })
 
 status('passes the filter options to the daemon', async (ctx) => {
@@ -127,8 +128,8 @@ status(
     }
     const routes = { 'GET /v1/jobs/3f2a': { json: { ...activeDetail, allowance } } }
     const ran = await ask(ctx, routes, ['status', '3f2a'], { columns: 100 })
-    const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 spent'
-    assert.match(ran.out, `\n  allocation  ${words}\n`)
+    const words = 'physics has 9.00 cr left until 2026-03-31: 91.00 cr of 100.00 cr spent'
+    assert.match(ran.out, `\n  allocation ${words}\n`)
     assert.match(
       allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
       'spent; its jobs have the lowest priority',
@@ -140,7 +141,7 @@ status(
     ]
     const options = { columns: 100, env: { GRIDNODE_USER: activeJob.user } }
     const list = await ask(ctx, { 'GET /v1/jobs': { json: jobs } }, ['status'], options)
-    assert.equal(list.out.split('\n').slice(4), [`nearly exhausted: ${words}`, ''])
+    assert.equal(list.out.split('\n').slice(5), [`nearly exhausted: ${words}`, ''])
   },
 )
 
@@ -150,19 +151,15 @@ status('shows one job in full', async (ctx) => {
     code: 0,
     err: '',
     out: `\
-job 3f2a91c0b7d4 count-words, user alice: active
+job 3f2a91c0b7d4 count-words, user alice: running
   5 tasks run at b.example and c.example, 8 wait for a slot
-  tasks      3 of 16 tasks done, 5 running, 8 waiting
+  tasks      3 of 16 tasks done, 5 running, 8 pending
   per task   2 cores, 512 MiB, at most 10m
   submitted  2026-03-01 11:58:25Z, 1m35s ago
   cost       0.12 cr spent, 0.40 cr reserved, budget 5.00 cr; soonest
   requires   os == "linux" && cores_total >= 4
   inputs     3.3 MiB
   outputs    counts/*.txt log
-
-CONTRACT          SITE       STATE  SLOTS  TASKS  RESERVED  CLAIMED  PAID
-aaaabbbbccccdddd  b.example  open       4      7      0.28     0.12  0.12
-1111222233334444  c.example  open       1      1      0.12     0.00  0.00
 
 TASKS  STATE    SITE       EXIT  RAN  DETAIL
 0-2    done     b.example     0  10s
@@ -190,9 +187,9 @@ status("uses color only on a color terminal, and masks a job's control character
   const nasty = { ...activeDetail, name: '\u001b[2Jred', note: 'a\u0007b' }
   const routes = { 'GET /v1/jobs/3f2a': { json: nasty } }
   const plain = await ask(ctx, routes, ['status', '3f2a'], { columns: 80 })
-  assert.match(plain.out, 'job 3f2a91c0b7d4 ?[2Jred, user alice: active\n  a?b\n')
+  assert.match(plain.out, 'job 3f2a91c0b7d4 ?[2Jred, user alice: running\n  a?b\n')
   const painted = await ask(ctx, routes, ['status', '3f2a'], { columns: 80, colours: true })
-  assert.match(painted.out, '\u001b[36mactive\u001b[39m')
+  assert.match(painted.out, '\u001b[36mrunning\u001b[39m')
   assert.notMatch(painted.out, '\u001b[2J')
 })
 
@@ -211,6 +208,41 @@ status('accepts a job name and shows the newest job of that name', async (ctx) =
     await run(ctx, [command, '--dir', directory, 'count-words'])
     assert.match(JSON.stringify(asked.at(-1)), `/v1/jobs/${activeJob.job}`, command)
   }
+})
+
+status('--state takes displayed states in any case, and the states of the API', async (ctx) => {
+  const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: [] } })
+  for (const [command, state, query] of [
+    ['status', 'RUNNING', [undefined, 'running']],
+    ['status', 'Cannot run', [undefined, 'cannot-run']],
+    ['status', 'active', ['active', undefined]],
+    ['cancel', 'pending', [undefined, 'pending']],
+    ['cancel', 'held', ['held', undefined]],
+  ] as const) {
+    await run(ctx, [command, '--dir', directory, '--state', state])
+    const sent = asked.findLast(({ path }) => path === '/v1/jobs')!.query
+    assert.equal([sent['is'], sent['shown']], [...query])
+  }
+  const jobs = [activeJob, { ...activeJob, state: 'waiting' }]
+  const older = ({ query }: Asked) =>
+    query['shown']
+      ? refused(400, 'malformed', 'unknown parameter')
+      : { json: jobs.map((job, at) => ({ ...job, job: `job${at}` })) }
+  const ran = await ask(ctx, { 'GET /v1/jobs': older }, ['status', '--state', 'pending'])
+  assert.equal(ran.out.match(/job\d/g)?.join(), 'job1')
+})
+
+status('an ambiguous name stops a command before it changes any job', async (ctx) => {
+  const { directory, asked } = await fixtureNode(ctx, {
+    ...here,
+    'GET /v1/jobs': { json: [activeJob, { ...activeJob, job: '41bb02c9d1aa' }] },
+  })
+  for (const command of ['cancel', 'hold', 'purge']) {
+    const ran = await run(ctx, [command, '--dir', directory, '3f2a', 'count-words'])
+    assert.equal(ran.code, 2)
+    assert.match(ran.err, /several of your jobs[^]*3f2a91c0b7d4[^]*41bb02c9d1aa/)
+  }
+  assert.ok(asked.every(({ path, query }) => path === '/v1/jobs' && query['user']))
 })
 
 status('reports an unknown job name and an ambiguous id prefix', async (ctx) => {
@@ -248,13 +280,18 @@ job 3f2a91c0b7d4: 5 tasks run at b.example and c.example, 8 wait for a slot
 
 round 1, soonest, open for 1s
   #  BIDDER     SLOTS  TASK PRICE  START  DONE IN  AWARDED
-  1  b.example      4        0.04    now    6m40s        7
-  2  c.example      1        0.12    30s      10m        1
+  1  b.example      4     0.04 cr    now    6m40s        7
+  2  c.example      1     0.12 cr    30s      10m        1
   - a.example is not eligible (too_large): a task asks for 2 cores of 512 MiB;
       the largest task here has 1 core
   - d.example refuses (credit): a.example would owe 12.00 cr, the limit is
       10.00 cr
   - e.example did not respond
+
+contracts, with amounts in cr
+CONTRACT          SITE       STATE  SLOTS  TASKS  RESERVED  CLAIMED  PAID
+aaaabbbbccccdddd  b.example  open       4      7      0.28     0.12  0.12
+1111222233334444  c.example  open       1      1      0.12     0.00  0.00
 `,
   })
   const json = await ask(ctx, routes, ['why', '3f2a', '--json'])

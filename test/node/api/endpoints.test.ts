@@ -83,8 +83,8 @@ t('parse query parameters, and apply defaults for missing ones', () => {
   )
   assert.equal(
     read('GET /v1/view/jobs?-state=broken'),
-    'malformed: expected ?-state= as one or more of waiting, ' +
-      'held, auctioning, active, done, failed, cancelled, expired, comma-separated',
+    'malformed: expected ?-state= as one or more of pending, held, cannot-run, placing, queued, ' +
+      'booked, running, suspended, returning, done, failed, cancelled, expired, comma-separated',
   )
   assert.equal(read('GET /v1/ledger/notes?from=7&limit=9'), { from: 7, limit: 9 })
   assert.equal(read('GET /v1/ledger/digest?day=20000'), { day: 20_000 })
