@@ -39,7 +39,7 @@ import { withTimeLeft } from './rental-text.ts'
 import { silenceTexts } from './silence-text.ts'
 import { taskRanges, taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
-import { usageText } from './usage-text.ts'
+import { usageText, withLiveUsage } from './usage-text.ts'
 
 /** Maximum length of the task table, unless the user has selected tasks. */
 const linesMax = 20
@@ -49,8 +49,9 @@ export async function showJobs(context: Context): Promise<number> {
   const details: JobDetail[] = []
   for (const jobArg of args.words) {
     const home = await homeByIdOrName(context, jobArg)
-    const { detail, name } = home
-    details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
+    const { name } = home
+    const detail = await withLiveUsage(context, home)
+    details.push(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks))
   }
   return printResult(context, details.length === 1 ? details[0] : details, () =>
     details
@@ -164,6 +165,12 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
       `${amountText(detail.budget)}; ${detail.policy}`,
   )
   if (detail.allowance) fact('allocation', allowanceText(detail.allowance, detail.user))
+  // A home of an older version sends only these totals.
+  if (detail.used && !detail.usage) {
+    const { cpuMs, memoryBytesPeak: peak } = detail.used
+    const memory = peak > 0 ? `; peak memory ${formatBytes(peak)}` : ''
+    fact('used', `${formatDuration(Math.round(cpuMs / 1_000))} of CPU time${memory}`)
+  }
   if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)
@@ -221,7 +228,9 @@ interface TaskGroup {
 function taskRowsText(context: Context, detail: JobDetail, isSelection: boolean): string {
   const now = context.terminal.nowEpochMs()
   const groups = new Map<string, TaskGroup>()
-  for (const row of detail.taskRows.toSorted((a, b) => a.task - b.task)) {
+  for (const { message, ...rest } of detail.taskRows.toSorted((a, b) => a.task - b.task)) {
+    // The causes below already quote the messages.
+    const row: TaskRow = { ...rest, ...(isSelection && message && { message }) }
     const ran =
       row.startedEpochMs === undefined ? '' : age(row.startedEpochMs, row.endedEpochMs ?? now)
     const key = JSON.stringify([row.state, row.site, row.exitCode, detailOf(row), ran])
@@ -259,7 +268,7 @@ function taskTable(context: Context, rows: readonly TaskGroup[]): string {
     { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
     {
       title: 'DETAIL',
-      cell: ({ row }) => shortWords(inLocalTime(detailOf(row), now), terminal.out.columns() / 3),
+      cell: ({ row }) => shortWords(inLocalTime(detailOf(row), now), terminal.out.columns() * 0.4),
     },
   ])
 }

@@ -42,7 +42,7 @@ export function Badge({
   )
 }
 
-export const stateBadges: Readonly<Record<ShownState, readonly [Tone, IconName]>> = {
+const stateBadges: Readonly<Record<ShownState, readonly [Tone, IconName]>> = {
   pending: ['neutral', 'clock'],
   held: ['warn', 'pause'],
   'cannot run': ['warn', 'warning'],
