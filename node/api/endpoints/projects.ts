@@ -1,5 +1,5 @@
 // Local API endpoints for projects and their spending. Administrators see all projects, and other
-// users those of which they are members. If `console.others` is "none", a member sees the project's
+// users those of which they are members. If `console.job_visibility` is "none", a member sees the project's
 // allocation and only their own part of its spending [NAME-7].
 
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'

@@ -26,6 +26,7 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
+import { reasonPhrase } from '../../../protocol/base/standard-names.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import { roundsRetained } from '../../../protocol/machine/home/auction.ts'
@@ -453,7 +454,7 @@ export function whyRow(site: string, entry: AuctionEntry): WhyRow {
         site,
         verdict: 'refused',
         reason: 'withdrew',
-        detail: `won, then ${entry.reason.replaceAll('_', ' ')}`,
+        detail: `won, then ${reasonPhrase(entry.reason)}`,
       }
     case 'unfit': {
       const verdict = entry.reason === 'not_shortlisted' ? 'not_asked' : 'unfit'
