@@ -5,9 +5,8 @@ import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { itemTable, printable } from '../base/output.ts'
+import { itemTable, paintState, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
-import { paintState } from '../jobs/job-text.ts'
 
 export const peers: Command = {
   usage: ['[options]'],

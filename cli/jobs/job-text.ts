@@ -9,8 +9,6 @@ import { wrap, type Context } from '../base/command.ts'
 import { age, inLocalTime, paintState, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
 
-export { paintState } from '../base/output.ts'
-
 /**
  * Formats task counts, such as `3 of 16 tasks done, 5 running`. States without tasks are omitted.
  */

@@ -189,7 +189,7 @@ t(
     assert.match(shown.out, /personal +100\.00\/month +0\.00 +0\.00 +100\.00 .* jobs wait\n/)
     assert.match(shown.out, /physics +5000\.00\/quarter .* low priority\n/)
     const job = as(own, ['submit', '--project', 'physics', 'job.sh'], own.env)
-    assert.match(job.out, /physics has 5500\.00 left until/)
+    assert.match(job.out, /physics has 5,500\.00 cr left until/)
     const refused = as(other, ['submit', '--project', 'physics', 'job.sh'])
     assert.match(refused.err, `${eve} is not a member of project physics`)
   },
