@@ -12,10 +12,10 @@ import { decode, encode } from '../../protocol/base/encoding.ts'
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
-import { parseRanges } from '../../protocol/base/ranges.ts'
+import { parseRanges, type Ranges } from '../../protocol/base/ranges.ts'
 import { record, shaped, text } from '../../protocol/base/shape.ts'
-import type { LinkContext } from '../../protocol/machine/links/reach.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
 import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
 import {
   isJobAction,
@@ -47,7 +47,8 @@ import { listJobs } from '../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../views/jobs/job-results.ts'
 import { fileBytes, isTaskOver, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../views/jobs/job-view.ts'
-import { schedulingOf, type QueueSource } from '../views/site/queue-order.ts'
+import { estimateStart } from '../views/jobs/start/start-estimate.ts'
+import { schedulingOf } from '../views/site/queue-order.ts'
 import { whyInputsExceedShare } from '../views/site/spool-share.ts'
 import { logAdminAction } from './admin-log.ts'
 import { forwardToHome, requestTimeoutMs, searchMembers } from './request-forwarding.ts'
@@ -55,7 +56,7 @@ import { checkNotPurged, jobFor, runningTask, selectTask, verifyRequest } from '
 import type { Uploads } from './uploads.ts'
 
 export interface RequestParts {
-  readonly self: LinkContext['self'] & QueueSource['self']
+  readonly self: Self
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly uploads: Uploads
@@ -224,13 +225,22 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
       const detail = request.tasks
         ? stored
         : withRunning(stored, (await liveMetrics(parts, job.value.id)).tasks, clock.now())
-      return ok(value(await withFailures({ tables, chunks: parts.chunks }, detail)))
+      return ok(
+        value(
+          await withFailures(
+            { tables, chunks: parts.chunks },
+            detail,
+            selectedTasks(request.tasks),
+          ),
+        ),
+      )
     }
     case 'why':
       return ok(
         value({
           ...whyResponse(tables, job.value),
           ...schedulingOf({ tables, self: parts.self }, job.value, clock.now()),
+          ...estimateStart({ tables, self: parts.self }, job.value, clock.now()),
         }),
       )
     case 'peek':
@@ -273,14 +283,19 @@ function value(of: unknown): AskResponse {
 
 /** Returns a job's details with the script truncated, because the response size is limited. */
 function shortDetail({ loop: { tables }, self, users }: RequestParts, job: Job, tasks?: string) {
-  const only = tasks === undefined ? undefined : parseRanges(tasks, { last: limits.taskNumberMax })
+  const only = selectedTasks(tasks)
   const detail = jobDetail(tables, job, only)
   return {
     ...detail,
     ...schedulingOf({ tables, self }, job, clock.now()),
+    ...(!only && estimateStart({ tables, self }, job, clock.now())),
     script: detail.script.slice(0, scriptCharactersMax),
     ...users.nearlySpentFor(job),
   }
+}
+
+function selectedTasks(tasks: string | undefined): Ranges | undefined {
+  return tasks === undefined ? undefined : parseRanges(tasks, { last: limits.taskNumberMax })
 }
 
 function listOf(

@@ -10,6 +10,7 @@ import { preemptionText } from '../../protocol/rules/jobs/preemption-text.ts'
 import {
   exitCodeAdvice,
   exitCodeText,
+  signalOf,
   type TaskReason,
 } from '../../protocol/rules/jobs/task-reason.ts'
 import { ownerLossText } from '../../protocol/rules/market/lost-work.ts'
@@ -187,7 +188,9 @@ function causeOf({ kind, failure, detail, preempted, lostWork }: JobNotice): str
   const advice = exitCodeAdvice(exitCode)
   if (advice) return `Task ${task} failed: ${exitCodeText(exitCode)}.\nHint: ${advice}.\n${history}`
   const remedy = (failure.reason && remedies[failure.reason]) ?? ''
-  return `Task ${task} failed: ${printable(failure.detail)}.${remedy}\n${history}`
+  const isSignal = failure.reason === 'exit_code' && signalOf(exitCode)
+  const cause = isSignal ? exitCodeText(exitCode) : printable(failure.detail)
+  return `Task ${task} failed: ${cause}.${remedy}\n${history}`
 }
 
 function subjectOf(notice: AnyNotice): string {
