@@ -260,7 +260,9 @@ t('the administrator lists the registered users, and removes one', async () => {
   })
   assert.match(project.out, /^physics +5000\.00\/quarter /m)
   assert.match(project.out, new RegExp(`^${ada} .* 0\\.00$`, 'm'))
-  const asMember = as(own, ['project', 'physics'])
+  const asMember = as(own, ['project', 'physics'], {
+    GRIDNODE_USER_KEY: join(own.home, 'second.key'),
+  })
   assert.match(asMember.out, /^most expensive jobs:\nJOB +NAME +USER +CORE-HOURS +CPU USED/m)
   const forgotten = as({ name: 'root', home: own.home }, ['people', 'forget', ada])
   assert.equal(forgotten.code, 0, forgotten.err)
