@@ -154,12 +154,17 @@ status('shows one job in full', async (ctx) => {
 job 3f2a91c0b7d4 count-words, user alice: running
   5 tasks run at b.example and c.example, 8 wait for a slot
   tasks      3 of 16 tasks done, 5 running, 8 pending
-  per task   2 cores, 512 MiB, at most 10m
   submitted  2026-03-01 11:58:25Z, 1m35s ago
   cost       0.12 cr spent, 0.40 cr reserved, budget 5.00 cr; soonest
   requires   os == "linux" && cores_total >= 4
   inputs     3.3 MiB
   outputs    counts/*.txt log
+
+used of requested, 5 running tasks
+             MEDIAN        MAXIMUM    REQUESTED
+  CPU        not measured             2 cores
+  memory     not measured             512 MiB
+  time       12s (2%)      12s (2%)   10m
 
 TASKS  STATE    SITE       EXIT  RAN  DETAIL
 0-2    done     b.example     0  10s
