@@ -46,12 +46,16 @@ export function usageText(context: Context, job: JobDetail, width: number): stri
   if (advice) lines.push('', `${context.style.bold('next time:')} ${printable(advice.options)}`)
   lines.push(...indented(adviceText(job)))
   if (advice && !job.isOthers) {
+    const indent = ' '.repeat(10)
     const label = (text: string): string => `  ${context.style.dim(text.padEnd(6))}  `
     lines.push(...advice.directives.map((line, at) => label(at ? '' : 'script') + printable(line)))
     // By default, only the failed tasks run again.
     const all = job.usage?.verdict !== 'killed' && job.tasks.failed > 0 ? ['--all'] : []
-    const command = context.suggest('resubmit', job.job, ...all, ...advice.options.split(' '))
-    lines.push(label('rerun') + printable(command))
+    const command = context.suggest('resubmit', job.job, ...all)
+    const fits = indent.length + command.length + advice.options.length < width
+    lines.push(
+      `${label('rerun')}${command} ${fits ? '' : `\\\n${indent}  `}${printable(advice.options)}`,
+    )
   }
   return lines.map((line) => `${line}\n`).join('')
 }

@@ -111,11 +111,17 @@ export function usageRows(
 export function adviceText(job: UsageOfJob): string {
   const { usage } = job
   if (!usage?.verdict) return ''
-  const gpu = hasIdleGpus(job)
-    ? 'The GPUs were mostly idle: check that the program uses them, or request fewer or none.'
-    : ''
-  const verdict = gpu && usage.verdict === 'fits' ? '' : verdictText(job, usage)
-  return [verdict, gpu].filter(Boolean).join(' ')
+  const idle = [
+    isIdle(job, 'gpu') &&
+      'The GPUs were mostly idle: check that the program uses them, or request fewer or none.',
+    // The advice has no number of cores for a job on several nodes.
+    isIdle(job, 'cpu') &&
+      !usage.advice?.cores &&
+      'The cores were mostly idle: request fewer cores or nodes.',
+  ].filter(Boolean)
+  return [...(usage.advice || idle.length === 0 ? [verdictText(job, usage)] : []), ...idle].join(
+    ' ',
+  )
 }
 
 /**
@@ -131,8 +137,9 @@ export function adviceLine(job: SizedJob): string {
     const { used: value, requested } = rows.find((row) => row.measure === measure)!
     return `used ${percentText(value?.max.percent ?? 0)} of ${requested}${name}`
   }
-  if (hasIdleGpus(job)) return `${used('gpuPercent')}; idle GPUs are charged like busy ones`
+  if (isIdle(job, 'gpu')) return `${used('gpuPercent')}; idle GPUs are charged like busy ones`
   if (advice?.cores) return `${used('millicores')}; ${next}`
+  if (isIdle(job, 'cpu')) return `${used('millicores')}; request fewer cores or nodes`
   // The default request of a small job is not worth a message.
   const unusedMib = job.memoryMib - (advice?.memoryMib ?? job.memoryMib)
   return unusedMib >= 1_024 && 2 * unusedMib >= job.memoryMib
@@ -216,11 +223,16 @@ function savingsText({ usage, spent, held }: UsageOfJob): string {
   return `With the same run time, this would have saved ${saved}.`
 }
 
-function hasIdleGpus({ gpus, usage: { verdict, finished } = {} }: SizedJob): boolean {
-  const isComplete = ['oversized', 'fits', 'near_limit', 'unmeasured'].includes(verdict ?? '')
-  if (!gpus || !isComplete || !finished?.gpuPercent || finished.partial?.includes('gpu'))
-    return false
-  return finished.gpuPercent.max <= 25 && 10 * finished.gpuPercent.tasks >= 9 * finished.tasks
+/** Returns whether no task of a complete run kept more than a quarter of the resource busy. */
+function isIdle({ cores, gpus = 0, usage = {} }: SizedJob, resource: 'cpu' | 'gpu'): boolean {
+  const { verdict = '', finished } = usage
+  const isComplete = ['oversized', 'fits', 'near_limit', 'unmeasured'].includes(verdict)
+  if (!isComplete || !finished || finished.partial?.includes(resource)) return false
+  const [used, quarter] =
+    resource === 'cpu'
+      ? [cores > 1 && finished.millicores, cores * 250]
+      : [gpus > 0 && finished.gpuPercent, 25]
+  return used ? used.max <= quarter && 10 * used.tasks >= 9 * finished.tasks : false
 }
 
 function percentText(percent: number): string {
@@ -228,6 +240,7 @@ function percentText(percent: number): string {
 }
 
 function hundredthsText(hundredths: number, unit: string): string {
+  if (hundredths === 0) return `<0.01 ${unit}s`
   const fraction = hundredths % 100 === 0 ? '' : `.${String(hundredths % 100).padStart(2, '0')}`
   return `${grouped(Math.floor(hundredths / 100))}${fraction} ${unit}${hundredths === 100 ? '' : 's'}`
 }

@@ -69,7 +69,7 @@ export function chargesOf(
   const usage = tranches
     .map((id) => get(tables, 'homeTranches', id)?.reported ?? noUsage)
     .reduce(addUsage, charged)
-  if (usage.tasks === 0) return []
+  if (usage.tasks === 0 && tranches.length === 0) return []
   const charge = (item: ChargeRow['item'], count: number, per = 1): ChargeRow => ({
     item,
     quantity: storable(Math.round(count / per)),

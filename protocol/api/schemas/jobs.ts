@@ -176,7 +176,7 @@ const contractRow = named(
     held: amount(),
     claimed: amount(),
     accepted: amount(),
-    charges: optional(list(chargeRow, 'Absent for free work, and until a task has finished.')),
+    charges: optional(list(chargeRow, 'Absent for free work.')),
     leaseUntilEpochMs: optional(integer()),
     waitsUntilEpochMs: optional(
       integer('Set while the site is unreachable: when its tasks are placed again.'),

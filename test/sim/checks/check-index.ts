@@ -8,7 +8,7 @@ import {
   isFailedOrActive,
   type Overview,
 } from '../../../node/views/jobs/overview.ts'
-import { draft } from '../../../protocol/base/tables.ts'
+import { draft, type View } from '../../../protocol/base/tables.ts'
 import { resultBytesOf, usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import {
   profileTasksMin,
@@ -30,7 +30,7 @@ export function checkIndex(machine: Machine): void {
   const view = draft<CoreTables>(process.loop.tables)
   const jobs = [...view.entries('jobs')].map(([, job]) => job)
   const tasks = [...view.entries('homeTasks')].map(([, task]) => task)
-  const wrong = whatDiffers(process.overview, jobs, tasks, site)
+  const wrong = whatDiffers(view, process.overview, jobs, tasks, site)
   requireThat(
     wrong === undefined,
     'index',
@@ -39,6 +39,7 @@ export function checkIndex(machine: Machine): void {
 }
 
 function whatDiffers(
+  view: View<CoreTables>,
   overview: Overview,
   jobs: readonly Job[],
   tasks: readonly HomeTask[],

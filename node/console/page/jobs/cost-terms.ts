@@ -50,9 +50,10 @@ function termsOf(
   const seconds = quantityOf('core_hour') / cores
   const elapsed =
     seconds < 60 ? `${Number(seconds.toFixed(2))}s` : formatDuration(Math.round(seconds))
-  const time = quantityOf('task') > 1 ? `${elapsed} in total` : elapsed
+  const tasks = quantityOf('task')
+  const time = tasks === 0 ? 'elapsed time' : tasks > 1 ? `${elapsed} in total` : elapsed
   const texts = {
-    task: ['Tasks', plural(quantityOf('task'), 'task'), 'task'],
+    task: ['Tasks', plural(tasks, 'task'), 'task'],
     core_hour: ['Cores', `${plural(cores, 'core')} × ${time}`, 'core-hour'],
     gib_hour: ['Memory', `${formatBytes(memoryMib * mebibyte)} × ${time}`, 'GiB-hour'],
     gpu_hour: ['GPUs', `${plural(gpus, 'GPU')} × ${time}`, 'GPU-hour'],

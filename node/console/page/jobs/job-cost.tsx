@@ -1,6 +1,6 @@
 // The cost tab of a job: credits spent and reserved, their calculation, and the totals by site.
 
-import type { ContractRow, JobDetail } from '../../../../protocol/api/jobs.ts'
+import { totalClaimed, type ContractRow, type JobDetail } from '../../../../protocol/api/jobs.ts'
 import { chargingRule } from '../../../../protocol/api/usage-text.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
@@ -15,14 +15,7 @@ const columns: readonly Column<ContractRow>[] = [
   { title: 'Site', cell: ({ site }) => <b>{site}</b> },
   { title: 'Tasks sent', number: true, cell: ({ tasks }) => grouped(tasks) },
   { title: 'Reserved (cr)', number: true, cell: ({ held }) => <Money amount={held} /> },
-  {
-    // The ledger drops settled claims, but any amount that was paid had been claimed.
-    title: 'Claimed (cr)',
-    number: true,
-    cell: ({ claimed, accepted }) => (
-      <Money amount={BigInt(claimed) < BigInt(accepted) ? accepted : claimed} />
-    ),
-  },
+  { title: 'Claimed (cr)', number: true, cell: (row) => <Money amount={totalClaimed(row)} /> },
   { title: 'Paid (cr)', number: true, cell: ({ accepted }) => <Money amount={accepted} /> },
   {
     title: 'Contract',
@@ -43,7 +36,11 @@ const termColumns: readonly Column<CostTerm>[] = [
 function Calculation({ job }: { job: JobDetail }): Rendered {
   const terms = costTerms(job)
   return (
-    <Card title="Calculation" subtitle={`${chargingRule} Unused walltime is not charged.`} flush>
+    <Card
+      title="Calculation"
+      subtitle={`${chargingRule} A task is added when it ends, rounded down to whole core-seconds and GiB-seconds.`}
+      flush
+    >
       {terms.length > 0 ? (
         <Table label="calculation" columns={termColumns} rows={terms} keyOf={({ key }) => key} />
       ) : (

@@ -35,7 +35,12 @@ function UsageCard({ job }: { job: JobDetail }): Rendered {
       title="Used of requested"
       subtitle={`${job.tasks.total > 1 ? 'Per task. ' : ''}${means} over the run, and memory is the peak.`}
     >
-      {sections.length === 0 && <Charts rows={usageRows(job)} absent="Not started" />}
+      {sections.length === 0 && (
+        <Charts
+          rows={usageRows(job)}
+          absent={job.endedEpochMs === undefined ? 'Not measured yet' : 'Not measured'}
+        />
+      )}
       {sections.map(({ title, rows, hasMedian, notes }) => (
         <div class="usage-section">
           {title && <h3>{capitalized(title)}</h3>}

@@ -58,8 +58,8 @@ function finish(runOf: (task: number) => Run, request: Partial<JobDocument> = {}
   ])
   const [home, host] = [sites[0]!, sites[request.place === 'home' ? 0 : 1]!]
   const more = {
-    abilities: ['gpus'],
-    nodesTotal: 1,
+    abilities: ['gpus', 'nodes'] as const,
+    nodesTotal: 2,
     gpusTotal: 8,
     gpusFree: 8,
     licences: [],
@@ -256,6 +256,17 @@ t('running tasks are shown separately, with their coverage', () => {
     ],
   )
 })
+
+t(
+  'a job on several nodes keeps its layout, and learns of idle cores only if all were measured',
+  () => {
+    const chunks = [{ nodes: 2, cores: 2, memory_mib: 1_536, gpus: 0 }]
+    const whole = finish(() => ({ ...idle, partial: [] }), { chunks }).detail
+    assert.equal(whole.usage!.advice!.options, '--walltime 5m')
+    assert.match(adviceText(whole), 'request fewer cores or nodes')
+    assert.ok(!adviceText(finish(() => idle, { chunks }).detail).includes('idle'))
+  },
+)
 
 t('users who may not read the script get the measurements without the advice', () => {
   assert.equal(Object.keys(publicDetail(finish(() => idle).detail).usage!), ['finished'])
