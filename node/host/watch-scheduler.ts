@@ -31,6 +31,7 @@ import type { JobsSpace, JobsSpaceState } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { expectedStarts, type ExpectedStarts } from './expected-starts.ts'
 import type { PlatformWatch } from './platform/watch-platform.ts'
 
 /** The walltime limit of a queue that has none. */
@@ -192,6 +193,7 @@ export function watchScheduler(options: WatchOptions): Watch {
   const { driver, loop, logger } = options
   const stopping = new AbortController()
   const seen = new Map<string, string>()
+  let starts: ExpectedStarts = new Map()
   let polling: Promise<void> | undefined
   let isRepollDue = false
   /** An urgent hint has arrived since the last poll started. */
@@ -229,11 +231,11 @@ export function watchScheduler(options: WatchOptions): Watch {
   const pollOnce = async (): Promise<void> => {
     const signal = AbortSignal.any([stopping.signal, clock.deadline(timeoutMs)])
     try {
-      const changed = changesIn(await driver.query(signal))
+      const { changed, isActive } = changesIn(await driver.query(signal))
       // A node may still count the cores of a job that has just finished, so capacity is read
       // twice.
       const hasEnds = changed.some(({ status }) => status.kind === 'ended')
-      if (changed.length > 0) noteActivity(hasEnds ? 2 : 1)
+      if (isActive) noteActivity(hasEnds ? 2 : 1)
       const requestedMs = clock.now()
       let capacity: Capacity | undefined
       try {
@@ -264,24 +266,33 @@ export function watchScheduler(options: WatchOptions): Watch {
     }
   }
 
-  const changesIn = (tasks: readonly Observation[]): readonly ObservedTask[] => {
+  /** A new estimate alone is not activity, which would cause further calls to the scheduler. */
+  const changesIn = (tasks: readonly Observation[]) => {
+    const before = starts
+    starts = expectedStarts(before, tasks, clock.now())
+    let isActive = false
     const changed: ObservedTask[] = []
     const present = new Set<string>()
     for (const { tag, taskIndex, status, isRental } of tasks) {
       const key = `${tag}/${taskIndex}`
       present.add(key)
       const shown = observedState(status)
-      if (seen.get(key) === shown) continue
+      const [old, expectedEpochMs] = [before.get(tag), starts.get(tag)].map((one) =>
+        one?.task === taskIndex ? one.epochMs : undefined,
+      )
+      if (seen.get(key) !== shown) isActive = true
+      else if (old === expectedEpochMs) continue
       seen.set(key, shown)
       changed.push({
         tranche: tag as TrancheId,
         task: taskIndex,
-        status,
+        status:
+          status.kind === 'queued' && expectedEpochMs ? { ...status, expectedEpochMs } : status,
         ...(isRental && { isRental }),
       })
     }
     for (const key of seen.keys()) if (!present.has(key)) seen.delete(key)
-    return changed
+    return { changed, isActive }
   }
 
   /** Returns undefined if the scheduler does not report the queue. */

@@ -458,7 +458,9 @@ function observe({ world, running, happens, sites }: Doings): void {
   function observed({ tranche, task, startedEpochMs, endsEpochMs, how }: Running): ObservedTask {
     if (endsEpochMs > world.nowMs) {
       if (startedEpochMs > world.nowMs) {
-        const delay = task % 2 === 1 && ({ words: 'cannot pull', isDelayed: true } as const)
+        const delay =
+          task % 2 === 1 &&
+          ({ words: 'cannot pull', isDelayed: true, expectedEpochMs: 2e12 } as const)
         return { tranche, task, status: { kind: 'queued', ...delay } }
       }
       return { tranche, task, status: { kind: 'running', startedEpochMs } }

@@ -282,8 +282,10 @@ function onTaskReport(
   if (!known || known.tranche !== tranche.id || isOver(known)) return
   if (known.state === 'returning' || known.state === 'waiting') return
   if (report.state !== 'ended') {
-    const { halt, detail = '' } = known.report ?? {}
-    const isNews = isNewest && (halt !== report.halt || detail !== report.detail)
+    const { halt, detail = '', expected_ms } = known.report ?? {}
+    const isNews =
+      isNewest &&
+      (halt !== report.halt || detail !== report.detail || expected_ms !== report.expected_ms)
     if (known.state === report.state || known.state === 'running') {
       return isNews ? noteHalt(turn, key, { ...known, report }) : undefined
     }

@@ -21,14 +21,15 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
   for (const task of rangesValues(tranche.tasks)) {
     const known = turn.view.get('hostTasks', taskKey(tranche.id, task))
     if (!known || known.revision <= tranche.ackedRevision) continue
-    // A queued task is reported only if it has been held, released or delayed.
+    // A queued task is reported only if it has been held, released, delayed or given an estimate.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    const { unreturned, upload, metrics } = known
+    const { unreturned, upload, metrics, expected_ms } = known
     tasks.push({
       ...reportOfTask(known),
       ...(unreturned && { unreturned }),
       ...(upload && { upload }),
       ...(metrics && { metrics }),
+      ...(expected_ms && known.state === 'queued' && { expected_ms }),
     })
   }
   // [RENT-8] The home confirms a rental when the scheduler has every machine, and not before.

@@ -35,13 +35,25 @@ function observe(turn: Turn, seen: ObservedTask): void {
   const key = taskKey(seen.tranche, seen.task)
   const revision = tranche.revision + 1
   // [RUN-16] The reason for a delay applies only while the task is queued.
-  const { halt: was, ...task } = before === 'queued' ? { ...found, detail: '' } : found
+  const {
+    halt: was,
+    expected_ms: expected,
+    ...task
+  } = before === 'queued' ? { ...found, detail: '' } : found
   if (seen.status.kind === 'queued') {
     const isHeld = seen.status.held === true
     const detail = seen.status.isDelayed ? clip(seen.status.words ?? '', 500) : ''
-    if (before === 'running' || (isHeld === (was === 'held') && detail === found.detail)) return
+    const expected_ms = seen.status.expectedEpochMs
+    const isSame = isHeld === (was === 'held') && detail === found.detail
+    if (before === 'running' || (isSame && expected_ms === expected)) return
     const halt = isHeld && { halt: 'held' as const }
-    view.put('hostTasks', key, { ...task, ...halt, detail, revision })
+    view.put('hostTasks', key, {
+      ...task,
+      ...halt,
+      ...(expected_ms && { expected_ms }),
+      detail,
+      revision,
+    })
     return changeTranche(turn, tranche.id)
   }
   if (seen.status.kind === 'running') {

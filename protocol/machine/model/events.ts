@@ -42,6 +42,8 @@ export interface ObservedTask {
         /** The scheduler's pending reason. It is reported only with `isDelayed` [RUN-16]. */
         readonly words?: string
         readonly isDelayed?: true
+        /** [RUN-17] The scheduler's estimate of the start, if it is to be reported. */
+        readonly expectedEpochMs?: number
       }
     | {
         readonly kind: 'running'

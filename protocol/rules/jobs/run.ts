@@ -71,6 +71,8 @@ export const sentReportShape = openRecord({
   ...reportFields,
   unreturned: optional(unreturnedShape),
   upload: optional(uploadReportShape),
+  /** [RUN-17] When the scheduler expects to start a queued task. */
+  expected_ms: optional(count),
   metrics: optional(extraMetricsShape),
 })
 

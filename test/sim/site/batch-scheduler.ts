@@ -371,7 +371,10 @@ export function batchScheduler(options: {
         submission,
         task,
         // [RUN-16] Some tasks wait with a reason that is reported to the home.
-        status: { kind: 'queued', ...(task % 7 === 3 && { words: 'pulling', isDelayed: true }) },
+        status: {
+          kind: 'queued',
+          ...(task % 7 === 3 && { words: 'pulling', isDelayed: true, expectedEpochMs: 2e12 }),
+        },
       }))
       tags.set(tag, tasks)
       waiting.push(...tasks)

@@ -8,6 +8,7 @@
 import type { JobId, SiteName } from '../../../../protocol/base/ids.ts'
 import { rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
+import { dayMs } from '../../../../protocol/base/units.ts'
 import { auctionRequestFor } from '../../../../protocol/machine/home/auction-request.ts'
 import { sizeOf } from '../../../../protocol/machine/home/queue/classes.ts'
 import { beginPass, type Host } from '../../../../protocol/machine/home/queue/pass.ts'
@@ -19,7 +20,7 @@ import type { QueuedTranche, TaskSize } from '../../../../protocol/machine/model
 import { taskKey, type Self } from '../../../../protocol/machine/model/tables.ts'
 import { beginTurn, type Turn } from '../../../../protocol/machine/model/turn.ts'
 import type { Wait } from '../../../../protocol/rules/jobs/wait-reason.ts'
-import { get, viewOf } from '../../../loop/tables.ts'
+import { viewOf } from '../../../loop/tables.ts'
 import { firstPending, pendingCount } from '../../site/queue-order.ts'
 import { freeAt, occupy, release, spreadWork, type Pool } from './capacity-pool.ts'
 
@@ -73,9 +74,7 @@ export function forecastOf(source: ForecastSource, now: number): Forecast {
   queued.sort((a, b) => a.awardedEpochMs - b.awardedEpochMs)
   const byHost = Map.groupBy(queued, ({ host }) => host)
   for (const site of sites.values()) {
-    const own = byHost.get(site.site) ?? []
-    addRemainder(site, now, own[0] && hostEstimate(tables, own[0])?.epochMs)
-    for (const one of own) place(turn, forecast, one.job, one.tasks, [site])
+    addQueued(turn, forecast, site, byHost.get(site.site) ?? [])
   }
   const pending = firstPending(source, now, jobsMax).map(({ job }) => job)
   addPending(turn, forecast, pending, [...sites.values()])
@@ -89,15 +88,24 @@ export function waitsForCapacity(wait: Wait | undefined): boolean {
 
 /** Returns when the host expects to start a tranche, unless its bid was only a guess. */
 export function hostEstimate(
-  tables: Tables,
+  view: Turn['view'],
   queued: QueuedTranche,
 ): { readonly basis: 'bid' | 'scheduler'; readonly epochMs: number } | undefined {
-  const { contract, start } = get(tables, 'homeTranches', queued.tranche)!
-  const { slots = 0, queueSeconds = 0 } = get(tables, 'homeContracts', contract) ?? {}
+  const { contract, start, open } = view.get('homeTranches', queued.tranche)!
+  for (const task of rangesValues(open)) {
+    const { state, report } = view.get('homeTasks', taskKey(queued.job, task)) ?? {}
+    const epochMs = state === 'queued' && report?.expected_ms
+    // The value is another site's, and must remain a valid date.
+    if (epochMs && epochMs < queued.awardedEpochMs + 365 * dayMs)
+      return { basis: 'scheduler', epochMs }
+  }
+  const { slots = 0, queueSeconds = 0 } = view.get('homeContracts', contract) ?? {}
   const { cores_total: total = Infinity, cores_other: other = 0 } =
-    get(tables, 'offers', queued.host)?.offer ?? {}
-  // A bid accounts neither for GPUs nor for the walltimes of the cluster's other jobs.
-  if (slots === 0 && (queueSeconds === 0 || total - other < queued.cores)) return undefined
+    view.get('offers', queued.host)?.offer ?? {}
+  // A bid accounts neither for GPUs nor for the walltimes of the cluster's other jobs. For
+  // those, it states the task's own walltime.
+  const isDefault = queueSeconds === 0 || queueSeconds === queued.walltimeSeconds
+  if (slots === 0 && (isDefault || total - other < queued.cores)) return undefined
   return { basis: 'bid', epochMs: start?.promisedEpochMs ?? queued.dueEpochMs }
 }
 
@@ -134,17 +142,38 @@ function addRunning(turn: Turn, forecast: Forecast, sites: ReadonlyMap<SiteName,
 }
 
 /**
- * Adds the capacity that the home's tasks do not use. What others use is assumed to be free when
- * the host expects to start the home's first queued task.
+ * Adds the free capacity and the queued tasks of a site. Of the capacity that others use, the home
+ * is assumed to get only what the host expects to give to these tasks.
  */
-function addRemainder({ offer, cores, gpus }: Site, now: number, expectedEpochMs = 0): void {
-  const add = (pool: Pool, total = 0, free = 0): void => {
-    const rest = pool.reduce((left, { units }) => left - units, total)
-    release(pool, now, Math.min(rest, free))
-    if (expectedEpochMs > now) release(pool, expectedEpochMs, rest - free)
+function addQueued(
+  turn: Turn,
+  forecast: Forecast,
+  site: Site,
+  tranches: readonly QueuedTranche[],
+): void {
+  const { offer } = site
+  const [addCores, addGpus] = [
+    { pool: site.cores, total: offer.cores_total, free: offer.cores_idle ?? offer.cores_free },
+    { pool: site.gpus, total: offer.gpus_total ?? 0, free: offer.gpus_free ?? 0 },
+  ].map(({ pool, total, free }) => {
+    let rest = pool.reduce((left, { units }) => left - units, total)
+    const add = (epochMs: number, units: number): void => {
+      release(pool, epochMs, Math.min(rest, units))
+      rest -= units
+    }
+    add(turn.now, free)
+    return add
+  })
+  for (const queued of tranches) {
+    if (!takeSteps(forecast, 1)) return
+    const { basis, epochMs = 0 } = hostEstimate(turn.view, queued) ?? {}
+    if (epochMs > turn.now) {
+      addCores!(epochMs, queued.tasks * coresAt(site, queued))
+      addGpus!(epochMs, queued.tasks * queued.gpus)
+    }
+    const notBeforeEpochMs = basis === 'scheduler' ? epochMs : 0
+    place(turn, forecast, { ...queued, notBeforeEpochMs }, [site])
   }
-  add(cores, offer.cores_total, offer.cores_idle ?? offer.cores_free)
-  add(gpus, offer.gpus_total, offer.gpus_free)
 }
 
 function addPending(
@@ -168,15 +197,18 @@ function addPending(
         !declinedBy.includes(site) && judge(stored)?.candidate !== undefined
       eligible.set(key, sites.filter(isUsable))
     }
-    place(turn, forecast, job.id, rangesSize(job.waiting), eligible.get(key)!)
+    place(turn, forecast, { job: job.id, tasks: rangesSize(job.waiting) }, eligible.get(key)!)
   }
 }
 
 function place(
   turn: Turn,
   forecast: Forecast,
-  job: JobId,
-  count: number,
+  {
+    job,
+    tasks: count,
+    notBeforeEpochMs = 0,
+  }: { job: JobId; tasks: number; notBeforeEpochMs?: number },
   sites: readonly Site[],
 ): void {
   const placed = Math.min(count, placedMax)
@@ -186,7 +218,11 @@ function place(
   let end = 0
   for (let done = 0; done < placed; done++) {
     const times = sites.map((site) =>
-      Math.max(freeAt(site.cores, coresAt(site, task)), freeAt(site.gpus, task.gpus)),
+      Math.max(
+        notBeforeEpochMs,
+        freeAt(site.cores, coresAt(site, task)),
+        freeAt(site.gpus, task.gpus),
+      ),
     )
     const start = Math.min(...times)
     starts.set(job, Math.min(start, starts.get(job) ?? Infinity))

@@ -5,6 +5,7 @@ import { shownState } from '../../../../protocol/api/shown-state.ts'
 import { overdueMs } from '../../../../protocol/machine/home/queue/backlog.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { QueuedTranche } from '../../../../protocol/machine/model/queue-records.ts'
+import { viewOf } from '../../../loop/tables.ts'
 import { jobSummary } from '../job-view.ts'
 import { queuedTranchesOf } from '../pending-reason.ts'
 import { forecastOf, hostEstimate, waitsForCapacity, type ForecastSource } from './forecast.ts'
@@ -28,7 +29,7 @@ export function estimateStart(
 }
 
 function atHost(source: ForecastSource, queued: QueuedTranche, now: number): StartEstimate {
-  const stated = hostEstimate(source.tables, queued)
+  const stated = hostEstimate(viewOf(source.tables), queued)
   const isCurrent = stated !== undefined && now < stated.epochMs + overdueMs
   if (isCurrent && stated.basis === 'scheduler') return stated
   const epochMs = forecastOf(source, now).starts.get(queued.job) ?? Infinity
