@@ -137,6 +137,26 @@ t('a task that reached its walltime can be resubmitted with a longer one', async
   await formHas('walltime', '1m')
 })
 
+t('a job that left its cores idle can be resubmitted with the recommended request', async () => {
+  await show('--wait', '--sites=home', '--cores', '4', '--', 'sleep', '4')
+  await link('Resubmit with this request').waitFor()
+  await hasNoFaults(page)
+  await link('Resubmit with this request').click()
+  await formHas('cores', '1')
+})
+
+t('the results tab of a running job shows its files as text', async () => {
+  const script = 'mkdir out; echo "<b>1</b>" >out/loss; echo ready; sleep 3000'
+  const job = await show('--sites=home', '--', 'sh', '-c', script)
+  const ada = home().user('ada')
+  await eventually(async () => (await ada.attempt(`gridnode logs ${job}`)).out === 'ready\n')
+  await page.evaluate(`location.hash = '#/jobs/${job}/results'`)
+  await link('out/').click()
+  await link('loss').click()
+  assert.equal(await page.getByLabel('file contents').textContent(), '<b>1</b>\n')
+  await ada.run(`gridnode cancel ${job}`)
+})
+
 t('an administrator terminates a guest job', async () => {
   const guest = portal.campus.site('slurm').user('ada')
   const job = (
