@@ -2,11 +2,12 @@
 // outcome.
 
 import type { BidsResponse, CallRow } from '../../protocol/api/bids.ts'
+import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { formatDuration, formatPermille, plural } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { credits, itemTable, two } from '../base/output.ts'
+import { itemTable, two } from '../base/output.ts'
 
 export const bids: Command = {
   usage: ['[options]'],
@@ -56,7 +57,7 @@ function listText(context: Context, response: BidsResponse): string {
     {
       title: 'PER TASK',
       align: 'right',
-      cell: (call) => (call.taskPrice === undefined ? '-' : credits(call.taskPrice)),
+      cell: (call) => (call.taskPrice === undefined ? '-' : roundedCredits(call.taskPrice)),
     },
     { title: 'OUTCOME', cell: outcomeText },
   ])

@@ -95,7 +95,7 @@ function whyText(context: Context, response: WhyResponse): string {
   const start = response.start ? [['start', startText(response.start, now, clock)]] : []
   const head = [
     ...wrap(`job ${response.job}: ${note}`, width),
-    ...adviceLines(response.wait, width),
+    ...adviceLines(context, response, width),
     ...[...start, ...schedulingFacts(response.scheduling, clock)].flatMap(([label, text]) =>
       wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
     ),

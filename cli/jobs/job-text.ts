@@ -8,6 +8,7 @@ import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { age, inLocalTime, paintState, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
+import { resubmitAdvice } from './resubmit-advice.ts'
 
 /**
  * Formats task counts, such as `3 of 16 tasks done, 5 running`. States without tasks are omitted.
@@ -58,9 +59,13 @@ export function failedTasksText(context: Context, detail: JobDetail): string {
 }
 
 /** Returns indented lines that suggest what to change if no known site can run the job. */
-export function adviceLines(wait: JobSummary['wait'], width: number): string[] {
-  const advice = wait?.obstacle?.advice
-  return advice === undefined
-    ? []
-    : wrap(printable(`to run it now, ${advice}`), width - 2).map((line) => `  ${line}`)
+export function adviceLines(
+  context: Context,
+  { job, wait, isOthers }: Pick<JobSummary, 'job' | 'wait' | 'isOthers'>,
+  width: number,
+): string[] {
+  if (!wait?.obstacle) return []
+  const advice = wrap(printable(`to run it now, ${wait.obstacle.advice}`), width - 2)
+  const command = !isOthers && resubmitAdvice(context, job, wait.obstacle)
+  return [...advice, ...(command ? [`  ${command}`] : [])].map((line) => `  ${line}`)
 }

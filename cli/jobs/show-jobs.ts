@@ -105,7 +105,7 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
     const note = withTimeLeft(printable(inLocalTime(detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }
-  lines.push(...adviceLines(detail.wait, width))
+  lines.push(...adviceLines(context, detail, width))
   const fact = (name: string, text: string): void => {
     const [first = '', ...more] = wrap(printable(text), width - 13)
     lines.push(`  ${style.dim(name.padEnd(10))} ${first}`)

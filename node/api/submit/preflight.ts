@@ -4,6 +4,7 @@
 
 import type { DraftResponse } from '../../../protocol/api/drafts.ts'
 import type { PreflightNote, PreflightResponse } from '../../../protocol/api/quotes.ts'
+import { amountText } from '../../../protocol/base/amount-text.ts'
 import { nearest } from '../../../protocol/base/nearest.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { formatCredits } from '../../../protocol/base/units.ts'
@@ -165,11 +166,11 @@ function budgetNotes({
 }): PreflightNote[] {
   if (needed > budget) {
     const text =
-      `the job may cost up to ${formatCredits(needed)}, but without --budget this ` +
-      `site limits it to ${formatCredits(budget)}; tasks that exceed the budget are not placed`
+      `the job may cost up to ${amountText(needed)}, but without --budget this ` +
+      `site limits it to ${amountText(budget)}; tasks that exceed the budget are not placed`
     return [{ code: 'budget_limited', text }]
   }
   if (budget <= defaultBudgetMin) return []
-  const text = `the job may cost up to ${formatCredits(budget)}; --budget sets another limit`
+  const text = `the job may cost up to ${amountText(budget)}; --budget sets another limit`
   return [{ code: 'budget_raised', text }]
 }

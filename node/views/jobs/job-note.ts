@@ -64,7 +64,10 @@ export function noteOf(
 
 /** Names the hosts of queued tasks, with the scheduler's reason if a host has reported one. */
 function hostsText(hosts: readonly string[], delayed: HomeTask | undefined): string {
-  const names = hosts.length > hostsNamedMax ? `${hosts.length} sites` : hosts.join(' and ')
+  const names =
+    hosts.length > hostsNamedMax
+      ? `${hosts.length} sites`
+      : hosts.join(', ').replace(/, (?!.*,)/, ' and ')
   if (names === '') return delayed ? ` at ${delayed.host} (${delayOf(delayed)})` : ''
   if (!delayed) return ` at ${names}`
   return ` at ${names} (${names === delayed.host ? '' : `${delayed.host}: `}${delayOf(delayed)})`

@@ -49,8 +49,12 @@ export function JobFailures({ job }: { job: JobDetail }): Rendered | null {
 
 function TasksLink({ job, tasks }: { job: JobDetail; tasks: string }): Rendered {
   const linked = shortRanges(tasks, rangesLinkedMax).replace(',…', '')
+  // The selected tasks are listed below the task map, which may be off the screen.
+  const reveal = (): void => document.querySelector('.counts-line')?.scrollIntoView()
   return (
-    <a href={linkTo(`jobs/${job.job}`, { tasks: linked })}>{shortRanges(tasks, rangesShownMax)}</a>
+    <a href={linkTo(`jobs/${job.job}`, { tasks: linked })} onClick={reveal}>
+      {shortRanges(tasks, rangesShownMax)}
+    </a>
   )
 }
 
