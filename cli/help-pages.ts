@@ -70,7 +70,7 @@ published only if configured. software has the newest version of up to 40 module
 a script loads need no expression. GPU models are detected from Slurm.
 gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", matches any
 of a site's models, ignoring case; in other expressions, gpu_model is defined only for sites with
-a single model. gridnode_version is published by version 0.2.0 and later. The embedded executor
+a single model. The embedded executor
 detects the isolation attributes (sandbox through connectivity_out) at startup; for other
 schedulers, the administrator can configure them.
 
@@ -83,11 +83,12 @@ const exitCodesPage = `Exit codes
     1  the request was rejected or failed; for 'audit', verification failed
     2  invalid usage; nothing was changed
     3  the daemon is not running or does not respond
+  124  'wait' reached its --timeout; the jobs keep running
   130  interrupted by Ctrl-C; a job being waited for keeps running
 
 'submit --wait' exits with 0 if the job succeeds. If the job fails, it exits with the exit code of
 the failed task with the lowest number, or with 1 if there is no such code. It also exits with 1
-if the job is cancelled or expires.
+if the job is cancelled or expires. 'wait' has the same codes.
 'health' uses the Nagios codes: 0 OK, 1 WARNING, 2 CRITICAL or not running, 3 UNKNOWN.
 With --json, an error is one line on stderr: {"error":{"code":"...","message":"..."}}.
 `
@@ -100,10 +101,12 @@ in microcredits, timestamps are milliseconds since the Unix epoch, and sizes are
 
   submit           {"job":"7ff273a03337","already":false}
   submit --wait    {"kind":"submitted","job":...}, then one job event per line
+  resubmit         the same as submit
+  wait             one job event per line
   rent             job, rental, sites, atMost; without --take, the table: plans, sites
   status           a list of job summaries; with one JOB, its details; with several, a list
   why              wait, scheduling, and the auction rounds, each with one row per site
-  explain          understood, options, size, settings, ignored, refused
+  quote --dry-run  understood, options, size, settings, ignored, refused
   logs             {"task":7,"stream":"stdout","text":"..."} per line
   fetch            {"job":...,"directory":...,"files":...,"sizeBytes":...}; with --list, a
                    list of result files

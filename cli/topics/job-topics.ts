@@ -11,6 +11,7 @@ const summaries = {
   tasks: 'limits, variables and restarts of a task',
   scripts: 'scheduler scripts and batch commands at other sites',
   scheduling: 'dependencies, deadlines and site selection',
+  usage: 'measured usage and recommended requests',
   costs: 'charges, budgets and quotes',
   control: 'job ids, access, waiting and notifications',
   console: 'the web console',

@@ -25,7 +25,7 @@ t('the steps lead from an empty folder to a job at a second site and a verified 
       // The last statement may still be in transit. A reader would not type this fast.
       await eventually(async () => (await shell('gridnode billing ledger')).includes(`-${price}`))
     }
-    if (commands.includes('verify')) assert.match(output, 'all holds: 2 ledgers')
+    if (commands.includes('verify')) assert.match(output, 'Verified: 2 ledgers')
     if (commands.startsWith('gridnode billing invoice')) {
       assert.match(output, new RegExp(`closing balance +-${price}`))
     }

@@ -1,11 +1,13 @@
-// Checks that the manual mentions only commands and options that exist.
+// Checks that the manual mentions only commands and options that exist, and that the scripts of the
+// user guide are valid. user-guide.test.ts runs them.
 
 import { spellingsOf } from '../../cli/base/arguments.ts'
 import { resolveCommand, sharedOptions } from '../../cli/base/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { helpPages } from '../../cli/help-pages.ts'
 import { assert, suite } from '../harness.ts'
-import { read } from './pages.ts'
+import { blocksOf, read } from './pages.ts'
+import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { directiveNames } from '../../protocol/scripts/options/option-table.ts'
 
 const t = suite('commands in the manual')
@@ -16,7 +18,9 @@ function commandsIn(text: string): string[] {
   return code.map(([, line, span]) => (line ?? span)!.split(/ [#|&>]| 2>|…|\.\.\./)[0]!.trim())
 }
 
-const manual = ['USING', 'OPERATING', 'ACCOUNTING', 'USERS'].map((name) => `docs/${name}.md`)
+const manual = [
+  'USING', 'RENTALS', 'REMOTE', 'WORKFLOWS', 'OPERATING', 'ACCOUNTING', 'USERS', 'reference/jobs',
+].map((name) => `docs/${name}.md`)
 for (const path of ['README.md', ...manual]) {
   t(path, async () => {
     const commands = commandsIn(read(path))
@@ -37,6 +41,16 @@ for (const path of ['README.md', ...manual]) {
     }
   })
 }
+
+t('the scripts and the submit options in the user guide are valid', () => {
+  const guide = read('docs/USING.md')
+  const scripts = blocksOf(guide).filter((block) => block.startsWith('#!'))
+  assert.equal(scripts.length, 4, 'array, GPU, MPI and conda')
+  const options = guide.match(/(?<=`)--(?!tasks )[a-z-]+ [^`A-Z][^`]*(?=`)/g)!
+  for (const script of [...scripts, ...options.map((option) => `#!/bin/sh\n#GRID ${option}\n`)]) {
+    assert.ok(readDirectives(script).ok, script)
+  }
+})
 
 t('gridnode help directives lists every option of a #GRID line', () => {
   const { text } = helpPages['directives']!

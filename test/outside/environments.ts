@@ -2,6 +2,7 @@
 // that have none of them. It downloads packages from conda-forge and from Debian.
 
 import { openCampus, type Campus } from '../campus/campus.ts'
+import { guideExample } from '../docs/user-guide.ts'
 import { run } from '../e2e/command.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { programPath } from '../real/data/service.ts'
@@ -66,6 +67,13 @@ for (const [name, script] of Object.entries(activations)) {
     assert.equal(await compare(campus, job(name, `${script} >result`), submit), fitted)
   })
 }
+
+t('the conda example of the user guide runs at another site', async () => {
+  const { files, commands } = guideExample('A conda environment')
+  const project = openProject(campus, { name: 'guide', files: { ...files, 'analyze.py': fit } })
+  await project.run(commands.join('\n').replace('submit', 'submit --sites remote'))
+  assert.equal(await project.run('cat results/summary.txt'), fitted)
+})
 
 t('a job uses the active conda environment', async () => {
   const work = job('active', 'python fit.py >result')
