@@ -189,6 +189,8 @@ function verdictText(job: UsageOfJob, usage: JobUsage): string {
         .join(' ')
     case 'near_limit':
       return 'The job came close to its time limit. Unused walltime is not charged.'
+    case 'over_memory':
+      return 'The peak memory exceeded the request, so another run may be killed.'
     case 'oversized': {
       const isBrief = (finished?.elapsedMs?.max ?? 0) < 30_000
       const hasLessMemory = (advice?.memoryMib ?? job.memoryMib) < job.memoryMib

@@ -13,6 +13,8 @@ export const usageVerdicts = [
   'killed',
   /** A task used nearly all of its walltime. */
   'near_limit',
+  /** A task used more memory than requested, and its host tolerated that. */
+  'over_memory',
   'oversized',
   'fits',
   /** The remaining verdicts state why there is no advice. */
@@ -46,6 +48,10 @@ export function adviceFor(
 ): Advice {
   const { finished, complete, outOfMemory, timedOut } = profile
   if (outOfMemory + timedOut > 0) return { verdict: 'killed', change: afterKill(request, profile) }
+  const largestBytes = finished.memoryBytes?.max ?? 0
+  if (!request.chunks && largestBytes > request.memory_mib * mebibyte) {
+    return { verdict: 'over_memory', change: { memoryMib: enoughMemoryMib(largestBytes) } }
+  }
   if (!job.isFinished) return { verdict: 'unfinished' }
   // Cancelled tasks tend to be the longest ones, so even a few of them hide the maximum.
   if (!isNearlyAll(complete.tasks, job.tasks) || job.cancelled > 0) return { verdict: 'incomplete' }
@@ -104,12 +110,16 @@ function smallerSize(
   // Helper processes lift a serial program slightly above one core.
   const cores =
     millicores === undefined ? request.cores : Math.max(1, divUp(millicores - 100, 1_000))
-  const neededMib = peakBytes === undefined ? request.memory_mib : withHeadroomMib(peakBytes)
-  const memoryMib = roundUp(Math.max(1, neededMib), neededMib > 4_096 ? 1_024 : 256)
+  const memoryMib = peakBytes === undefined ? request.memory_mib : enoughMemoryMib(peakBytes)
   return {
     ...(2 * cores <= request.cores && { cores, memoryMib: request.memory_mib }),
     ...(4 * memoryMib <= 3 * request.memory_mib && { memoryMib }),
   }
+}
+
+function enoughMemoryMib(peakBytes: number): number {
+  const mib = Math.max(1, withHeadroomMib(peakBytes))
+  return Math.min(roundUp(mib, mib > 4_096 ? 1_024 : 256), memoryMibMax)
 }
 
 function withHeadroomMib(peakBytes: number): number {

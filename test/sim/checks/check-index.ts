@@ -8,7 +8,7 @@ import {
   isFailedOrActive,
   type Overview,
 } from '../../../node/views/jobs/overview.ts'
-import { draft, type View } from '../../../protocol/base/tables.ts'
+import { draft, type Draft } from '../../../protocol/base/tables.ts'
 import { resultBytesOf, usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import {
   profileTasksMin,
@@ -39,7 +39,7 @@ export function checkIndex(machine: Machine): void {
 }
 
 function whatDiffers(
-  view: View<CoreTables>,
+  view: Draft<CoreTables>,
   overview: Overview,
   jobs: readonly Job[],
   tasks: readonly HomeTask[],

@@ -37,7 +37,7 @@ export function JobStats({ job }: { job: JobDetail }): Rendered {
           </Stat>
         )}
         <Stat
-          label={endedEpochMs === undefined ? 'Since submission' : 'Submission to end'}
+          label={endedEpochMs === undefined ? 'Since submission' : 'Turnaround'}
           value={age(job.submittedEpochMs, endedEpochMs)}
           note={end}
         />

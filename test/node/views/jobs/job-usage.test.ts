@@ -160,6 +160,13 @@ const early: Run = { ...idle, seconds: 1, exitCode: 1 }
 const cases: readonly [string, (task: number) => Run, Partial<JobDocument>, string, string?][] = [
   ['a job that failed', () => ({ ...idle, exitCode: 1 }), {}, 'incomplete'],
   ['an array that mostly failed', (task) => (task > 5 ? early : idle), array, 'incomplete'],
+  [
+    'a job above its memory request',
+    () => idle,
+    { memory_mib: 100 },
+    'over_memory',
+    '--memory 256M',
+  ],
   ['a very short job', () => ({ ...idle, seconds: 1 }), {}, 'too_short'],
   ['an unmeasured job', () => ({}), { walltime_seconds: 300 }, 'unmeasured'],
   [
