@@ -1,10 +1,7 @@
 // Lists the ways to resubmit a job: its failed tasks, those that ran out of memory with more
 // memory, those that timed out with more walltime, or all of it with a request that a site can meet.
 
-import {
-  moreMemoryMib,
-  moreWalltimeSeconds,
-} from '../../../../protocol/accounting/efficiency/advice.ts'
+import { moreWalltimeSeconds } from '../../../../protocol/accounting/efficiency/advice.ts'
 import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
@@ -47,7 +44,7 @@ function failedOffers(job: JobDetail): readonly ResubmitOffer[] {
   }
   const offers: ResubmitOffer[] = []
   if (large.length > 0) {
-    const memory = formatBytes(moreMemoryMib(peakOf(large), job.memoryMib) * 2 ** 20)
+    const memory = formatBytes(retryMemoryMib(job, large) * 2 ** 20)
     offers.push({
       kind: 'memory',
       label: `Resubmit ${which(large, 'ran out of memory')}with ${memory} of memory`,

@@ -15,14 +15,14 @@ export function isOutOfMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>
 
 /** Returns the URL parameters that prefill the submit form with these tasks. */
 export function resubmitQuery(
-  { job, tasks, memoryMib }: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib'>,
+  { job, tasks, ...request }: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib' | 'usage'>,
   rows: readonly TaskRow[],
   hasMore: boolean,
 ): { readonly again: string; readonly tasks: string; readonly memory: string } {
   return {
     again: job,
     tasks: tasks.total > 1 ? formatRanges(rangesOf(rows.map(({ task }) => task))) : '',
-    memory: hasMore ? `${moreMemoryMib(peakOf(rows), memoryMib)}MiB` : '',
+    memory: hasMore ? `${retryMemoryMib(request, rows)}MiB` : '',
   }
 }
 
@@ -37,6 +37,14 @@ export function longerQuery(
   }
 }
 
-export function peakOf(rows: readonly TaskRow[]): number {
+/** Prefers the job's advice, which covers all tasks and is per node, like the form's field. */
+export function retryMemoryMib(
+  { usage, memoryMib }: Pick<JobDetail, 'memoryMib' | 'usage'>,
+  rows: readonly TaskRow[],
+): number {
+  return usage?.advice?.memoryMib ?? moreMemoryMib(peakOf(rows), memoryMib)
+}
+
+function peakOf(rows: readonly TaskRow[]): number {
   return rows.reduce((max, { memoryBytesPeak = 0 }) => Math.max(max, memoryBytesPeak), 0)
 }
