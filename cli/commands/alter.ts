@@ -15,7 +15,7 @@ import type { Command, Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { runAssign } from '../jobs/assign-machines.ts'
 import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
-import { homeOf } from '../jobs/job-home.ts'
+import { homeByUniqueName } from '../jobs/job-lookup.ts'
 import { constraintsOf } from '../submit/constraints.ts'
 import { showingOnly, specOf, type OptionHelp } from '../submit/option-help.ts'
 import { mailNotes, printNotes } from '../submit/preflight.ts'
@@ -193,7 +193,7 @@ function beginChange({ terminal }: Context, text: string): JobChange {
   return { begin_ms: beginEpochMs(read.value.begin, terminal.nowEpochMs())! }
 }
 
-/** Parses --after. As elsewhere, a job is specified by its id or a prefix of it. */
+/** Parses --after. As elsewhere, a job is specified by its id, a prefix of it or its name. */
 async function afterChange(context: Context, text: string): Promise<JobChange> {
   const read = readSlurmDependency(text)
   if (!read.ok || !read.value.dependencies) {
@@ -202,7 +202,7 @@ async function afterChange(context: Context, text: string): Promise<JobChange> {
   const { any, list } = read.value.dependencies
   const after: NonNullable<JobChange['after']>[number][] = []
   for (const { kind, job, delaySeconds } of list) {
-    const jobId = kind === 'singleton' ? '' : (await homeOf(context, job)).job
+    const jobId = kind === 'singleton' ? '' : (await homeByUniqueName(context, job)).job
     after.push({ kind, job: jobId, delay_seconds: delaySeconds })
   }
   return { after, after_any: any ? 1 : 0 }

@@ -74,8 +74,19 @@ const options: OptionTable = {
 }
 
 const commonOptions = [
-  ...['machines', 'at', 'name', 'cores', 'memory', 'walltime', 'gpus', 'in', 'image', 'out'],
-  ...['begin', 'sites', 'take'],
+  'machines',
+  'at',
+  'name',
+  'cores',
+  'memory',
+  'walltime',
+  'gpus',
+  'in',
+  'image',
+  'out',
+  'begin',
+  'sites',
+  'take',
 ]
 
 export const rent: Command = {

@@ -7,8 +7,8 @@ import { mergedOptions, readWorkOrFail } from '../submit/job-script.ts'
 import { jobOptionNotes, jobOptionTable } from '../submit/option-help.ts'
 import { choiceOptions } from '../submit/plan-selection.ts'
 import { prepareJob } from '../submit/prepared-job.ts'
-import { recordSubmission, scriptRecord } from '../submit/resubmit/submission-record.ts'
-import { submissionOptions, submitPrepared } from '../submit/submit-job.ts'
+import { recordSubmission, scriptRecord } from '../submit/submission-record.ts'
+import { submissionOptions, submitPrepared } from './jobs/submit-job.ts'
 
 const options: OptionTable = {
   ...jobOptionTable,

@@ -4,12 +4,13 @@
 import type { JobDetail, JobEvent, JobSummary } from '../../protocol/api/jobs.ts'
 import { shownState } from '../../protocol/api/shown-state.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
-import { exitCodes, messageOf } from '../base/failure.ts'
+import { exitCodes, hasCode, messageOf } from '../base/failure.ts'
 import { inLocalTime, printable } from '../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
 import { resumed } from '../base/resume.ts'
@@ -270,6 +271,12 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
       detail: detail ?? (await job.status()),
       into: watch.fetchInto,
       force: false,
+    }).catch((error: unknown) => {
+      // The commands that wait for a job have no --force.
+      if (hasCode(error, 'exists')) {
+        error.message += `:\n  ${context.suggest('fetch', '--force', watch.job, shellWord(watch.fetchInto!))}`
+      }
+      throw error
     })
     const text = json
       ? `${JSON.stringify({ kind: 'fetched', ...fetched })}\n`

@@ -132,8 +132,25 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
 
 /** The options in the short help of `submit`. */
 const commonOptions = [
-  ...['name', 'array', 'each', 'cores', 'memory', 'walltime', 'gpus', 'nodes', 'ntasks-per-node'],
-  ...['in', 'image', 'out', 'env', 'after', 'begin', 'deadline', 'sites', 'budget', 'project'],
+  'name',
+  'array',
+  'each',
+  'cores',
+  'memory',
+  'walltime',
+  'gpus',
+  'nodes',
+  'ntasks-per-node',
+  'in',
+  'image',
+  'out',
+  'env',
+  'after',
+  'begin',
+  'deadline',
+  'sites',
+  'budget',
+  'project',
 ]
 
 /** The details that the short descriptions omit. */

@@ -15,11 +15,11 @@ import { homeByIdOrName } from '../../jobs/job-lookup.ts'
 import { commandLineOptions } from '../../submit/job-script.ts'
 import { printNote } from '../../submit/notes.ts'
 import { jobOptionTable, showingOnly } from '../../submit/option-help.ts'
-import { repeatCommand } from '../../submit/resubmit/repeat-command.ts'
-import { selectTasks, type Selection } from '../../submit/resubmit/select-tasks.ts'
-import { prepareStoredCopy } from '../../submit/resubmit/stored-copy.ts'
-import { submissionRecord, type SubmissionRecord } from '../../submit/resubmit/submission-record.ts'
-import { submissionOptions, submitPrepared } from '../../submit/submit-job.ts'
+import { submissionRecord, type SubmissionRecord } from '../../submit/submission-record.ts'
+import { repeatCommand } from './resubmission/repeat-command.ts'
+import { selectTasks, type Selection } from './resubmission/select-tasks.ts'
+import { prepareStoredCopy } from './resubmission/stored-copy.ts'
+import { submissionOptions, submitPrepared } from './submit-job.ts'
 
 /** The default of every option is its earlier value. */
 const jobOptions = Object.fromEntries(

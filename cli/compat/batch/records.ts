@@ -18,7 +18,6 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
@@ -27,6 +26,7 @@ import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { failure } from '../../base/failure.ts'
 import { isStale, lock } from '../../base/lock-file.ts'
+import { prune, stateDirectory } from '../../base/state-directory.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { Destination, Share } from '../../submit/share/share.ts'
 
@@ -185,7 +185,7 @@ export function openRecords(terminal: Terminal): Records {
       write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record))
       if (!whole) return
       remove(job)
-      prune(completeDirectory)
+      prune(completeDirectory, recordsMax)
     },
     listing: (job) =>
       JSON.parse(gunzipSync(readFileSync(join(sentDirectory, job))).toString()) as TreeListing,
@@ -204,7 +204,7 @@ export function openRecords(terminal: Terminal): Records {
     addNotes(job, text) {
       const file = join(notesDirectory, job)
       const size = statSync(file, { throwIfNoEntry: false })?.size
-      if (size === undefined) prune(notesDirectory)
+      if (size === undefined) prune(notesDirectory, recordsMax)
       if ((size ?? 0) < notesBytesMax) appendFileSync(file, text, { mode: 0o600 })
     },
     takeNotes(jobs) {
@@ -233,25 +233,6 @@ export function openRecords(terminal: Terminal): Records {
       return existsSync(file) && !isStale(file)
     },
   }
-}
-
-/** Removes the oldest files of a directory that has more than `max`. */
-export function prune(directory: string, max = recordsMax): void {
-  const names = readdirSync(directory)
-  if (names.length <= max) return
-  const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
-  aged.sort((a, b) => a.at - b.at)
-  for (const { name } of aged.slice(0, names.length - max * 0.9)) {
-    rmSync(join(directory, name), { force: true })
-  }
-}
-
-export function stateDirectory(
-  { env }: Terminal,
-  name: 'batch' | 'tes' | 'submissions' = 'batch',
-): string {
-  const { XDG_STATE_HOME: states, HOME: home } = env
-  return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
 }
 
 /** Returns the working directory for jobs that request `/`, as programs that need none do. */

@@ -68,7 +68,7 @@ t('a value of --sites overrides an earlier one of either kind', async (ctx) => {
     ['#GRID --place remote', '--sites home,b', ['remote', ['home', 'b']]],
   ] as const) {
     const { place, sites } = await draft(ctx, directives, options)
-    assert.equal<unknown>([place, sites], expected)
+    assert.equal([place, sites], expected)
   }
 })
 

@@ -105,6 +105,11 @@ t('a task of --each keeps its file when the matches change', async (ctx) => {
     [again.code, read('results/1/found'), read('results/2/found')],
     [0, 'good c\n', 'good d\n'],
   )
+  write({ 'results/1/found': 'edited' })
+  assert.match(
+    (await gridnode(`wait ${again.job} --fetch results`)).err,
+    `\n  gridnode fetch --force ${again.job} results\n`,
+  )
   rmSync(join(cwd, 'in/c'))
   assert.match((await gridnode(`resubmit ${job}`)).err, 'task 1 has no input in/c')
 })

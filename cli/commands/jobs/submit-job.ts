@@ -1,26 +1,26 @@
 // Uploads, signs and submits a prepared job, prints the result, and waits for the job on request.
 
-import type { SubmitResponse } from '../../protocol/api/jobs.ts'
-import { amountText } from '../../protocol/base/amount-text.ts'
-import { formatBytes, plural } from '../../protocol/base/units.ts'
-import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
-import { dataListPath } from '../../protocol/rules/jobs/data/data-list.ts'
-import { jobIdOf, signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { isArchivePath, isRootPath } from '../../protocol/rules/jobs/roots.ts'
-import { piecesOf } from '../../protocol/rules/market/locality/pieces.ts'
-import type { OptionTable } from '../base/arguments.ts'
-import type { Context } from '../base/command.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
-import { clockText, jsonText } from '../base/output.ts'
-import { allowanceText } from '../jobs/allowance-text.ts'
-import { watchJob } from '../jobs/watch.ts'
-import { postJob } from './constraints.ts'
-import { totalBytes } from './inputs.ts'
-import { hangingText } from './notes.ts'
-import { choiceOf, quotedTimes, settleChoice, type Choice } from './plan-selection.ts'
-import { printNotes } from './preflight.ts'
-import { checkedJob, printDraft, type PreparedJob } from './prepared-job.ts'
-import { uploadAndPost } from './upload.ts'
+import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
+import { amountText } from '../../../protocol/base/amount-text.ts'
+import { formatBytes, plural } from '../../../protocol/base/units.ts'
+import { ceilingsText, type Constraints } from '../../../protocol/rules/jobs/constraints.ts'
+import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { isArchivePath, isRootPath } from '../../../protocol/rules/jobs/roots.ts'
+import { piecesOf } from '../../../protocol/rules/market/locality/pieces.ts'
+import type { OptionTable } from '../../base/arguments.ts'
+import type { Context } from '../../base/command.ts'
+import { exitCodes, usageFailure } from '../../base/failure.ts'
+import { clockText, jsonText } from '../../base/output.ts'
+import { allowanceText } from '../../jobs/allowance-text.ts'
+import { watchJob } from '../../jobs/watch.ts'
+import { postJob } from '../../submit/constraints.ts'
+import { totalBytes } from '../../submit/inputs.ts'
+import { hangingText } from '../../submit/notes.ts'
+import { choiceOf, quotedTimes, settleChoice, type Choice } from '../../submit/plan-selection.ts'
+import { printNotes } from '../../submit/preflight.ts'
+import { checkedJob, printDraft, type PreparedJob } from '../../submit/prepared-job.ts'
+import { uploadAndPost } from '../../submit/upload.ts'
 
 interface Sent {
   readonly files: number
@@ -67,7 +67,7 @@ export async function submitPrepared(
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared
-  const copyBack = returning && (await import('../compat/batch/root-results.ts'))
+  const copyBack = returning && (await import('../../compat/batch/root-results.ts'))
   const post = () =>
     postJob(context, { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets })
   const { response, sentBytes } = await uploadAndPost(snapshot, context.client(), line, () =>

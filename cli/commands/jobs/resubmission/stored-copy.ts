@@ -1,25 +1,25 @@
 // Prepares a job from the script and the inputs that the home has stored, as the web console does.
 
-import type { ResubmissionResponse } from '../../../protocol/api/drafts.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import { shaped } from '../../../protocol/base/shape.ts'
-import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
-import { readDirectives } from '../../../protocol/scripts/directives.ts'
-import type { Context } from '../../base/command.ts'
-import { failure, usageFailure } from '../../base/failure.ts'
-import { noLine } from '../../base/progress.ts'
-import { constraintsOf } from '../constraints.ts'
-import { jobDocument } from '../job-request.ts'
+import type { ResubmissionResponse } from '../../../../protocol/api/drafts.ts'
+import type { Ranges } from '../../../../protocol/base/ranges.ts'
+import { shaped } from '../../../../protocol/base/shape.ts'
+import { jobDocumentShape } from '../../../../protocol/rules/jobs/job.ts'
+import { readDirectives } from '../../../../protocol/scripts/directives.ts'
+import type { Context } from '../../../base/command.ts'
+import { failure, usageFailure } from '../../../base/failure.ts'
+import { noLine } from '../../../base/progress.ts'
+import { constraintsOf } from '../../../submit/constraints.ts'
+import { jobDocument } from '../../../submit/job-request.ts'
 import {
   checkExpressions,
   commandLineOptions,
   mergedOptions,
   refusedText,
   ScriptRefused,
-} from '../job-script.ts'
-import { withNodeSize } from '../node-size.ts'
-import type { PreparedJob } from '../prepared-job.ts'
-import { beginEpochMs, findParents } from '../start-conditions.ts'
+} from '../../../submit/job-script.ts'
+import { withNodeSize } from '../../../submit/node-size.ts'
+import type { PreparedJob } from '../../../submit/prepared-job.ts'
+import { beginEpochMs, findParents } from '../../../submit/start-conditions.ts'
 import { fileOptions, withChanges } from './changed-options.ts'
 import { withTasks } from './select-tasks.ts'
 

@@ -1,21 +1,21 @@
 // Decides which tasks `resubmit` runs, and whether the new job replaces the earlier one.
 
-import { failedTasks } from '../../../node/web/resubmission.ts'
-import type { TaskRow } from '../../../protocol/api/jobs.ts'
-import { abbreviate } from '../../../protocol/base/clip.ts'
+import { failedTasks } from '../../../../node/web/resubmission.ts'
+import type { TaskRow } from '../../../../protocol/api/jobs.ts'
+import { abbreviate } from '../../../../protocol/base/clip.ts'
 import {
   commonRanges,
   formatRanges,
   rangesOf,
   rangesSize,
   type Ranges,
-} from '../../../protocol/base/ranges.ts'
-import { plural } from '../../../protocol/base/units.ts'
-import { readArray, type JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import type { Context } from '../../base/command.ts'
-import { failure, usageFailure } from '../../base/failure.ts'
-import type { JobHome } from '../../jobs/job-home.ts'
-import { taskRanges } from '../../jobs/task-rows.ts'
+} from '../../../../protocol/base/ranges.ts'
+import { plural } from '../../../../protocol/base/units.ts'
+import { readArray, type JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../../base/command.ts'
+import { failure, usageFailure } from '../../../base/failure.ts'
+import type { JobHome } from '../../../jobs/job-home.ts'
+import { taskRanges } from '../../../jobs/task-rows.ts'
 
 export interface Selection {
   /** Undefined for the entire job. */

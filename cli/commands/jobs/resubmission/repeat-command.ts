@@ -2,23 +2,28 @@
 // variables, but with the script and the input files as they are now.
 
 import { relative } from 'node:path'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { Arguments } from '../../base/arguments.ts'
-import type { Context } from '../../base/command.ts'
-import { usageFailure } from '../../base/failure.ts'
-import { finishCopyBack } from '../../compat/batch/root-results.ts'
-import { readBatchScript } from '../../compat/batch/script.ts'
-import { submitBatch } from '../../compat/batch/submission.ts'
-import { sitesOfClusters } from '../../compat/slurm/clusters.ts'
-import { commandLineOptions, mergedOptions, readScript, readWorkOrFail } from '../job-script.ts'
-import { printNote } from '../notes.ts'
-import { prepareJob } from '../prepared-job.ts'
-import type { ScriptText } from '../script-text.ts'
+import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import type { Arguments } from '../../../base/arguments.ts'
+import type { Context } from '../../../base/command.ts'
+import { usageFailure } from '../../../base/failure.ts'
+import { finishCopyBack } from '../../../compat/batch/root-results.ts'
+import { readBatchScript } from '../../../compat/batch/script.ts'
+import { submitBatch } from '../../../compat/batch/submission.ts'
+import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
+import {
+  commandLineOptions,
+  mergedOptions,
+  readScript,
+  readWorkOrFail,
+} from '../../../submit/job-script.ts'
+import { printNote } from '../../../submit/notes.ts'
+import { prepareJob } from '../../../submit/prepared-job.ts'
+import type { ScriptText } from '../../../submit/script-text.ts'
+import { recordSubmission, type SubmissionRecord } from '../../../submit/submission-record.ts'
 import { printSubmitted, submitPrepared, waitOnRequest } from '../submit-job.ts'
 import { fileOptions, optionsText, withChanges } from './changed-options.ts'
 import { withTasks, type Selection } from './select-tasks.ts'
-import { recordSubmission, type SubmissionRecord } from './submission-record.ts'
 
 interface Repetition {
   readonly record: SubmissionRecord
@@ -135,10 +140,10 @@ function updatedRecord(
   }
 }
 
-function currentScript({
-  script,
-  directory,
-}: SubmissionRecord): Pick<SubmissionRecord, 'script'> & {
+function currentScript({ script, directory }: SubmissionRecord): Pick<
+  SubmissionRecord,
+  'script'
+> & {
   readonly text?: ScriptText
   readonly note?: string
 } {

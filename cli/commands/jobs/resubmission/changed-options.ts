@@ -1,10 +1,10 @@
 // Merges the options of a resubmission with those of the earlier job.
 
-import { shellWord } from '../../../protocol/base/shell-word.ts'
-import { isUrl, withoutQuery } from '../../../protocol/scripts/options/data-options.ts'
-import type { Arguments } from '../../base/arguments.ts'
-import { jobOptionTable } from '../option-help.ts'
-import { isJobOption } from './submission-record.ts'
+import { shellWord } from '../../../../protocol/base/shell-word.ts'
+import { isUrl, withoutQuery } from '../../../../protocol/scripts/options/data-options.ts'
+import type { Arguments } from '../../../base/arguments.ts'
+import { jobOptionTable } from '../../../submit/option-help.ts'
+import { isJobOption } from '../../../submit/submission-record.ts'
 
 type Given = Arguments['given']
 

@@ -3,16 +3,16 @@
 
 import { mkdirSync, readFileSync, realpathSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
-import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
-import { optionSpellings } from '../../../protocol/scripts/options/option-table.ts'
-import type { Arguments } from '../../base/arguments.ts'
-import type { Terminal } from '../../base/terminal.ts'
-import { prune, stateDirectory } from '../../compat/batch/records.ts'
-import type { PreparedJob } from '../prepared-job.ts'
-import type { ScriptSource, ScriptText } from '../script-text.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
+import type { Ranges } from '../../protocol/base/ranges.ts'
+import type { Dialect } from '../../protocol/rules/jobs/job.ts'
+import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
+import { optionSpellings } from '../../protocol/scripts/options/option-table.ts'
+import type { Arguments } from '../base/arguments.ts'
+import { prune, stateDirectory } from '../base/state-directory.ts'
+import type { Terminal } from '../base/terminal.ts'
+import type { PreparedJob } from './prepared-job.ts'
+import type { ScriptSource, ScriptText } from './script-text.ts'
 
 export interface Invocation {
   readonly command:

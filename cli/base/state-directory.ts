@@ -1,0 +1,25 @@
+// Locates and bounds the directories in which commands keep a user's records of jobs.
+
+import { readdirSync, rmSync, statSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { join } from 'node:path'
+import type { Terminal } from './terminal.ts'
+
+/** Removes the oldest files of a directory that has more than `max`. */
+export function prune(directory: string, max: number): void {
+  const names = readdirSync(directory)
+  if (names.length <= max) return
+  const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
+  aged.sort((a, b) => a.at - b.at)
+  for (const { name } of aged.slice(0, names.length - max * 0.9)) {
+    rmSync(join(directory, name), { force: true })
+  }
+}
+
+export function stateDirectory(
+  { env }: Terminal,
+  name: 'batch' | 'tes' | 'submissions' = 'batch',
+): string {
+  const { XDG_STATE_HOME: states, HOME: home } = env
+  return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
+}
