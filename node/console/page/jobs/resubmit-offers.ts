@@ -7,7 +7,7 @@ import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
 import { smallerRequest } from '../../../web/resubmission.ts'
 import { plural } from '../shared/format.ts'
-import { isOutOfMemory, longerQuery, peakOf, resubmitQuery } from './resubmit-tasks.ts'
+import { isOutOfMemory, longerQuery, resubmitQuery, retryMemoryMib } from './resubmit-tasks.ts'
 
 export interface ResubmitOffer {
   readonly kind: 'smaller' | 'failed' | 'memory' | 'walltime' | 'job'
