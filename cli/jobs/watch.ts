@@ -274,7 +274,7 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     }).catch((error: unknown) => {
       // The commands that wait for a job have no --force.
       if (hasCode(error, 'exists')) {
-        error.message += `:\n  ${context.suggest('fetch', '--force', watch.job, shellWord(watch.fetchInto!))}`
+        error.message += `\n  ${context.suggest('fetch', '--force', watch.job, shellWord(watch.fetchInto!))}`
       }
       throw error
     })

@@ -81,6 +81,7 @@ async function runResubmit(context: Context): Promise<number> {
     return repeatCommand(context, {
       record,
       selection,
+      isHeld: detail.state === 'held',
       altered: stored?.original?.altered ?? [],
       onSubmitted,
     })

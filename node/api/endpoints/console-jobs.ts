@@ -190,7 +190,7 @@ export const consoleJobEndpoints = [
       const draft = resubmissionDraft(
         latest,
         scripted.job,
-        caller.via === 'browser' ? [] : ['seen_at', 'dialect'],
+        caller.via === 'browser' ? [] : ['seen_at', 'dialect', 'environment'],
       )
       const lostData = data && !kept && ['image, URLs and data sets']
       return ok({

@@ -5,6 +5,7 @@ import type { ResubmissionResponse, DraftJob } from '../../../protocol/api/draft
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
+import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import {
@@ -64,8 +65,11 @@ export function resubmissionDraft(
     !(job.chunks && sizes.includes(field)) && !isSame(job[field], fromScript[field])
   const layout =
     differsFromScript('chunks') || differsFromScript('dialect') ? layoutOptions(job) : []
+  const { named, inherited } = decodeVariables(job)
   // The new job derives these variables from its own request, which may differ.
-  const environment = job.environment.filter(({ name }) => !isLayoutVariable(name))
+  const environment = [...named].flatMap(([name, value]) =>
+    isLayoutVariable(name) ? [] : { name, value },
+  )
   const options = [...optionsOf({ ...job, environment }, differsFromScript), ...layout]
   // The script's dependencies and times may now resolve differently than they did then.
   const retained = new Set([
@@ -77,6 +81,7 @@ export function resubmissionDraft(
   const leftOut = omittedFields
     .filter(([, field]) => isSet(job[field]) && differsFromScript(field) && !retained.has(field))
     .map(([label]) => label)
+  if (inherited.size > 0 && !copied.includes('environment')) leftOut.push("the shell's variables")
   const args = job.args.map(quotedWord).join(' ')
   const rest = { options, ...(leftOut.length > 0 && { leftOut }) }
   return job.script === commandScript

@@ -1,4 +1,5 @@
 // Tests `resubmit` and `wait` against a real daemon. The commands run in this process.
+// full suite only
 // takes 20 s
 
 import { spawn } from 'node:child_process'
@@ -131,12 +132,21 @@ t('without a record, it runs the stored copy and says so even with --quiet', asy
 
 t('repeats a batch command, and copies the results back', async (ctx) => {
   const { gridnode, submit, write, read } = openDirectory(ctx)
-  write({ 'batch.sh': '#!/bin/sh\ngrep good $1$SLURM_ARRAY_TASK_ID\n', in1: 'good', in2: 'bad' })
-  const { job } = await submit('compat --as slurm/sbatch -- -a 1-2 --mem=50M -o log%a batch.sh in')
+  write({
+    'batch.sh': '#!/bin/sh\ngrep ${WORD:?} $1$SLURM_ARRAY_TASK_ID\n',
+    in1: 'good',
+    in2: 'bad',
+  })
+  const { job } = await submit(
+    'compat --as slurm/sbatch -- -a 1-2 --mem=50M -o log%a batch.sh in',
+    { env: { WORD: 'good' } },
+  )
   assert.equal([(await gridnode(`wait ${job}`)).code, read('log1')], [1, 'good\n'])
   write({ in1: 'good too', in2: 'good now' })
   const again = await submit(`resubmit ${job} --wait`)
   assert.equal([again.code, read('log1'), read('log2')], [0, 'good\n', 'good now\n'])
+  const elsewhere = { env: { XDG_STATE_HOME: ctx.tmp() } }
+  assert.equal((await submit(`resubmit ${again.job} --wait`, elsewhere)).code, 0)
 })
 
 t('the advice for a job that cannot run fits 80 columns and replaces the job', async (ctx) => {

@@ -189,10 +189,7 @@ t(
       /^sbatch: error: .*--may-submit.*\ngridnode: [^]*--may-submit/,
     )
     const submit = ['submit', '--may-submit', '1']
-    assert.match(
-      await refusal(owner, ...submit, calls),
-      /name it with --sites, or use --place home/,
-    )
+    assert.match(await refusal(owner, ...submit, calls), /name it with --sites/)
     const atHost = { ...owner, GRIDNODE_DIR: host.directory }
     assert.match(await refusal(atHost, ...submit, '--place', 'home', calls), /set api\.remote/)
     assert.match(

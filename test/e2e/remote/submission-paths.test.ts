@@ -63,6 +63,11 @@ const cases: readonly Case[] = [
     expected: () => ({ cores: 2, memory_mib: 200, walltime_seconds: 420, sites_max: 2 }),
   },
   {
+    name: '--nodes multiplies the resources, and --sites accepts a place',
+    directives: () => '#SBATCH --mem=100M\n#GRID --nodes 3 --ntasks-per-node 2 --sites home',
+    expected: () => ({ cores: 6, memory_mib: 300, place: 'home', sites: [] }),
+  },
+  {
     name: 'begin time, latest start and deadline become the same timestamps',
     directives: () =>
       `#SBATCH -b ${dateIn(2)} --deadline=${dateIn(4)}\n#GRID --start-by ${dateIn(3)}`,

@@ -28,6 +28,7 @@ import { withTasks, type Selection } from './select-tasks.ts'
 interface Repetition {
   readonly record: SubmissionRecord
   readonly selection: Selection
+  readonly isHeld: boolean
   /** The options that `job alter` has changed. */
   readonly altered: Arguments['given']
   readonly onSubmitted: (job: string, document: JobDocument) => Promise<void>
@@ -97,7 +98,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
 /** Returns the record of the new job, its script, and notes that state what is used. */
 function updatedRecord(
   { args, terminal }: Context,
-  { record, selection, altered }: Repetition,
+  { record, selection, altered, isHeld }: Repetition,
 ): {
   readonly record: SubmissionRecord
   readonly text: ScriptText | undefined
@@ -110,9 +111,8 @@ function updatedRecord(
   if (ambiguous && directory !== terminal.cwd) {
     throw usageFailure(`--${ambiguous.name} has a relative path; run this command in ${directory}`)
   }
-  const dropped = selection.replaces
-    ? []
-    : record.given.filter(({ name }) => startOptions.includes(name))
+  const outdated = selection.replaces ? (isHeld ? [] : ['hold']) : startOptions
+  const dropped = record.given.filter(({ name }) => outdated.includes(name))
   const retained = record.given.filter((option) => !dropped.includes(option))
   const given = withChanges(withChanges(retained, altered), args.given)
   const named = args.list('env').map((value) => value.split('=')[0])

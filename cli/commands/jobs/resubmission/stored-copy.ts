@@ -3,6 +3,7 @@
 import type { ResubmissionResponse } from '../../../../protocol/api/drafts.ts'
 import type { Ranges } from '../../../../protocol/base/ranges.ts'
 import { shaped } from '../../../../protocol/base/shape.ts'
+import { decodeVariables } from '../../../../protocol/rules/jobs/job-variables.ts'
 import { jobDocumentShape } from '../../../../protocol/rules/jobs/job.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import type { Context } from '../../../base/command.ts'
@@ -54,8 +55,11 @@ export async function prepareStoredCopy(
     throw usageFailure(refusedText(new ScriptRefused(earlier.name, script, read.refusal)))
   const { merged } = await mergedOptions({ ...context, args: { ...args, given } }, read.value)
   await checkExpressions(merged)
+  const { inherited } = decodeVariables(earlier)
+  const variables = { wholeEnvironment: false, inheritedVariables: [...inherited.keys()] }
+  const retained = [...inherited].filter(([name]) => !args.list('env').includes(name))
   // A script that selects nodes stays at its home without an option that says so.
-  const options = withTasks({ place: earlier.place, ...merged }, tasks)
+  const options = withTasks({ place: earlier.place, ...merged, ...variables }, tasks)
   const after = await findParents(context, options.dependencies)
   const now = terminal.nowEpochMs()
   const manifest = { files: [], directories: [] }
@@ -77,7 +81,7 @@ export async function prepareStoredCopy(
         data: earlier.data,
         user,
         nonce,
-        env: terminal.env,
+        env: { ...terminal.env, ...Object.fromEntries(retained) },
         dialect,
         after,
         beginEpochMs: beginEpochMs(options.begin, now),

@@ -269,10 +269,18 @@ function fieldsOf(
         field={field}
         value={options[field.option] ?? ''}
         error={draft?.wrong[field.option]}
-        row={(draft?.rows ?? defaults).find(({ what }) => what === rowOf(field.option))}
+        row={rowFor(field.option, draft?.rows ?? defaults)}
         set={(value: string) => change({ options: { ...options, [field.option]: value } })}
       />
     ))
+}
+
+/** With several nodes, a row has the total of a resource whose field is per node. */
+function rowFor(option: OptionName, rows: readonly DraftRow[]): DraftRow | undefined {
+  const row = rows.find(({ what }) => what === rowOf(option))
+  const isTotal =
+    ['cores', 'memory', 'gpus'].includes(option) && rows.some(({ what }) => what === 'nodes')
+  return row && isTotal ? { ...row, value: `${row.value} in total` } : row
 }
 
 function Input({
