@@ -1,8 +1,8 @@
 // `gridnode billing project`: shows the allocations of projects, and their spending by user and job.
 
-import { reportPeriod, spendersOf } from '../../protocol/accounting/project-spending.ts'
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText } from '../../protocol/accounting/report-values.ts'
+import { reportPeriod, spendersOf } from '../../protocol/api/project-spending.ts'
 import type { ProjectHomesResponse } from '../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../protocol/api/users.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'

@@ -1,7 +1,6 @@
 // Aggregates monthly usage into the rows of a report. Amounts are never rounded here, so a report
 // by month and site matches the invoices.
 
-import type { ReportSumsResponse } from '../api/report.ts'
 import { compareBytes } from '../base/ids.ts'
 import { monthAfter } from '../base/months.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
@@ -174,25 +173,6 @@ export function restOf(all: ReportSums, part: ReportSums): ReportSums | undefine
 
 export function totalOf(records: readonly MonthOfUsage[]): ReportSums {
   return records.reduce(added, zeroSums)
-}
-
-export function sumsResponse(sums: ReportSums): ReportSumsResponse {
-  const { tasks, failed, core_s, gib_s, amount, jobs } = sums
-  const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
-  return {
-    tasks,
-    failed,
-    coreSeconds: core_s,
-    gibSeconds: gib_s,
-    amount: String(amount),
-    jobs,
-    ...(sums.refunded !== undefined && { refunded: String(sums.refunded) }),
-    ...(cpu_ms !== undefined && { cpuSeconds: Math.round(cpu_ms / 1_000) }),
-    ...(measured_s !== undefined && { measuredSeconds: measured_s }),
-    ...(gpu_s !== undefined && { gpuSeconds: gpu_s }),
-    ...(waited_s !== undefined && { waitedSeconds: waited_s }),
-    ...(failed_s !== undefined && { failedSeconds: failed_s }),
-  }
 }
 
 function added(left: ReportSums, right: MonthOfUsage): ReportSums {

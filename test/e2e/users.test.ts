@@ -187,7 +187,7 @@ t(
     }
     const shown = as(own, ['account'], own.env)
     assert.match(shown.out, /personal +100\.00\/month +0\.00 +0\.00 +100\.00 .* jobs wait\n/)
-    assert.match(shown.out, /physics +5000\.00\/quarter .* low priority\n/)
+    assert.match(shown.out, /physics +5,000\.00\/quarter .* low priority\n/)
     const job = as(own, ['submit', '--project', 'physics', 'job.sh'], own.env)
     assert.match(job.out, /physics has 5,500\.00 cr left until/)
     const refused = as(other, ['submit', '--project', 'physics', 'job.sh'])
@@ -258,7 +258,7 @@ t('the administrator lists the registered users, and removes one', async () => {
     const shown = as({ name: 'root', home: own.home }, ['project', 'physics'])
     return shown.out.includes('no spending recorded') ? undefined : shown
   })
-  assert.match(project.out, /^physics +5000\.00\/quarter /m)
+  assert.match(project.out, /^physics +5,000\.00\/quarter /m)
   assert.match(project.out, new RegExp(`^${ada} .* 0\\.00$`, 'm'))
   const asMember = as(own, ['project', 'physics'], {
     GRIDNODE_USER_KEY: join(own.home, 'second.key'),

@@ -6,7 +6,6 @@ import {
   reportOf,
   reportScopes,
   restOf,
-  sumsResponse,
 } from '../../../protocol/accounting/report.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
@@ -20,6 +19,7 @@ import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 import { spentDays } from '../../views/site/daily-spending.ts'
 import { heldAndCostliest } from '../../views/site/spending-view.ts'
 import { firstMonthOfJobs, jobUsageFor } from '../ledger/job-usage-records.ts'
+import { sumsResponse } from '../ledger/sums-response.ts'
 import { uncountedCharges } from '../ledger/uncounted-charges.ts'
 import type { Services } from '../services.ts'
 import { endpoint, readerOf } from './endpoint.ts'

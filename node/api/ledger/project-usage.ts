@@ -3,17 +3,13 @@
 // Invariant: the records of individual jobs are read only for the project's own jobs in the period,
 // and only if the monthly totals count at most `rankedJobsMax` of them.
 
-import {
-  matchesQuery,
-  sumsResponse,
-  totalOf,
-  type MonthOfUsage,
-} from '../../../protocol/accounting/report.ts'
+import { matchesQuery, totalOf, type MonthOfUsage } from '../../../protocol/accounting/report.ts'
 import type { ProjectUsage } from '../../../protocol/api/relations.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { isPaidByProject } from '../../users/project-rows.ts'
 import type { Services } from '../services.ts'
 import { jobUsageFor } from './job-usage-records.ts'
+import { sumsResponse } from './sums-response.ts'
 
 export const rankedJobsMax = 2_000
 const jobsListed = 10

@@ -1,13 +1,13 @@
 // A project's page: its allocation, and its spending by user, job and site. Members can open it,
 // and administrators can also top it up.
 
+import { hoursText } from '../../../../protocol/accounting/report-csv.ts'
+import { usedText } from '../../../../protocol/accounting/report-values.ts'
 import {
   reportPeriod,
   spendersOf,
   type Spender,
-} from '../../../../protocol/accounting/project-spending.ts'
-import { hoursText } from '../../../../protocol/accounting/report-csv.ts'
-import { usedText } from '../../../../protocol/accounting/report-values.ts'
+} from '../../../../protocol/api/project-spending.ts'
 import type {
   ProjectHomeRow,
   ProjectHomesResponse,

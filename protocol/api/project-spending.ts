@@ -1,7 +1,7 @@
 // Prepares a project's spending for `gridnode billing project` and the console's project page.
 
-import type { ProjectHomesResponse } from '../api/relations.ts'
-import type { ReportSumsResponse } from '../api/report.ts'
+import type { ProjectHomesResponse } from './relations.ts'
+import type { ReportSumsResponse } from './report.ts'
 
 export interface Spender {
   /** The user of another home is `user@home`. */
