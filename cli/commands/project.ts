@@ -2,8 +2,11 @@
 
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText } from '../../protocol/accounting/report-values.ts'
-import { reportPeriod, spendersOf } from '../../protocol/api/project-spending.ts'
-import type { ProjectHomesResponse } from '../../protocol/api/relations.ts'
+import {
+  reportPeriod,
+  spendersOf,
+  type ProjectHomesResponse,
+} from '../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../protocol/api/users.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'

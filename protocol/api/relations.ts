@@ -1,4 +1,5 @@
-// Response types of the local API for blocked guests and the homes of a shared project.
+// Response types of the local API for blocked guests and the spending of a project, with the
+// functions that both interfaces use to display that spending.
 
 import type { ReportSumsResponse } from './report.ts'
 
@@ -43,4 +44,31 @@ export interface ProjectJobRow extends ReportSumsResponse {
   readonly job: string
   readonly name: string
   readonly user: string
+}
+
+export interface Spender {
+  /** The user of another home is `user@home`. */
+  readonly user: string
+  readonly spent: string
+  /** Other homes report only the amount. */
+  readonly usage: ReportSumsResponse | undefined
+}
+
+/** Returns the users of all homes, highest spending first. */
+export function spendersOf({ homes, usage }: ProjectHomesResponse): readonly Spender[] {
+  const local = new Map(usage?.users.map((row) => [row.user, row]))
+  return homes
+    .flatMap(({ home, users, granted }) =>
+      users.map(({ user, spent }) => ({
+        user: `${user || '(none)'}${granted === undefined ? '' : `@${home}`}`,
+        spent,
+        usage: granted === undefined ? local.get(user) : undefined,
+      })),
+    )
+    .toSorted((a, b) => Number(BigInt(b.spent) - BigInt(a.spent)))
+}
+
+/** Formats the months as the period of a report, such as `2026-01..2026-03`. */
+export function reportPeriod({ months }: ProjectHomesResponse): string {
+  return months.length > 1 ? `${months[0]}..${months.at(-1)}` : months[0]!
 }

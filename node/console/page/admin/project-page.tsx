@@ -7,11 +7,9 @@ import {
   reportPeriod,
   spendersOf,
   type Spender,
-} from '../../../../protocol/api/project-spending.ts'
-import type {
-  ProjectHomeRow,
-  ProjectHomesResponse,
-  ProjectJobRow,
+  type ProjectHomeRow,
+  type ProjectHomesResponse,
+  type ProjectJobRow,
 } from '../../../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../../../protocol/api/users.ts'
 import { CommandFooter, JobLink, Money, Table, type Column } from '../shared/components.tsx'
