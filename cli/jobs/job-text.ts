@@ -22,12 +22,12 @@ export function tasksText(tasks: TaskCounts): string {
   return parts.join(', ')
 }
 
-export function endedText(summary: JobSummary, style: Style): string {
+export function endedText(summary: JobSummary, style: Style, columns: number): string {
+  const { job, state, tasks, spent } = summary
   const sites = summary.sites.length === 0 ? '' : ` at ${summary.sites.join(', ')}`
-  return (
-    `job ${summary.job} ${paintState(summary.state, style)}: ${tasksText(summary.tasks)}` +
-    `${sites}, ${amountText(summary.spent)}`
-  )
+  return wrap(`job ${job} ${state}: ${tasksText(tasks)}${sites}, ${amountText(spent)}`, columns)
+    .join('\n')
+    .replace(state, paintState(state, style))
 }
 
 const returnedShown = 5

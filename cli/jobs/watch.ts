@@ -249,7 +249,8 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
   const { terminal, json, style } = context
   const showsOutput = terminal.out.tty && !json && !watch.quiet && summary.tasks.total === 1
   const isOutputShown = showsOutput && (await printOutput(context, watch.job))
-  if (!json && !watch.quiet) await terminal.out.write(`${endedText(summary, style)}\n`)
+  if (!json && !watch.quiet)
+    await terminal.out.write(`${endedText(summary, style, terminal.out.columns())}\n`)
   const job = localJob(context.client(), watch.job)
   let detail: JobDetail | undefined
   if (summary.state !== 'done') {

@@ -4,6 +4,7 @@ import { apiTargets } from './api-targets.ts'
 import { baseTargets } from './base-targets.ts'
 import { calendarTargets } from './calendar-targets.ts'
 import { elfTarget } from './cli/elf-target.ts'
+import { errorLineTarget } from './cli/error-line-target.ts'
 import { tesTarget } from './cli/tes-target.ts'
 import { consoleTargets } from './console-targets.ts'
 import { corpus } from './corpus.ts'
@@ -38,6 +39,7 @@ export function allTargets(): Target[] {
     leaderTokenTarget,
     elfTarget,
     tesTarget,
+    errorLineTarget,
     scanTarget,
     ...ticketTargets(),
     ...consoleTargets(),
