@@ -290,6 +290,8 @@ function shortDetail({ loop: { tables }, self, users }: RequestParts, job: Job, 
     ...schedulingOf({ tables, self }, job, clock.now()),
     ...(!only && estimateStart({ tables, self }, job, clock.now())),
     script: detail.script.slice(0, scriptCharactersMax),
+    // The response must fit in one message, and only the console shows the charges.
+    contracts: detail.contracts.map(({ charges: _, ...contract }) => contract),
     ...users.nearlySpentFor(job),
   }
 }
