@@ -44,7 +44,13 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
   }
   if (!detail.isOthers && !detail.rental) {
     const what = tasks.total > 1 ? ` ${plural(tasks.failed, 'failed task')}` : ''
-    lines.push(`rerun${what}: ${context.suggest('resubmit', job)}`)
+    const rerun = `rerun${what}: ${context.suggest('resubmit', job)}`
+    // With the same request, a task that exceeded a limit would be killed again.
+    const options =
+      detail.usage?.verdict === 'killed' ? printable(detail.usage.advice?.options ?? '') : ''
+    if (options === '' || rerun.length + options.length < width)
+      lines.push(`${rerun} ${options}`.trim())
+    else lines.push(`${rerun} \\`, `  ${options}`)
   }
   return lines.map((line) => (line === '' ? '\n' : `  ${line}\n`)).join('')
 }

@@ -29,6 +29,7 @@ t('parse query parameters, and apply defaults for missing ones', () => {
     owner: undefined,
     site: undefined,
     queue: undefined,
+    shown: undefined,
     project: undefined,
     is: undefined,
     before: undefined,

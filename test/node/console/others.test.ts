@@ -26,7 +26,7 @@ t('the script, output and results are hidden unless the site allows access to th
   submitJob(world, home!, jobWith({ name: 'align' }))
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
   const people = { nearlySpentFor: () => ({ allowance: 'of the owner' }) }
-  const node = { tables: home!.tables, users: people } as unknown as Services
+  const node = { tables: home!.tables, self: home!.self, users: people } as unknown as Services
   const ask = async (route: string, viewer: Viewer, query = ''): Promise<unknown> => {
     const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === route)!
     const asked = endpoint.read({
