@@ -69,6 +69,9 @@ BEGIN {
  * The task consists of the descendants of its first process, the orphans in its process group, and
  * the job steps on this node. The fields are those of proc(5). Resident sizes count shared pages
  * once per process; the exact sizes are slow to read, and needless if one process dominates.
+ *
+ * A large node has thousands of processes. Those with lower IDs than the task's are skipped until
+ * the IDs have wrapped around, or could have at 5,000 new processes per second.
  */
 const sumProcesses = String.raw`function add(pid, kind,  list, n) {
   if (pid in member) return
@@ -84,14 +87,19 @@ function in_task(file,  line, found, tag) {
   RS = "\n"
   return found == 2
 }
+function scan(p,  text, head, f) {
+  if (p in born) return
+  text = first("/proc/" p "/stat"); split(text, head)
+  if (!sub(/^.*\) /, "", text) || split(text, f) < 20) return
+  name[p] = head[2]; state[p] = f[1]; parent[p] = f[2]; group[p] = f[3]; born[p] = f[20] + 0
+  ticks[p] = f[12] + f[13] + f[14] + f[15]
+  children[f[2]] = children[f[2]] " " p
+  if (p + 0 >= lowest && lowest) scan(f[2])
+}
 BEGIN {
-  for (i = 1; i < ARGC; i++) {
-    text = first(ARGV[i] "/stat"); split(text, head); p = head[1]
-    if (!sub(/.*\) /, "", text) || split(text, f) < 20) continue
-    name[p] = head[2]; state[p] = f[1]; parent[p] = f[2]; group[p] = f[3]; born[p] = f[20] + 0
-    ticks[p] = f[12] + f[13] + f[14] + f[15]
-    children[f[2]] = children[f[2]] " " p
-  }
+  split(first("/proc/loadavg"), f)
+  if (f[5] + 0 >= root && elapsed * 50 < first("/proc/sys/kernel/pid_max") + 0) lowest = root + 0
+  for (i = 1; i < ARGC; i++) if (substr(ARGV[i], 7) + 0 >= lowest) scan(substr(ARGV[i], 7))
   if (!(root in born)) exit
   add(root, "tree")
   for (p in born)

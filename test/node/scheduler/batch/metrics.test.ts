@@ -145,7 +145,7 @@ const cases: [string, Partial<MetricSources>, [number, number?, string[]?]][] = 
 for (const [name, sources, [cpu, memory, marked]] of cases) {
   t(`[METRIC-2] a finished task with ${name}`, () => {
     const { cpuMs, memoryBytesPeak, partial } = finalMetrics({ ...finished, ...sources }, false)
-    assert.equal<unknown>([cpuMs, memoryBytesPeak, partial], [cpu, memory, marked])
+    assert.equal([cpuMs, memoryBytesPeak, partial], [cpu, memory, marked])
   })
 }
 
