@@ -7,11 +7,11 @@ import type { ConstrainedJob } from '../../../protocol/machine/model/current-job
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import {
   isLayoutVariable,
   layoutVariables,
-} from '../../../protocol/scripts/options/uniform-nodes.ts'
+} from '../../../protocol/scripts/options/layout-variables.ts'
+import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 
 /** The script that `gridnode submit -- COMMAND` submits. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'

@@ -13,6 +13,7 @@ import type { PlatformOptions } from '../../rules/jobs/platform/platform-term.ts
 import { projectPattern } from '../../rules/jobs/users/account-map.ts'
 import { readArrayPart } from './array-part.ts'
 import * as data from './data-options.ts'
+import { rescaledVariables } from './layout-variables.ts'
 import type { ShareOptions } from './share-option.ts'
 
 export interface ArrayOption {
@@ -226,8 +227,9 @@ export function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobO
         : { ...rest, chunks: rest.chunks.map((chunk) => ({ ...chunk, memoryMib: 0 })) }
   }
   if (stronger.cores !== undefined) {
-    const { chunks, runVariables, ...rest } = retained
-    retained = rest
+    const { chunks, runVariables = [], ...rest } = retained
+    const rescaled = rescaledVariables(runVariables, stronger.cores)
+    retained = rescaled.length > 0 ? { ...rest, runVariables: rescaled } : rest
   }
   if (stronger.chunks !== undefined) {
     const { cores, gpus, nodes, processesPerNode, runVariables, ...rest } = retained

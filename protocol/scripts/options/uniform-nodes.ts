@@ -3,19 +3,7 @@
 
 import type { Dialect } from '../../rules/jobs/job.ts'
 import { isPerNode, type JobOptions } from './job-options.ts'
-
-type Variables = NonNullable<JobOptions['runVariables']>
-
-export const layoutVariables = {
-  processes: 'SLURM_NTASKS',
-  processesPerNode: 'SLURM_NTASKS_PER_NODE',
-  coresPerProcess: 'SLURM_CPUS_PER_TASK',
-  slots: 'GRIDNODE_SLOTS',
-} as const
-
-export function isLayoutVariable(name: string): boolean {
-  return Object.values<string>(layoutVariables).includes(name)
-}
+import { isLayoutVariable, layoutVariables, type Variables } from './layout-variables.ts'
 
 /** Returns the cores and processes of one node. A process has one core, unless the script sets more. */
 export function nodeOf(options: JobOptions): {

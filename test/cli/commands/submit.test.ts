@@ -110,6 +110,7 @@ submit(
       user: 'alice',
       args: ['-v', 'x'],
       environment: [
+        { name: 'SLURM_CPUS_PER_TASK', value: '4' },
         { name: 'COLOUR', value: 'blue' },
         { name: 'SIZE', value: '4' },
       ],

@@ -49,6 +49,15 @@ t('--nodes requests the same layout and processes as the equivalent #SBATCH line
   )
 })
 
+t('--cores adapts the variables in which a Slurm script finds its cores', async (ctx) => {
+  const { environment } = await draft(ctx, '#SBATCH -c 64', '--cores 4')
+  assert.equal(environment.find(({ name }) => name === 'SLURM_CPUS_PER_TASK')?.value, '4')
+  assert.equal(processesOf(await draft(ctx, '#SBATCH -n8 -c2', '--cores 6')), {
+    count: 3,
+    coresEach: 2,
+  })
+})
+
 t('rejects an impossible layout', async (ctx) => {
   for (const [options, error] of [
     ['--nodes 0', 'expected a number from 1'],
