@@ -32,7 +32,7 @@ t('the script, output and results are hidden unless the site allows access to th
     const asked = endpoint.read({
       pathParam: id,
       query: new URLSearchParams(query),
-      body: Buffer.from(''),
+      body: Buffer.from(route.endsWith('/peek') ? '{"note":"x","task":0,"path":"x"}' : ''),
     })
     assert.ok(asked.ok, route)
     const caller = { via: 'browser' as const, signal: new AbortController().signal, viewer }
