@@ -19,7 +19,7 @@ const keyRow = named(
 )
 
 export const allowanceRow = named(
-  'Allocation',
+  'Allowance',
   object(
     {
       project: optional(string("Project name. Absent for the user's personal allocation.")),
