@@ -61,7 +61,7 @@ usage('exit with 2, have no effect, and suggest a correction', async (ctx) => {
     [['status', '--open', '--ended'], '--open and --ended are mutually exclusive'],
     [['why'], 'expected a job id'],
     [['logs', '3f2a', '--stream', 'x'], "--stream: expected stdout or stderr, got 'x'"],
-    [['alter', '3f2a', '--cores', '2'], 'cancel it and submit it again with --cores'],
+    [['alter', '3f2a', '--cores', '2'], 'gridnode resubmit JOB --cores'],
     [['cancel'], 'expected a job id'],
     [['offers', '--where', ' '], '--where: the expression is empty'],
     [['ledger', 'exprot'], "unknown subcommand 'billing ledger exprot'"],

@@ -80,7 +80,7 @@ const fieldTexts: Readonly<Record<OptionName, FieldText | null>> = {
   deadline: { group: 'Scheduling', label: 'Deadline', example: 'tomorrow', otherwise: 'none' },
   late: { group: 'Scheduling', label: 'Late tasks', choices: ['end', 'finish'] },
   project: { group: 'Billing', label: 'Project' },
-  allocation: { group: 'Billing', label: 'Allocation' },
+  allocation: { group: 'Billing', label: 'Site allocation' },
   'at-most': { group: 'Billing', label: 'Max price', example: 'core-hour=2' },
   notify: { group: 'Notifications', label: 'Notify on', example: 'end,fail' },
   'notify-to': { group: 'Notifications', label: 'Mail address' },
