@@ -24,6 +24,7 @@ import { summaryOf } from './runner/summary.ts'
  */
 const lanesEachCore = 2
 const lanesMax = 16
+const causeLinesMax = 30
 const idleLanesEachCore = 2
 const idleWanted = 0.25
 /** Below the kernel's ephemeral port range. */
@@ -140,7 +141,10 @@ function tell({ name }: Batch, { result, output, seconds, cpuSeconds }: Report):
   ].join(', ')
   const times = `${seconds.toFixed(1)} s, CPU ${cpuSeconds.toFixed(1)} s`
   process.stdout.write(`${failures.length > 0 ? 'FAIL' : 'ok  '} ${name}  ${counts}  ${times}\n`)
-  for (const failure of failures) process.stdout.write(`       ${failure}\n`)
+  for (const failure of failures) {
+    const cause = result.causes[failure]?.split('\n', causeLinesMax) ?? []
+    process.stdout.write(`       ${[failure, ...cause].join('\n         ')}\n`)
+  }
 }
 
 /**
