@@ -16,7 +16,7 @@ import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
 import { resumed } from '../base/resume.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { fetchResults } from './fetch-results.ts'
-import { localJob } from './job-home.ts'
+import { localJob, type JobReader } from './job-home.ts'
 import { endedText, failedTasksText } from './job-text.ts'
 import { printBoth } from './task-output.ts'
 import { unreturnedText } from './unreturned-text.ts'
@@ -25,6 +25,8 @@ import { bidText } from './why-text.ts'
 
 export interface Watch {
   readonly job: string
+  /** Set for a job with a remote home, which sends no events. */
+  readonly remote?: JobReader
   readonly fetchInto: string | undefined
   /** With --json, whether to print the submission as the first line. */
   readonly announce: boolean
@@ -36,6 +38,7 @@ export interface Watch {
 
 /** Minimum interval between two lines about the same state. */
 const progressIntervalMs = 2_000
+const pollMsMax = 10_000
 
 /** Watches a job until it finishes, and returns its exit code. */
 export async function watchJob(context: Context, watch: Watch): Promise<number> {
@@ -137,7 +140,9 @@ async function follow(
   const read = async function* (): AsyncIterable<JobEvent> {
     // After a reconnection, the daemon first repeats the job's current awards and state.
     let isReplay = connections++ > 0
-    const events = context.client().lines('GET /v1/jobs/:id/events', { id: watch.job, signal })
+    const events = watch.remote
+      ? polledEvents(terminal, watch.remote, signal)
+      : context.client().lines('GET /v1/jobs/:id/events', { id: watch.job, signal })
     for await (const event of events) {
       const text = JSON.stringify(event)
       const isRepeated = isReplay && (text === state || awards.has(text))
@@ -153,6 +158,22 @@ async function follow(
     if (event.kind === 'end') return event.summary
   }
   throw new ConnectionLost()
+}
+
+async function* polledEvents(
+  terminal: Terminal,
+  job: JobReader,
+  signal: AbortSignal,
+): AsyncIterable<JobEvent> {
+  let previous = ''
+  for (let pauseMs = 500; ; pauseMs = Math.min(pollMsMax, pauseMs * 1.5)) {
+    const summary = await job.status()
+    const current = JSON.stringify([summary.state, summary.tasks, summary.note])
+    if (summary.endedEpochMs !== undefined) return yield { kind: 'end', summary }
+    if (current !== previous) yield { kind: 'state', summary }
+    previous = current
+    await terminal.sleep(pauseMs, signal)
+  }
 }
 
 async function showEvent(context: Context, event: JobEvent, display: Display): Promise<void> {
@@ -247,11 +268,11 @@ async function printBids(
 
 async function finish(context: Context, watch: Watch, summary: JobSummary): Promise<number> {
   const { terminal, json, style } = context
+  const job = watch.remote ?? localJob(context.client(), watch.job)
   const showsOutput = terminal.out.tty && !json && !watch.quiet && summary.tasks.total === 1
-  const isOutputShown = showsOutput && (await printOutput(context, watch.job))
+  const isOutputShown = showsOutput && (await printOutput(context, job))
   if (!json && !watch.quiet)
     await terminal.out.write(`${endedText(summary, style, terminal.out.columns())}\n`)
-  const job = localJob(context.client(), watch.job)
   let detail: JobDetail | undefined
   if (summary.state !== 'done') {
     detail = await job.status()
@@ -299,9 +320,8 @@ function neverStarted(detail: JobDetail | undefined): boolean {
  * Prints the output of a single-task job and returns whether it did. A read error is only a
  * warning, because the exit code must remain that of the job.
  */
-async function printOutput(context: Context, id: string): Promise<boolean> {
+async function printOutput(context: Context, job: JobReader): Promise<boolean> {
   const { terminal } = context
-  const job = localJob(context.client(), id)
   try {
     const [row] = (await job.status()).taskRows
     if (row?.state !== 'done' && row?.state !== 'failed') return false

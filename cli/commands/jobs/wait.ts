@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import type { Command, Context } from '../../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
+import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
 import { openRecords } from '../../compat/batch/records.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
@@ -13,7 +13,7 @@ import { watchJob } from '../../jobs/watch.ts'
 export const wait: Command = {
   usage: ['[options] JOB...'],
   about:
-    'Waits until the jobs have finished, and shows their progress. JOB is an id or a name. After ' +
+    'Waits until the jobs have finished, and shows their progress. JOB is an id, ID@SITE or a name. After ' +
     'Ctrl-C or a timeout, the jobs keep running.',
   options: {
     timeout: {
@@ -48,13 +48,15 @@ async function runWait(context: Context): Promise<number> {
     throw usageFailure('--fetch requires a single job')
   const timeout = timeoutOf(args.value('timeout'))
   const homes: JobHome[] = []
-  for (const word of args.words) homes.push(await localHome(context, word))
+  for (const word of args.words) homes.push(await wholeJob(context, word))
   let result: number = exitCodes.done
-  for (const { job, detail } of homes) {
+  for (const home of homes) {
+    const { job, site, detail } = home
     // A job may itself exit with the code of a timeout or an interrupt.
     let isAbandoned = false
     const code = await watchJob(context, {
       job,
+      ...(site !== '' && { remote: home }),
       fetchInto,
       quiet,
       announce: false,
@@ -82,11 +84,8 @@ function timeoutOf(text: string | undefined): AbortSignal | undefined {
   )
 }
 
-async function localHome(context: Context, word: string): Promise<JobHome> {
+async function wholeJob(context: Context, word: string): Promise<JobHome> {
   const home = await homeByIdOrName(context, word)
-  const { job, site, name } = home
-  if (name.tasks !== undefined) throw usageFailure(`expected an entire job, got '${word}'`)
-  if (site !== '')
-    throw failure('conflict', `job ${job} was submitted at ${site}; wait for it there`)
+  if (home.name.tasks !== undefined) throw usageFailure(`expected an entire job, got '${word}'`)
   return home
 }
