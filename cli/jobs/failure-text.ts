@@ -115,6 +115,8 @@ function adviceFor(row: TaskRow): string | undefined {
   const reason = taskReasonOf(row)
   if (reason === 'walltime') return 'request more time with --walltime'
   if (reason === 'memory') return 'request more memory with --memory'
+  if (reason === 'results_too_large')
+    return 'delete temporary files in the script, or select results with --out'
   return reason === 'exit_code' ? exitCodeAdvice(row.exitCode) : undefined
 }
 

@@ -199,7 +199,7 @@ function checkTarget(file: PlacedFile, directory: string, fetch: Fetch): void {
     throw failure(
       'exists',
       `${join(directory, file.target)} already exists; nothing was written. Choose another ` +
-        'directory, or use --force to overwrite.',
+        'directory, or use fetch --force to overwrite.',
     )
   }
 }

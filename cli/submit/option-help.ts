@@ -86,7 +86,7 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
     hold: { help: "hold the job until 'gridnode job release'" },
     after: {
       value: 'LIST',
-      help: 'dependencies: afterok:3f2a:41bb,afterany:77c0',
+      help: 'dependencies by id or name: afterok:3f2a,afterany:prep',
     },
     begin: { value: 'WHEN', help: 'earliest start: now+2hours, 16:00, 2030-01-20T12:00' },
     'start-by': { value: 'WHEN', help: 'every task must start by then' },

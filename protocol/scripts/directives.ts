@@ -6,7 +6,7 @@ import type { Dialect } from '../rules/jobs/job.ts'
 import { encodingError, withoutInvisibles } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
-import { overrideJobOptions, type JobOptions } from './options/job-options.ts'
+import { isPerNode, overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import {
   directiveNamed,
   directiveNames,
@@ -149,8 +149,18 @@ function finishReading(
     why: 'a gridnode option overrides it',
     overridden: true,
   }))
+  const scripted = joinJobOptions(reading.options)
+  const nodes = scripted.chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1
+  if (nodes > 1 && overrides.cores !== undefined && !isPerNode(overrides)) {
+    ignored.push({
+      line: reading.lines.chunks ?? 0,
+      option: `the request for ${nodes} nodes`,
+      why: `--cores alone requests one node; add --nodes ${nodes} to get these cores on each`,
+      overridden: true,
+    })
+  }
   const understood: Directives = {
-    options: overrideJobOptions(joinJobOptions(reading.options), joinJobOptions(grid.options)),
+    options: overrideJobOptions(scripted, joinJobOptions(grid.options)),
     lines: { ...reading.lines, ...grid.lines },
     written: { ...reading.written, ...grid.written },
     settings: byLine([...reading.settings, ...grid.settings]),
