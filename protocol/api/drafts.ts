@@ -1,7 +1,7 @@
 // Response types of the local API for job drafts in the web console.
 
 import type { Secret } from '../rules/jobs/data/secrets.ts'
-import type { Dialect } from '../rules/jobs/job.ts'
+import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import type { Obstacle } from '../rules/jobs/wait-reason.ts'
 import type { ExplainRow } from '../scripts/explain-rows.ts'
 import type { BeginOption } from '../scripts/options/job-options.ts'
@@ -146,11 +146,19 @@ export interface TreeResponse {
 }
 
 /** An earlier job as a draft for resubmission. */
+/** A waiting job with all of its dependencies. */
+export interface Dependent {
+  readonly job: string
+  readonly after: NonNullable<JobDocument['after']>
+}
+
 export interface ResubmissionResponse {
   readonly script: string
   /** The script's arguments, as they would be typed. */
   readonly args: string
   readonly options: readonly { readonly name: string; readonly value: string }[]
+  /** Further options for a job that reruns only some tasks. */
+  readonly subsetOptions?: ResubmissionResponse['options']
   /** Descriptions of the job's settings that neither the script nor `options` can express. */
   readonly leftOut?: readonly string[]
   /** The job's inputs, if the site still has all of them. */
@@ -164,9 +172,12 @@ export interface ResubmissionResponse {
   /** Only for the command line. */
   readonly original?: {
     readonly document: Value
-    /** The options that the owner changed after the submission. */
+    /** The options that the owner changed, and the current dependencies of a waiting job. */
     readonly altered: ResubmissionResponse['options']
     /** The inputs cannot be used again without the user's credentials or files. */
     readonly needsUser: boolean
+    readonly nodes: number
+    /** The owner's jobs that wait for this one. */
+    readonly dependents: readonly Dependent[]
   }
 }

@@ -10,13 +10,15 @@ import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { underHeading, type Command, type Context } from '../../base/command.ts'
 import { failure, hasCode, usageFailure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import { cancelOwnJob, type JobHome } from '../../jobs/job-home.ts'
+import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByIdOrName } from '../../jobs/job-lookup.ts'
 import { commandLineOptions } from '../../submit/job-script.ts'
 import { printNote } from '../../submit/notes.ts'
 import { jobOptionTable, showingOnly } from '../../submit/option-help.ts'
 import { submissionRecord, type SubmissionRecord } from '../../submit/submission-record.ts'
+import { currentOptions } from './resubmission/changed-options.ts'
 import { repeatCommand } from './resubmission/repeat-command.ts'
+import { replaceJob } from './resubmission/replace-job.ts'
 import { selectTasks, type Selection } from './resubmission/select-tasks.ts'
 import { prepareStoredCopy } from './resubmission/stored-copy.ts'
 import { submissionOptions, submitPrepared } from './submit-job.ts'
@@ -54,8 +56,9 @@ export const resubmit: Command = {
     notes:
       'Environment variables keep their earlier values, and repeatable options add to the earlier ' +
       'ones. The options --hold, --begin, --deadline, --start-by and --late of submit are repeated only if ' +
-      'the job is replaced. Dependencies of other jobs still refer to the earlier job. The commands of ' +
-      'about 5,000 recent jobs are recorded in ~/.local/state/gridnode/submissions.\n\n' +
+      'the job is replaced. Only then do your jobs that depend on it wait for the new job. With several nodes, ' +
+      '--cores applies to each. Variables such as SLURM_ARRAY_TASK_COUNT describe the original array. ' +
+      'The commands and variables of about 5,000 recent jobs are recorded in ~/.local/state/gridnode/submissions.\n\n' +
       "The exit codes are those of 'gridnode submit'.",
   },
   run: runResubmit,
@@ -69,11 +72,10 @@ async function runResubmit(context: Context): Promise<number> {
   const stored = await storedJob(context, job)
   if (!args.flag('quiet') && !context.json)
     await printNote(terminal, `resubmitting ${selection.text}`)
-  const onSubmitted = async (_: string, document: JobDocument): Promise<void> => {
+  const onSubmitted = async (later: string, document: JobDocument): Promise<void> => {
     await warnOfSameLimits(context, { detail, selection, document })
-    if (!selection.replaces) return
-    await cancelOwnJob(context, job)
-    await printNote(terminal, `note: job ${job} had not started, and is cancelled`)
+    if (selection.replaces)
+      await replaceJob(context, { earlier: job, later }, stored?.original?.dependents)
   }
   const record = submissionRecord(terminal, job)
   const missing = record && missingPath(record)
@@ -82,7 +84,7 @@ async function runResubmit(context: Context): Promise<number> {
       record,
       selection,
       isHeld: detail.state === 'held',
-      altered: stored?.original?.altered ?? [],
+      altered: currentOptions(stored, args),
       onSubmitted,
     })
   }

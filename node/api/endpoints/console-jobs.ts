@@ -51,7 +51,13 @@ import {
   type DraftContext,
 } from '../submit/job-draft.ts'
 import { withPreflight } from '../submit/preflight.ts'
-import { alteredIn, alteredOptions, resubmissionDraft } from '../submit/resubmission.ts'
+import {
+  alteredIn,
+  alteredOptions,
+  dependencyOptions,
+  dependentsOf,
+  resubmissionDraft,
+} from '../submit/resubmission.ts'
 import { endpoint, ofJob, strictReaderOf } from './endpoint.ts'
 import { templateFields } from './templates.ts'
 
@@ -187,10 +193,13 @@ export const consoleJobEndpoints = [
       const latest = { ...document, ...alteredIn(changed) }
       const inputs = parseHash(latest.inputs)
       const kept = inputs && (await storedInputs(node, inputs))
+      const after = changed.after || job.parked.length ? dependencyOptions(latest) : []
       const draft = resubmissionDraft(
         latest,
         scripted.job,
-        caller.via === 'browser' ? [] : ['seen_at', 'dialect', 'environment'],
+        caller.via === 'browser'
+          ? []
+          : ['seen_at', 'dialect', 'environment', ...after.map(() => 'after' as const)],
       )
       const lostData = data && !kept && ['image, URLs and data sets']
       return ok({
@@ -198,7 +207,9 @@ export const consoleJobEndpoints = [
         ...(caller.via !== 'browser' && {
           original: {
             document: unshape(document) as Value,
-            altered: alteredOptions(latest, changed),
+            altered: [...alteredOptions(latest, changed), ...after],
+            nodes: document.chunks?.reduce((sum, { nodes }) => sum + nodes, 0) ?? 1,
+            dependents: dependentsOf(node.tables, { parent: job.id, user: document.user }),
             needsUser,
           },
         }),

@@ -1,9 +1,13 @@
 // Converts an earlier job to a console draft for resubmission: its script, and the options that the
 // script does not set. Settings that cannot be expressed as console options are listed.
 
-import type { ResubmissionResponse, DraftJob } from '../../../protocol/api/drafts.ts'
+import type { Dependent, ResubmissionResponse, DraftJob } from '../../../protocol/api/drafts.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import type { ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
+import { arrayVariables } from '../../../protocol/rules/jobs/array-variables.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
@@ -12,6 +16,7 @@ import {
   layoutVariables,
 } from '../../../protocol/scripts/options/layout-variables.ts'
 import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
+import { get, viewOf } from '../../loop/tables.ts'
 
 /** The script that `gridnode submit -- COMMAND` submits. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
@@ -51,6 +56,28 @@ export function alteredOptions(job: ConstrainedJob, changed: JobChange): Options
   )
 }
 
+/** Returns `--after` with job ids, because the names in the command may now select other jobs. */
+export function dependencyOptions({ after, after_any: isAny }: ConstrainedJob): Options {
+  if (!after) return []
+  const parts = after.map(({ kind, job, delay_seconds: delay }) =>
+    kind === 'singleton' ? kind : `${kind}:${job}${delay ? `+${Math.ceil(delay / 60)}` : ''}`,
+  )
+  return [{ name: 'after', value: parts.join(isAny ? '?' : ',') || 'none' }]
+}
+
+/** Returns the jobs of `user` that wait for `parent`. */
+export function dependentsOf(
+  tables: Tables,
+  { parent, user }: { readonly parent: string; readonly user: string },
+): Dependent[] {
+  const view = viewOf(tables)
+  return (get(tables, 'children', parent)?.jobs ?? []).flatMap((job) => {
+    const child = get(tables, 'jobs', job)?.parked.length ? documentNow(view, job) : undefined
+    const after = child?.user === user ? (child.after ?? []) : []
+    return after.some((one) => one.job === parent) ? { job, after } : []
+  })
+}
+
 /**
  * @param scripted the job that the script alone would produce; undefined if it cannot be parsed
  * @param copied the fields that the client copies from the job itself
@@ -83,7 +110,15 @@ export function resubmissionDraft(
     .map(([label]) => label)
   if (inherited.size > 0 && !copied.includes('environment')) leftOut.push("the shell's variables")
   const args = job.args.map(quotedWord).join(' ')
-  const rest = { options, ...(leftOut.length > 0 && { leftOut }) }
+  const tasks = parseRanges(job.tasks, { last: limits.taskNumberMax })!
+  const subsetOptions = arrayVariables(job.dialect, tasks).flatMap(([name, value]) =>
+    job.array === 0 || named.has(name) ? [] : { name: 'env', value: `${name}=${value}` },
+  )
+  const rest = {
+    options,
+    ...(subsetOptions.length > 0 && { subsetOptions }),
+    ...(leftOut.length > 0 && { leftOut }),
+  }
   return job.script === commandScript
     ? { script: `#!/bin/sh\n${args}\n`, args: '', ...rest }
     : { script: job.script, args, ...rest }

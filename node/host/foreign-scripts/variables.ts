@@ -5,6 +5,7 @@
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
+import { arrayVariables } from '../../../protocol/rules/jobs/array-variables.ts'
 import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { aprunProgram } from './aprun.ts'
@@ -268,10 +269,7 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
       : [
           ['SLURM_ARRAY_JOB_ID', id],
           ['SLURM_ARRAY_TASK_ID', String(task)],
-          ['SLURM_ARRAY_TASK_COUNT', String(arrayOf(tasks).count)],
-          ['SLURM_ARRAY_TASK_MIN', String(arrayOf(tasks).first)],
-          ['SLURM_ARRAY_TASK_MAX', String(arrayOf(tasks).last)],
-          ['SLURM_ARRAY_TASK_STEP', String(arrayOf(tasks).step)],
+          ...arrayVariables('slurm', tasks),
         ]
   const gpus: Assigned[] =
     document.gpus === undefined
@@ -373,12 +371,7 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
     ['LSB_JOBID', id],
     ['LSB_BATCH_JID', singleQuoted(isArray ? `${id}[${task}]` : id)],
     ['LSB_JOBINDEX', isArray ? String(task) : '0'],
-    ...(isArray
-      ? [
-          ['LSB_JOBINDEX_STEP', String(arrayOf(tasks).step)] as const,
-          ['LSB_JOBINDEX_END', String(arrayOf(tasks).last)] as const,
-        ]
-      : []),
+    ...(isArray ? arrayVariables('lsf', tasks) : []),
     ['LSB_JOBNAME', singleQuoted(isArray ? `${document.name}[${task}]` : document.name)],
     ['LSB_QUEUE', singleQuoted(document.queue ?? 'gridnode')],
     ['LSB_PROJECT_NAME', singleQuoted(document.project ?? 'default')],
@@ -397,8 +390,7 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
 
 function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): Assigned[] {
   const isArray = document.array === 1
-  const { first, last, step } = arrayOf(tasks)
-  const ofArray = (value: number): string => (isArray ? String(value) : 'undefined')
+  const ofArray = (value: number | string): string => (isArray ? String(value) : 'undefined')
   const queue = singleQuoted(document.queue ?? 'gridnode')
   const line = `{ print $1, $2, "${document.queue ?? 'gridnode'}@" $1, "UNDEFINED" }`
   return [
@@ -407,9 +399,10 @@ function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): 
     ['REQUEST', singleQuoted(document.name)],
     ['JOB_SCRIPT', '"$PWD/.gridnode/script"'],
     ['SGE_TASK_ID', ofArray(task)],
-    ['SGE_TASK_FIRST', ofArray(first)],
-    ['SGE_TASK_LAST', ofArray(last)],
-    ['SGE_TASK_STEPSIZE', ofArray(step)],
+    ...arrayVariables('grid_engine', tasks).map(([name, value]): Assigned => [
+      name,
+      ofArray(value),
+    ]),
     ['NSLOTS', '$gn_all'],
     ['NHOSTS', '$gn_count'],
     ['NQUEUES', '1'],
@@ -429,16 +422,4 @@ function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): 
     temporary,
     ['TMP', '"$TMPDIR"'],
   ]
-}
-
-/** Returns the first and last task number, the count and the step (1 if irregular) of an array. */
-function arrayOf(tasks: Ranges): { first: number; last: number; count: number; step: number } {
-  const first = tasks[0]?.[0] ?? 0
-  const last = tasks.at(-1)?.[1] ?? 0
-  const count = tasks.reduce((sum, [from, to]) => sum + to - from + 1, 0)
-  const gap = tasks.length > 1 ? tasks[1]![0] - tasks[0]![1] : 1
-  const isEven = tasks.every(
-    ([from, to], i) => from === to && (i === 0 || from - tasks[i - 1]![1] === gap),
-  )
-  return { first, last, count, step: isEven ? gap : 1 }
 }

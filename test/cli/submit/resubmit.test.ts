@@ -77,18 +77,24 @@ t('reruns the failed tasks with the corrected script and the earlier variables',
   await gridnode(`job release ${job}`)
   assert.equal((await gridnode('wait fit.sh')).code, 7)
 
-  write({ 'fit.sh': `${header}echo $MODEL > model\n` })
+  write({ 'fit.sh': `${header}echo $MODEL $SLURM_ARRAY_TASK_COUNT > model\n` })
   const again = await submit('resubmit fit.sh --memory 64M', { cwd: ctx.tmp() })
   assert.match(again.err, /2 failed tasks of job \w+: 1,3\n {2}script: fit.sh, with your changes/)
   assert.match(again.err, /not repeated: --hold\n.*earlier values: MODEL;/)
   assert.equal((await gridnode(`wait ${again.job} --fetch results`)).code, 0)
-  assert.equal(read('results/3/model'), 'large\n')
+  assert.equal(read('results/3/model'), 'large 3\n')
   const { taskNumbers, memoryMib, walltimeSeconds } = await status(again.job)
   assert.equal([taskNumbers, memoryMib, walltimeSeconds], ['1,3', 64, 540])
   assert.equal((await gridnode(`wait --timeout 0 ${job} ${again.job}`)).code, 7)
 
   const draft = async (words: string) => (await gridnode(`resubmit --dry-run ${words}`)).out
   assert.match(await draft(again.job), /"tasks": "1,3"[^]*"tasks_at_once": 2[^]*"memory_mib": 64/)
+  const stored = async (words: string) =>
+    (await gridnode(`resubmit --dry-run ${words}`, { env: { XDG_STATE_HOME: ctx.tmp() } })).out
+  const countIn = (text: string) => /"SLURM_ARRAY_TASK_COUNT",\s*"value": "(\d+)"/.exec(text)?.[1]
+  assert.equal(countIn(await stored(job)), '3')
+  assert.equal(countIn(await stored(`${again.job} --tasks 3`)), '3')
+  assert.equal(countIn(await stored(`${again.job} --array 1-9`)), undefined)
   assert.match(await draft(`${job} --all`), '"tasks": "1-3"')
   assert.match(await draft(`${job} --tasks 2`), '"tasks": "2"')
   assert.match((await gridnode(`resubmit ${job} --tasks 3-4`)).err, 'expected tasks among 1-3')
@@ -163,3 +169,32 @@ t('the advice for a job that cannot run fits 80 columns and replaces the job', a
   assert.equal((await submit(`${advice} --wait`)).code, 0)
   assert.equal((await status(job)).state, 'cancelled')
 })
+
+t('a replaced job keeps its place among dependent jobs', async (ctx) => {
+  const { gridnode, submit, write, read } = openDirectory(ctx)
+  write({ 'step.sh': '#!/bin/sh\n#GRID --memory 50M\necho $1 >> order\n' })
+  const first = await submit('submit --hold step.sh 1')
+  const second = await submit('submit --after afterok:step.sh step.sh 2')
+  const third = await submit('submit --after afterany:step.sh step.sh 3')
+  assert.match((await submit(`resubmit ${second.job} --walltime 5m`)).err, '1 dependent job')
+  await gridnode(`job release ${(await submit(`resubmit ${first.job}`)).job}`)
+  assert.equal((await gridnode(`wait ${third.job} --fetch results`)).code, 0)
+  assert.equal(read('results/order'), '1\n2\n3\n')
+})
+
+t(
+  '--cores keeps the nodes of a resubmitted job, and submit reports that it drops them',
+  async (ctx) => {
+    const { gridnode, submit, write } = openDirectory(ctx)
+    write({ 'mpi.sh': '#!/bin/sh\n#SBATCH -N2 -n8\ntrue\n' })
+    const { job } = await submit('submit --hold mpi.sh')
+    assert.match(
+      (await gridnode(`resubmit --dry-run ${job} --cores 3`)).out,
+      /"nodes": 2,\s*"cores": 3/,
+    )
+    assert.match(
+      (await gridnode('submit --dry-run --cores 3 mpi.sh')).err,
+      'line 2: the request for 2 nodes is ignored',
+    )
+  },
+)

@@ -1,5 +1,6 @@
 // Merges the options of a resubmission with those of the earlier job.
 
+import type { ResubmissionResponse } from '../../../../protocol/api/drafts.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import { isUrl, withoutQuery } from '../../../../protocol/scripts/options/data-options.ts'
 import type { Arguments } from '../../../base/arguments.ts'
@@ -24,8 +25,18 @@ export function withChanges(earlier: Given, changes: Given): Given {
     )
   return [
     ...earlier.filter((old) => !isOverridden(old)),
-    ...changes.filter(({ name }) => isJobOption(name)),
+    ...changes.filter(
+      ({ name, value }) => isJobOption(name) && !(name === 'after' && value === 'none'),
+    ),
   ]
+}
+
+/** Returns the options that follow from the job's current state rather than from its command. */
+export function currentOptions(stored: ResubmissionResponse | undefined, args: Arguments): Given {
+  const { altered = [], nodes = 1 } = stored?.original ?? {}
+  // By itself, --cores would replace the nodes that a scheduler's directives request.
+  const changesCores = args.flag('cores') || args.flag('cpus')
+  return changesCores && nodes > 1 ? [...altered, { name: 'nodes', value: String(nodes) }] : altered
 }
 
 /** Formats options for a note, without the values that may be secrets. */

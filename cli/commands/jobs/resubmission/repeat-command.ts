@@ -29,7 +29,7 @@ interface Repetition {
   readonly record: SubmissionRecord
   readonly selection: Selection
   readonly isHeld: boolean
-  /** The options that `job alter` has changed. */
+  /** Options of the stored job that override the recorded ones. */
   readonly altered: Arguments['given']
   readonly onSubmitted: (job: string, document: JobDocument) => Promise<void>
 }
@@ -57,7 +57,10 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
       )
     }
     const all = await mergedOptions(earlier, work.directives)
-    const layers = { ...all, merged: withTasks(all.merged, tasks, eachMatches) }
+    const layers = {
+      ...all,
+      merged: withTasks(all.merged, tasks, work.directives.dialect, eachMatches),
+    }
     const prepared = await prepareJob(earlier, {
       work,
       layers,
@@ -82,7 +85,12 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
   const isPlaced = overrides.sites ?? overrides.place
   const sites =
     !isPlaced && (await sitesOfClusters(context, 'sbatch', directives.switches.clusters))
-  const options = withTasks({ ...job.options, ...(sites && { sites }) }, tasks, eachMatches)
+  const options = withTasks(
+    { ...job.options, ...(sites && { sites }) },
+    tasks,
+    command.dialect,
+    eachMatches,
+  )
   // The user writes no further files for this job, so it needs no rescan.
   const { response, document } = await submitBatch(earlier, {
     ...job,

@@ -11,7 +11,13 @@ import {
   type Ranges,
 } from '../../../../protocol/base/ranges.ts'
 import { plural } from '../../../../protocol/base/units.ts'
-import { readArray, type JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
+import { arrayVariables } from '../../../../protocol/rules/jobs/array-variables.ts'
+import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
+import {
+  overrideJobOptions,
+  readArray,
+  type JobOptions,
+} from '../../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../../base/command.ts'
 import { failure, usageFailure } from '../../../base/failure.ts'
 import type { JobHome } from '../../../jobs/job-home.ts'
@@ -85,13 +91,20 @@ function listedTasks(text: string, taskNumbers: string): Ranges {
   throw usageFailure(`expected tasks among ${abbreviate(taskNumbers)}, got ${abbreviate(text)}`)
 }
 
-/** Restricts a job to `tasks`, and retains its limit on concurrent tasks. */
+/** Restricts a job to `tasks`, and retains its array's variables and limit on concurrent tasks. */
 export function withTasks(
   options: JobOptions,
   tasks: Ranges | undefined,
+  dialect: Dialect | undefined,
   eachMatches?: readonly string[],
 ): JobOptions {
   if (!tasks) return options
   const array = { tasks, atOnce: options.array?.atOnce ?? 0 }
-  return { ...options, array, ...(eachMatches && { eachMatches }) }
+  const all: Ranges = eachMatches ? [[0, eachMatches.length - 1]] : (options.array?.tasks ?? tasks)
+  const environment = arrayVariables(dialect, all).map(([name, value]) => ({ name, value }))
+  return {
+    ...overrideJobOptions({ environment }, options),
+    array,
+    ...(eachMatches && { eachMatches }),
+  }
 }

@@ -3,6 +3,7 @@
 import type { ResubmissionResponse } from '../../../../protocol/api/drafts.ts'
 import type { Ranges } from '../../../../protocol/base/ranges.ts'
 import { shaped } from '../../../../protocol/base/shape.ts'
+import { arrayVariables } from '../../../../protocol/rules/jobs/array-variables.ts'
 import { decodeVariables } from '../../../../protocol/rules/jobs/job-variables.ts'
 import { jobDocumentShape } from '../../../../protocol/rules/jobs/job.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
@@ -21,7 +22,7 @@ import {
 import { withNodeSize } from '../../../submit/node-size.ts'
 import type { PreparedJob } from '../../../submit/prepared-job.ts'
 import { beginEpochMs, findParents } from '../../../submit/start-conditions.ts'
-import { fileOptions, withChanges } from './changed-options.ts'
+import { currentOptions, fileOptions, withChanges } from './changed-options.ts'
 import { withTasks } from './select-tasks.ts'
 
 /** @param instead the command that submits the user's own files, for error messages */
@@ -46,7 +47,11 @@ export async function prepareStoredCopy(
     throw usageFailure(`--${option} cannot change the stored copy of a job; use '${instead}'`)
   const earlier = parsed.value
   const { script, dialect } = earlier
-  const given = withChanges(stored.options, args.given)
+  const outdated = args.flag('array') ? arrayVariables(dialect, []).map(([name]) => name) : []
+  const copied = stored.options.filter(
+    ({ name, value }) => name !== 'env' || !outdated.includes(value.split('=')[0]!),
+  )
+  const given = withChanges(withChanges(copied, currentOptions(stored, args)), args.given)
   const { overrides } = commandLineOptions({ given })
   const read = await withNodeSize(context, (node) =>
     readDirectives(script, { dialect, overrides, node }),
@@ -59,7 +64,7 @@ export async function prepareStoredCopy(
   const variables = { wholeEnvironment: false, inheritedVariables: [...inherited.keys()] }
   const retained = [...inherited].filter(([name]) => !args.list('env').includes(name))
   // A script that selects nodes stays at its home without an option that says so.
-  const options = withTasks({ place: earlier.place, ...merged, ...variables }, tasks)
+  const options = withTasks({ place: earlier.place, ...merged, ...variables }, tasks, dialect)
   const after = await findParents(context, options.dependencies)
   const now = terminal.nowEpochMs()
   const manifest = { files: [], directories: [] }

@@ -87,8 +87,8 @@ export function useResubmit(
     if (job === '') return undefined
     const stop = new AbortController()
     call('GET /v1/view/jobs/:id/again', { id: job, signal: stop.signal }).then(
-      ({ script, args, options, inputs, inputsGone, leftOut }) => {
-        const typed = typedOf(options)
+      ({ script, args, options, subsetOptions = [], inputs, inputsGone, leftOut }) => {
+        const typed = typedOf(tasks ? [...options, ...subsetOptions] : options)
         const limit = /%\d+$/.exec(typed['array'] ?? '')?.[0] ?? ''
         replace({
           ...emptyForm,
