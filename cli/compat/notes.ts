@@ -102,8 +102,8 @@ export const compatNotes = [
     'qconf are not supported. scontrol shows jobs, the configuration, partitions, nodes and ' +
     'licenses, and holds, releases, requeues, suspends and resumes jobs. -M with site names ' +
     'selects those sites; any other cluster name selects the entire federation, with a warning. ' +
-    "sshare and sacctmgr list your own projects. squeue --start shows begin times and the hosts' " +
-    "estimates, and then lists jobs in the order of the home's queue. If the site has priorities, " +
+    'sshare and sacctmgr list your own projects. squeue --start shows begin times and the same ' +
+    "estimates as `gridnode status`, and then lists jobs in the order of the home's queue. If the site has priorities, " +
     '%Q is the priority points plus a constant. Torque and Grid Engine jobs start in the submission directory, never in the home ' +
     "directory. Without -o, LSF would email the output; use 'gridnode logs' instead.",
 ].join('\n\n')

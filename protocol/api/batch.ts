@@ -24,8 +24,10 @@ export interface BatchRow extends JobSummary {
    * eligible immediately.
    */
   readonly eligibleEpochMs?: number
-  /** Expected start of the tasks queued at a host, according to its bid, by contract. */
+  /** Expected start of the tasks queued at a host, by contract. */
   readonly expectedStarts?: Readonly<Record<string, number>>
+  /** Expected start of the first `waiting` task. Absent while other tasks are queued. */
+  readonly waitingStartEpochMs?: number
   /** The sites to which the job is restricted. Absent if it is unrestricted. */
   readonly allowedSites?: readonly string[]
   /** Tasks that were cancelled before placement. Absent if there are none. */

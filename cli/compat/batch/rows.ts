@@ -298,7 +298,8 @@ function waitOf(row: BatchRow, state: LineState): Pick<Line, 'wait' | 'expectedS
     state === 'parked'
       ? (row.parkedWait ?? { reason: legacy === 'begin_time' ? legacy : 'dependency' })
       : (row.wait ?? { reason: legacy ?? 'resources' })
-  return { wait, expectedStartEpochMs: wait.untilEpochMs }
+  const forecast = state === 'waiting' ? row.waitingStartEpochMs : undefined
+  return { wait, expectedStartEpochMs: wait.untilEpochMs ?? forecast }
 }
 
 function unplacedState(

@@ -9,10 +9,10 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
-import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { effectivePriority, schedulingOf, type QueueSource } from '../site/queue-order.ts'
+import { effectivePriority, schedulingOf } from '../site/queue-order.ts'
 import { keysSpokenFor } from './archived-jobs.ts'
 import { firstJobs, type JobsQuery } from './job-list.ts'
 import { jobSummary, numbersOf, parkedWait, tasksOf } from './job-view.ts'
@@ -25,6 +25,8 @@ import {
 } from './lists/shared-listing.ts'
 import { takeTurn } from './lists/take-turn.ts'
 import { overviewFor } from './overview.ts'
+import type { ForecastSource } from './start/forecast.ts'
+import { batchStarts, newEstimator, type Estimator } from './start/start-estimate.ts'
 import { taskRow } from './task-row.ts'
 import { asSeen, maySee, publicTask, visibleTo, type Reader } from './visibility.ts'
 
@@ -48,7 +50,7 @@ const sharedJobsMax = 50_000
 
 /** Streams the matching jobs, newest first, as a JSON array of `BatchRow`. */
 export async function* batchText(
-  source: QueueSource,
+  source: ForecastSource,
   query: BatchQuery,
   reader: Reader,
 ): AsyncIterable<Uint8Array> {
@@ -64,7 +66,7 @@ export async function* batchText(
 }
 
 async function* currentRows(
-  source: QueueSource,
+  source: ForecastSource,
   query: BatchQuery,
   reader: Reader,
 ): AsyncIterable<Buffer> {
@@ -75,7 +77,7 @@ async function* currentRows(
 
 /** Returns undefined unless a user lists all open jobs of a busy site in large pages. */
 async function sharedRows(
-  source: QueueSource,
+  source: ForecastSource,
   query: BatchQuery,
   reader: Reader,
 ): Promise<AsyncIterable<Buffer> | undefined> {
@@ -98,7 +100,7 @@ async function sharedRows(
 }
 
 async function* serializedRows(
-  source: QueueSource,
+  source: ForecastSource,
   selected: BatchQuery | Job[],
   reader: Reader,
 ): AsyncIterable<readonly SerializedRow[]> {
@@ -108,12 +110,13 @@ async function* serializedRows(
     : selected.jobs
       ? namedJobs(tables, selected, reader)
       : await firstJobs(tables, { ...selected, ...visibleTo(reader) })
+  const estimator = newEstimator(source, clock.now())
   let [batch, rows]: [SerializedRow[], number] = [[], 0]
   for (const { id, submittedEpochMs } of jobs) {
     // The job may have been purged in the meantime.
     const job = get(tables, 'jobs', id)
     if (!job) continue
-    const whole = asSeen(tables, reader, batchRow(source, job, tasksOf(tables, id)))
+    const whole = asSeen(tables, reader, batchRow(source, job, estimator))
     const row = maySee(tables, id, reader, 'contents')
       ? whole
       : { ...whole, seenAt: '', taskRows: whole.taskRows.map(publicTask) }
@@ -143,10 +146,10 @@ function namedJobs(
     .slice(0, limit)
 }
 
-function batchRow(source: QueueSource, job: Job, tasks: readonly HomeTask[]): BatchRow {
+function batchRow(source: ForecastSource, job: Job, estimator: Estimator): BatchRow {
   const { tables } = source
   const document = documentNow(viewOf(tables), job.id)!
-  const placed = tasks.filter(({ state }) => state !== 'waiting')
+  const placed = tasksOf(tables, job.id).filter(({ state }) => state !== 'waiting')
   const all = numbersOf(tables, job.id)
   const unplaced = subtractRanges(all, rangesOf(placed.map(({ task }) => task)))
   const control = get(tables, 'jobOrders', job.id)
@@ -159,16 +162,16 @@ function batchRow(source: QueueSource, job: Job, tasks: readonly HomeTask[]): Ba
   const parked = subtractRanges(commonRanges(left, job.parked), onHold)
   const released = control?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
   const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
-  const starts = expectedStarts(tables, placed)
+  const summary = jobSummary(tables, job)
   const now = clock.now()
   const effective = effectivePriority(source, job, now)
   return {
-    ...jobSummary(tables, job),
+    ...summary,
     ...schedulingOf(source, job, now),
     ...(effective !== undefined && { effectivePriority: effective }),
     ...(parked.length > 0 && control && { parkedWait: parkedWait(control) }),
     ...(eligibleEpochMs > 0 && { eligibleEpochMs }),
-    ...(starts.length > 0 && { expectedStarts: Object.fromEntries(starts) }),
+    ...batchStarts(estimator, job, summary),
     ...(document.sites.length > 0 && { allowedSites: document.sites }),
     array: document.array === 1,
     waiting: formatRanges(subtractRanges(subtractRanges(left, onHold), parked)),
@@ -187,13 +190,4 @@ function batchRow(source: QueueSource, job: Job, tasks: readonly HomeTask[]): Ba
     seenAt: document.seen_at ?? '',
     taskRows: placed.map(taskRow),
   }
-}
-
-function expectedStarts(tables: Tables, tasks: readonly HomeTask[]): [string, number][] {
-  const queued = tasks.filter(({ state }) => state === 'queued').map(({ contract }) => contract)
-  return [...new Set(queued)].flatMap((id): [string, number][] => {
-    const { auction = '', queueSeconds = 0 } = get(tables, 'homeContracts', id) ?? {}
-    const round = get(tables, 'auctions', get(tables, 'auctionKeys', auction) ?? '')
-    return round && queueSeconds > 0 ? [[id, round.closedEpochMs + queueSeconds * 1_000]] : []
-  })
 }

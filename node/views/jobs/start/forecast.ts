@@ -29,7 +29,7 @@ export interface ForecastSource {
   readonly self: Self
 }
 
-interface Forecast {
+export interface Forecast {
   readonly epochMs: number
   /** The start of a job's next task. Infinity if it depends on work of unknown length. */
   readonly starts: Map<string, number>

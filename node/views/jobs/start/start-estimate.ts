@@ -1,14 +1,34 @@
 // Estimates when a job without running tasks starts, or determines why that is unknown.
 
+import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import type { JobSummary, StartEstimate } from '../../../../protocol/api/jobs.ts'
 import { shownState } from '../../../../protocol/api/shown-state.ts'
+import type { Tables } from '../../../../protocol/base/tables.ts'
 import { overdueMs } from '../../../../protocol/machine/home/queue/backlog.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { QueuedTranche } from '../../../../protocol/machine/model/queue-records.ts'
-import { viewOf } from '../../../loop/tables.ts'
+import { get, viewOf } from '../../../loop/tables.ts'
 import { jobSummary } from '../job-view.ts'
 import { queuedTranchesOf } from '../pending-reason.ts'
-import { forecastOf, hostEstimate, waitsForCapacity, type ForecastSource } from './forecast.ts'
+import {
+  forecastOf,
+  hostEstimate,
+  waitsForCapacity,
+  type Forecast,
+  type ForecastSource,
+} from './forecast.ts'
+
+/** All estimates of a response share one forecast, which is computed only if one of them needs it. */
+export interface Estimator {
+  readonly tables: Tables
+  readonly now: number
+  readonly forecast: () => Forecast
+}
+
+export function newEstimator(source: ForecastSource, now: number): Estimator {
+  let known: Forecast | undefined
+  return { tables: source.tables, now, forecast: () => (known ??= forecastOf(source, now)) }
+}
 
 /** Returns no field for a rental, whose start is booked, or a job that is held or cannot run. */
 export function estimateStart(
@@ -19,35 +39,58 @@ export function estimateStart(
   if (job.state.kind !== 'open' || job.rental) return {}
   const summary = jobSummary(source.tables, job)
   const state = shownState(summary)
-  if (state === 'pending' || state === 'placing') return { start: atHome(source, summary, now) }
+  const estimator = newEstimator(source, now)
+  if (state === 'pending' || state === 'placing') return { start: atHome(estimator, summary) }
   if (state !== 'queued') return {}
   if (summary.staging) return { start: { basis: 'staging' } }
   const [start] = queuedTranchesOf(source.tables, job)
-    .map((queued) => ({ ...atHost(source, queued, now), site: queued.host }))
+    .map((queued) => ({ ...atHost(estimator, queued), site: queued.host }))
     .sort((a, b) => (a.epochMs ?? Number.MAX_VALUE) - (b.epochMs ?? Number.MAX_VALUE))
   return start ? { start } : {}
 }
 
-function atHost(source: ForecastSource, queued: QueuedTranche, now: number): StartEstimate {
-  const stated = hostEstimate(viewOf(source.tables), queued)
+/** Returns the estimates for `squeue --start`, which lists queued and unplaced tasks separately. */
+export function batchStarts(
+  estimator: Estimator,
+  job: Job,
+  summary: JobSummary,
+): Pick<BatchRow, 'expectedStarts' | 'waitingStartEpochMs'> {
+  if (job.state.kind !== 'open' || job.rental) return {}
+  const tranches = queuedTranchesOf(estimator.tables, job)
+  // The forecast has only the start of a job's next task.
+  if (tranches.length === 0 && job.waiting.length > 0) {
+    const { basis, epochMs } = atHome(estimator, summary)
+    return basis === 'forecast' ? { waitingStartEpochMs: epochMs! } : {}
+  }
+  const starts = new Map<string, number>()
+  for (const queued of tranches) {
+    const { epochMs = Infinity } = atHost(estimator, queued)
+    const { contract } = get(estimator.tables, 'homeTranches', queued.tranche)!
+    if (epochMs < (starts.get(contract) ?? Infinity)) starts.set(contract, epochMs)
+  }
+  return starts.size > 0 ? { expectedStarts: Object.fromEntries(starts) } : {}
+}
+
+function atHost({ tables, now, forecast }: Estimator, queued: QueuedTranche): StartEstimate {
+  const stated = hostEstimate(viewOf(tables), queued)
   const isCurrent = stated !== undefined && now < stated.epochMs + overdueMs
   if (isCurrent && stated.basis === 'scheduler') return stated
-  const epochMs = forecastOf(source, now).starts.get(queued.job) ?? Infinity
+  const epochMs = forecast().starts.get(queued.job) ?? Infinity
   // A bid is not updated when the tasks before it end early, or when others overtake it.
   if (epochMs > now && epochMs < Infinity) return { basis: 'forecast', epochMs }
   if (isCurrent) return stated
   return { basis: stated ? 'overdue' : 'other_work' }
 }
 
-function atHome(source: ForecastSource, { job, wait }: JobSummary, now: number): StartEstimate {
+function atHome({ forecast }: Estimator, { job, wait }: JobSummary): StartEstimate {
   if (wait?.untilEpochMs !== undefined) return { basis: 'earliest', epochMs: wait.untilEpochMs }
   if (wait?.reason === 'dependency') {
-    const { ends } = forecastOf(source, now)
+    const { ends } = forecast()
     const epochMs = Math.max(...(wait.jobs ?? []).map((id) => ends.get(id) ?? Infinity))
     return { basis: 'dependency', ...(Number.isSafeInteger(epochMs) && { epochMs }) }
   }
   if (!waitsForCapacity(wait)) return { basis: 'blocked' }
-  const { starts, isPartial, epochMs: since } = forecastOf(source, now)
+  const { starts, isPartial, epochMs: since } = forecast()
   const epochMs = starts.get(job)
   if (epochMs === undefined) return { basis: isPartial ? 'long_queue' : 'placing' }
   if (epochMs === Infinity) return { basis: 'other_work' }

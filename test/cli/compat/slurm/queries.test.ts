@@ -61,8 +61,9 @@ t('squeue --start lists pending jobs by their expected start', async (ctx) => {
       { ...parked, parkedWait: { reason: 'begin_time', untilEpochMs: later } },
       { ...queuedAt('b.example'), expectedStarts: { c: soon } },
       { ...queuedAt('b.example'), expectedStarts: { c: fixtureEpochMs - hour } },
+      { waitingStartEpochMs: later + hour },
     ]),
-    `1004,${slurmInstant(soon)}\n1003,${slurmInstant(later)}\n1005,N/A\n1001,N/A\n`,
+    `1004,${slurmInstant(soon)}\n1003,${slurmInstant(later)}\n1006,${slurmInstant(later + hour)}\n1005,N/A\n1001,N/A\n`,
   )
   assert.match(await out(ctx, 'squeue --start', []), /START_TIME +NODES SCHEDNODES +NODELIST/)
 })

@@ -40,12 +40,12 @@ function crowded(): Site {
 t(
   'the listing for batch commands returns all jobs in parts, without blocking other requests',
   async () => {
-    const { tables } = crowded()
+    const { tables, self } = crowded()
     const asked = { jobs: undefined, state: 'open', user: undefined } as const
     const parts: Uint8Array[] = []
     let turns = 0
     for await (const part of batchText(
-      { tables, self: { site: 'a.example' as never } },
+      { tables, self },
       { ...asked, limit: 10_000 },
       'unrestricted',
     )) {
@@ -56,11 +56,7 @@ t(
     assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
     assert.equal([parts.filter(({ length }) => length > 2).length, turns], [8, 7])
     const noJobs = { ...asked, limit: 9, user: 'nobody' }
-    for await (const none of batchText(
-      { tables, self: { site: 'a.example' as never } },
-      noJobs,
-      'unrestricted',
-    )) {
+    for await (const none of batchText({ tables, self }, noJobs, 'unrestricted')) {
       assert.equal(JSON.parse(String(none)), [])
     }
   },

@@ -1,8 +1,13 @@
 // Tests the expected start of pending and queued jobs.
 
 import { expectedStarts } from '../../../../node/host/expected-starts.ts'
+import { jobSummary } from '../../../../node/views/jobs/job-view.ts'
 import { freeAt, spreadWork } from '../../../../node/views/jobs/start/capacity-pool.ts'
-import { estimateStart } from '../../../../node/views/jobs/start/start-estimate.ts'
+import {
+  batchStarts,
+  estimateStart,
+  newEstimator,
+} from '../../../../node/views/jobs/start/start-estimate.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { hourMs, minuteMs } from '../../../../protocol/base/units.ts'
 import type { ObservedTask } from '../../../../protocol/machine/model/events.ts'
@@ -47,7 +52,12 @@ function setUp() {
     home!.tables.get('offers')!.set(host!.name, { ...stored, offer })
   }
   const start = (id: JobId): string | undefined => {
-    const found = estimateStart(home!, view(home!).get('jobs', id)!, world.nowMs).start
+    const job = view(home!).get('jobs', id)!
+    const found = estimateStart(home!, job, world.nowMs).start
+    const summary = jobSummary(home!.tables, job)
+    const row = batchStarts(newEstimator(home!, world.nowMs), job, summary)
+    const [listed = row.waitingStartEpochMs] = Object.values(row.expectedStarts ?? {})
+    assert.equal(listed ?? summary.wait?.untilEpochMs, found?.epochMs, 'squeue agrees with status')
     if (found?.epochMs === undefined) return found?.basis
     return `${found.basis} ${Math.round((found.epochMs - world.nowMs) / minuteMs)}`
   }
