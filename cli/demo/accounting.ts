@@ -3,7 +3,7 @@
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
-import { amountText } from '../../protocol/base/amount-text.ts'
+import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { credits, table, type Column, type Style } from '../base/output.ts'
 import { home, siteNames, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
@@ -45,9 +45,9 @@ function formatBalances(ledgers: readonly LedgerSummary[], style: Style): string
     const total = pairs.reduce((sum, { balance }) => sum + BigInt(balance), 0n)
     const cells = siteNames.map((other) => {
       const pair = pairs.find((candidate) => candidate.site === other)
-      return other === site ? '' : credits(pair?.balance ?? '0')
+      return other === site ? '' : roundedCredits(pair?.balance ?? '0')
     })
-    return [site, ...cells, credits(total)]
+    return [site, ...cells, roundedCredits(total)]
   })
   return table(columns, rows, { width: 80, style })
 }

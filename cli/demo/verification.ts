@@ -41,8 +41,8 @@ export async function showVerification(demo: Demo, keep: boolean): Promise<void>
   cpSync(join(directory, 'ledgers'), join(directory, 'forged'), { recursive: true })
   const { entry, before, after } = forge(join(directory, 'forged', home), 'accept')
   await screen.paragraph(
-    `Now one byte is forged in a copy: a charge of ${credits(before)} credits becomes ` +
-      `${credits(after)}.`,
+    `Now one byte is forged in a copy: a charge of ${credits(before)} cr becomes ` +
+      `${credits(after)} cr.`,
   )
   await screen.detail.line()
   const verifyForged = ['audit', 'verify', 'forged']

@@ -2,8 +2,9 @@
 // must never add a line to a mail header.
 
 import type { Finding } from '../../protocol/api/health.ts'
+import { amountText } from '../../protocol/base/amount-text.ts'
 import { printable } from '../../protocol/base/printable.ts'
-import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import { formatDuration } from '../../protocol/base/units.ts'
 import type { JobNotice } from '../../protocol/machine/model/notice-records.ts'
 import { walltimePercentOf } from '../../protocol/rules/jobs/constraints.ts'
 import { preemptionText } from '../../protocol/rules/jobs/preemption-text.ts'
@@ -207,12 +208,12 @@ function subjectOf(notice: AnyNotice): string {
 function sentence(notice: JobNotice): string {
   const { done, total, failed, cancelled, spent, budget } = notice
   const tasks = `${done} of ${total} tasks are done, ${failed} failed, ${cancelled} cancelled`
-  const cost = `${formatCredits(spent)} of ${formatCredits(budget)} spent`
+  const cost = `${amountText(spent)} of ${amountText(budget)} spent`
   if (notice.allowance) {
     const { name, until, spent: used, gets } = notice.allowance
     return (
-      `${printable(name)} has spent ${formatCredits(used)} of an allocation of ` +
-      `${formatCredits(gets)} for the period ending ${until}. This job: ${tasks}; ${cost}.`
+      `${printable(name)} has spent ${amountText(used)} of an allocation of ` +
+      `${amountText(gets)} for the period ending ${until}. This job: ${tasks}; ${cost}.`
     )
   }
   return `${eventOf(notice)[1]} ${tasks}; ${cost}.`

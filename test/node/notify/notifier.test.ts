@@ -230,6 +230,7 @@ t(
     assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
     const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
     assert.match(mail, 'Subject: [a.example] the allocation of physics is nearly exhausted\n')
+    assert.match(mail, '; <0.01 cr of ')
     assert.match(
       mail,
       '\nphysics has spent 90.00 cr of an allocation of 100.00 cr for the period ending 2026-12',
