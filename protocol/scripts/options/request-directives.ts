@@ -60,12 +60,15 @@ export function directiveLines(change: RequestChange, job: Script): readonly str
 
 const slurm: Writer = ({ cores, memoryMib, walltimeSeconds }, current) => {
   const ranks = current.find(/\s(-n|--ntasks|--ntasks-per-node)[= ]{0,9}(?!1\b)\d/)
+  // Further processes would need more memory, and a program may depend on their number.
+  const stated = ranks && current.find(new RegExp(`\\s${ranks}[= ]{0,9}([1-9]\\d{0,8})`))
+  const processes = Math.min(current.cores, Number(stated ?? 1))
   const perCore = current.find(/(--mem-per-cpu)/)
   const perGpu = current.gpus > 0 ? current.find(/(--mem-per-gpu)/) : undefined
   const shares = perCore ? current.cores : perGpu ? current.gpus : 1
   return [
-    cores && ranks && `${ranks === '-n' ? '--ntasks' : ranks}=${cores}`,
-    cores && `--cpus-per-task=${ranks ? 1 : cores}`,
+    cores && ranks && `${ranks === '-n' ? '--ntasks' : ranks}=${processes}`,
+    cores && `--cpus-per-task=${divUp(cores, processes)}`,
     memoryMib && `${perCore ?? perGpu ?? '--mem'}=${sizeText(divUp(memoryMib, shares))}`,
     walltimeSeconds && `--time=${clockText(walltimeSeconds)}:00`,
   ]

@@ -52,6 +52,10 @@ t('--nodes requests the same layout and processes as the equivalent #SBATCH line
 t('--cores adapts the variables in which a Slurm script finds its cores', async (ctx) => {
   const { environment } = await draft(ctx, '#SBATCH -c 64', '--cores 4')
   assert.equal(environment.find(({ name }) => name === 'SLURM_CPUS_PER_TASK')?.value, '4')
+  assert.equal(processesOf(await draft(ctx, '#SBATCH -n4 -c8', '--cores 8')), {
+    count: 4,
+    coresEach: 2,
+  })
   assert.equal(processesOf(await draft(ctx, '#SBATCH -n8 -c2', '--cores 6')), {
     count: 3,
     coresEach: 2,

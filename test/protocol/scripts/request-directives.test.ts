@@ -36,6 +36,14 @@ for (const [original, spelling] of originals) {
   })
 }
 
+t('fewer cores for a hybrid program reduce its threads, and keep its processes', () => {
+  assert.equal(directiveLines({ cores: 8, memoryMib: 1_024 }, parse(['#SBATCH -N1 -n 2 -c 16'])), [
+    '#SBATCH --ntasks=2',
+    '#SBATCH --cpus-per-task=4',
+    '#SBATCH --mem=1G',
+  ])
+})
+
 t('more memory for a job on several nodes keeps its layout', () => {
   const lines = directiveLines({ memoryMib: 4_096 }, parse(['#PBS -l select=3:ncpus=4:mem=2gb']))
   assert.equal(parse(lines).chunks, [{ nodes: 3, cores: 4, gpus: 0, memory_mib: 4_096 }])
