@@ -86,10 +86,12 @@ export function usageRows(
   const { cores, gpus = 0 } = job
   const row = (measure: Measure, limit: number, format: (value: number) => string): UsageRow => {
     const [label, kind] = measureLabels[measure]
-    const bound = kind && summary.partial?.includes(kind) ? '>= ' : ''
+    const isPartial = kind && summary.partial?.includes(kind)
     const valueOf = (value: number): UsedValue => {
       const percent = Math.round((100 * value) / limit)
-      return { percent, text: `${bound}${format(value)} (${percentText(percent)})` }
+      const text = `${format(value)} (${percentText(percent)})`
+      // A partial value is a lower bound, so it cannot be shown as less than something.
+      return { percent, text: isPartial ? `>= ${text.replace(/<[\d.]+/g, '0')}` : text }
     }
     const known = summary[measure]
     const used = known && { median: valueOf(known.median), max: valueOf(known.max) }
@@ -125,7 +127,7 @@ export function adviceText(job: UsageOfJob): string {
 }
 
 /**
- * Returns one line for a job that was killed at a limit or left most of its request unused, and
+ * Returns one line for a job that exceeded a limit or left most of its request unused, and
  * otherwise ''.
  */
 export function adviceLine(job: SizedJob): string {
@@ -137,6 +139,7 @@ export function adviceLine(job: SizedJob): string {
     const { used: value, requested } = rows.find((row) => row.measure === measure)!
     return `used ${percentText(value?.max.percent ?? 0)} of ${requested}${name}`
   }
+  if (verdict === 'over_memory') return `${used('memoryBytes', ' of memory')}; ${next}`
   if (isIdle(job, 'gpu')) return `${used('gpuPercent')}; idle GPUs are charged like busy ones`
   if (advice?.cores) return `${used('millicores')}; ${next}`
   if (isIdle(job, 'cpu')) return `${used('millicores')}; request fewer cores or nodes`

@@ -34,7 +34,7 @@ export interface Advice {
   }
 }
 
-type Request = Pick<JobDocument, 'cores' | 'memory_mib' | 'walltime_seconds' | 'chunks'>
+type Request = Pick<JobDocument, 'cores' | 'gpus' | 'memory_mib' | 'walltime_seconds' | 'chunks'>
 
 /** Schedulers record whole seconds, and hosts sample memory, so shorter runs prove nothing. */
 const elapsedMsMin = 3_000
@@ -107,14 +107,19 @@ function smallerSize(
   request: Request,
   { millicores, peakBytes }: Readonly<Record<'millicores' | 'peakBytes', number | undefined>>,
 ): Change {
-  // Helper processes lift a serial program slightly above one core.
-  const cores =
-    millicores === undefined ? request.cores : Math.max(1, divUp(millicores - 100, 1_000))
+  const cores = millicores === undefined ? request.cores : enoughCores(millicores, request)
   const memoryMib = peakBytes === undefined ? request.memory_mib : enoughMemoryMib(peakBytes)
   return {
     ...(2 * cores <= request.cores && { cores, memoryMib: request.memory_mib }),
     ...(4 * memoryMib <= 3 * request.memory_mib && { memoryMib }),
   }
+}
+
+function enoughCores(millicores: number, { gpus = 0 }: Request): number {
+  // A GPU that waits for its input costs far more than a spare core.
+  if (gpus > 0) return gpus * Math.max(1, divUp(2 * millicores, 1_000 * gpus))
+  // Helper processes lift a serial program slightly above one core.
+  return Math.max(1, divUp(millicores - 100, 1_000))
 }
 
 function enoughMemoryMib(peakBytes: number): number {

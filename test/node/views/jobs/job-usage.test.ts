@@ -135,6 +135,19 @@ t('the savings equal the difference to a run with the recommended request', () =
   assert.equal(refunded.usage!.advice!.savings!.amount, '0')
 })
 
+t('the mail reports a peak above the memory request', () => {
+  const { home, record } = finish(() => idle, { memory_mib: 100 })
+  assert.equal(
+    adviceLineOf(home.tables, record.id),
+    'used 133% of 100 MiB of memory; next time: --memory 256M',
+  )
+})
+
+t('a partial value is never shown as an upper bound', () => {
+  const { detail } = finish(() => ({ cpuMs: 1, partial: ['cpu'] }))
+  assert.equal(usageSections(detail)[0]!.rows[0]!.used!.max.text, '>= 0 cores (0%)')
+})
+
 t('a free job saves core-hours', () => {
   const { detail } = finish(() => idle, { place: 'home' })
   assert.match(adviceText(detail), 'saved 0.03 core-hours and 0.03 GiB-hours.')
@@ -166,6 +179,20 @@ const cases: readonly [string, (task: number) => Run, Partial<JobDocument>, stri
     { memory_mib: 100 },
     'over_memory',
     '--memory 256M',
+  ],
+  [
+    'a job with one core per GPU',
+    () => idle,
+    { gpus: 4 },
+    'oversized',
+    '--memory 256M --walltime 5m',
+  ],
+  [
+    'a job that feeds two GPUs with 1.5 cores',
+    () => ({ cpuMs: 54_000 }),
+    { cores: 8, gpus: 2 },
+    'oversized',
+    '--cores 4 --memory 3G --walltime 5m',
   ],
   ['a very short job', () => ({ ...idle, seconds: 1 }), {}, 'too_short'],
   ['an unmeasured job', () => ({}), { walltime_seconds: 300 }, 'unmeasured'],
