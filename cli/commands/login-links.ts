@@ -1,13 +1,16 @@
 // `gridnode users link`, `links` and `unlink`: login links that stay valid for days.
 
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { linkSecondsMax } from '../../protocol/api/sign-on.ts'
 import { isoTime } from '../../protocol/base/months.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { auditSecondsMax } from '../../protocol/rules/jobs/users/login.ts'
 import { durationOption } from '../base/argument-values.ts'
 import { printResult, type Context } from '../base/command.ts'
-import { usageFailure } from '../base/failure.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
 import { itemTable } from '../base/output.ts'
+import { reachConsole } from './unpublished-console.ts'
 
 export async function issueLink(context: Context, user: string): Promise<number> {
   const { args } = context
@@ -24,21 +27,25 @@ export async function issueLink(context: Context, user: string): Promise<number>
     },
   })
   const { id, link, accessSeconds, untilEpochMs } = issued
-  const lines = [
-    link,
+  const about = [
     accessSeconds === undefined
       ? `The link logs one browser in as ${user}.`
       : `The link gives one browser auditor access for ${formatDuration(accessSeconds)}.`,
-    `It expires at ${minuteText(untilEpochMs)}. Send it over a secure channel.`,
     `To revoke it: ${context.suggest('users', 'unlink', id)}`,
-    ...(link.startsWith('#')
-      ? [
-          "console.url is not set, so append the first line to the console's address.",
-          "'gridnode open' serves the console to your own account, and prints its address.",
-        ]
-      : []),
-  ]
-  return printResult(context, issued, () => `${lines.join('\n')}\n`)
+    `Keep it secret. It expires at ${minuteText(untilEpochMs)}.`,
+  ].join('\n')
+  const isPublished = !link.startsWith('#')
+  const socket = join(context.directory, 'console.sock')
+  // A script expects the command to return.
+  if (!isPublished && context.terminal.out.tty && !context.json && existsSync(socket)) {
+    await reachConsole(context, socket, { hash: link, about, isOwn: false })
+    return exitCodes.done
+  }
+  const note = isPublished
+    ? ''
+    : "console.url is not set, so append the first line to the console's address,\n" +
+      "which 'gridnode open' prints.\n"
+  return printResult(context, issued, () => `${link}\n${about}\n${note}`)
 }
 
 export async function listLinks(context: Context): Promise<number> {

@@ -1,22 +1,20 @@
 // `gridnode open`: logs a browser in to the site's web console.
 
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
-import { hostname, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LoginResponse } from '../../protocol/api/console.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { shellWord } from '../../protocol/base/shell-word.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { auditSecondsMax, signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { durationOption } from '../base/argument-values.ts'
-import { openBridge } from '../base/bridge.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { openBrowser } from '../base/open-browser.ts'
 import { jsonText } from '../base/output.ts'
 import { ledElsewhere } from '../base/remote/leader.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
+import { reachConsole, serveHere } from './unpublished-console.ts'
 
 export const open: Command = {
   usage: ['[options] [PAGE]'],
@@ -62,8 +60,6 @@ export const open: Command = {
   run: runOpen,
 }
 
-const [portMin, portMax] = [20_000, 32_000]
-
 async function runOpen(context: Context): Promise<number> {
   const { args, terminal, directory, json } = context
   if (args.flag('offline')) return runOffline(context)
@@ -71,8 +67,7 @@ async function runOpen(context: Context): Promise<number> {
   if (more.length > 0 || !/^[\w/.?=&-]{0,200}$/.test(page)) {
     throw usageFailure('expected at most one page, such as jobs/3db7')
   }
-  const random = freshNonce()
-  const code = codeFrom(random)
+  const code = codeFrom(freshNonce())
   const { url, auditSeconds } = await logIn(context, code, auditDuration(context))
   const hash = `#in=${code}${page === '' ? '' : `&to=${page}`}`
   const print = (text: string): Promise<void> => terminal.out.write(text)
@@ -80,11 +75,6 @@ async function runOpen(context: Context): Promise<number> {
     auditSeconds === undefined
       ? 'The link'
       : `Auditor access lasts ${formatDuration(auditSeconds)}. The link`
-  const reach =
-    auditSeconds === undefined || url !== ''
-      ? ''
-      : 'Only your account can reach this address. For a remote auditor, publish the console\n' +
-        'through a web server and set url in [console]; see docs/deploy/README.md.\n'
   if (url !== '') {
     await print(
       json
@@ -104,52 +94,11 @@ async function runOpen(context: Context): Promise<number> {
         'or ask its administrator to set url in [console]',
     )
   }
-  if (terminal.env['SSH_CONNECTION']) {
-    const port = portMin + (Number.parseInt(random.slice(-6), 16) % (portMax - portMin))
-    const forward = `ssh -N -L ${port}:${shellWord(socket)} ${userAtHost(terminal.env)}`
-    const link = `http://127.0.0.1:${port}/${hash}`
-    await print(
-      json
-        ? jsonText({ forward, link })
-        : `on your own machine:  ${forward}\nthen open:            ${link}\n${subject} can be ` +
-            `used once and expires in 5 minutes.\n${reach}`,
-    )
-    return exitCodes.done
-  }
-  const about =
-    `${subject} can be used once and expires in 5 minutes. Press Ctrl-C to stop.\n` + reach
   // An auditor opens the link in their own browser.
-  await serveHere(context, socket, { hash, about, opens: auditSeconds === undefined })
+  const isOwn = auditSeconds === undefined
+  const about = `${subject} can be used once and expires in 5 minutes.`
+  await reachConsole(context, socket, { hash, about, isOwn })
   return exitCodes.done
-}
-
-/** Forwards a loopback port to the socket until Ctrl-C. */
-async function serveHere(
-  { terminal, json }: Context,
-  socket: string,
-  {
-    hash,
-    about,
-    opens,
-  }: {
-    readonly hash: string
-    readonly about: string
-    readonly opens: boolean
-  },
-): Promise<void> {
-  const stopped = Promise.withResolvers<void>()
-  const undo = terminal.onStop(() => stopped.resolve())
-  const bridge = await openBridge(socket)
-  const link = `http://127.0.0.1:${bridge.port}/${hash}`
-  const cleanUp = opens ? openBrowser(terminal, link) : undefined
-  try {
-    await terminal.out.write(json ? `${JSON.stringify({ link })}\n` : `${link}\n${about}`)
-    await stopped.promise
-  } finally {
-    undo()
-    cleanUp?.()
-    await bridge.close()
-  }
 }
 
 /** Serves the ledger verification page from this installation, without the daemon. */
@@ -217,9 +166,4 @@ function codeFrom(hex: string): string {
     if (i % 4 === 3 && i < 15) code += '-'
   }
   return code
-}
-
-function userAtHost(env: Context['terminal']['env']): string {
-  const user = env['USER'] || env['LOGNAME'] || ''
-  return `${user === '' ? '' : `${user}@`}${hostname()}`
 }

@@ -1,6 +1,7 @@
 // Tests `gridnode open`: what it signs and prints, and which connections its port accepts.
 
 import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { openBridge, peerUid } from '../../../cli/base/bridge.ts'
@@ -40,6 +41,26 @@ t('prints the port forwarding command when run in an ssh session', async (ctx) =
   const [, port] = /http:\/\/127\.0\.0\.1:(\d+)\/#in=/.exec(ran.out) ?? []
   assert.match(ran.out, `ssh -N -L ${port}:${join(directory, 'console.sock')} alice@`)
   assert.equal((await open(ctx, '', ['a b', 'c'])).ran.code, 2)
+})
+
+t('users link gives an unpublished console an address, but never blocks a script', async (ctx) => {
+  skipIfRemote(ctx, 'console.sock')
+  const issued = { id: '2dd9460e', link: '#in=abc', accessSeconds: 3_600, untilEpochMs: 0 }
+  const { directory } = await fixtureNode(ctx, { 'POST /v1/links': { json: issued } })
+  writeFileSync(join(directory, 'console.sock'), '')
+  const link = async (options: RunOptions, ...more: string[]) =>
+    (await run(ctx, ['users', 'link', 'eve', '--auditor', '--dir', directory, ...more], options))
+      .out
+  assert.match(
+    await link({ columns: 80, stop: (press) => press() }),
+    /^http:\/\/127\.0\.0\.1:\d+\/#in=abc\n.*auditor access for 1h[^]*Ctrl-C/,
+  )
+  assert.match(
+    await link({ columns: 80, env: { SSH_CONNECTION: '192.0.2.1 5 192.0.2.2 22' } }),
+    /ssh -N -L (\d+):.*console\.sock .*\n.*127\.0\.0\.1:\1\/#in=abc\n/,
+  )
+  assert.match(await link({}), /^#in=abc\n/)
+  assert.equal(JSON.parse(await link({ columns: 80 }, '--json')), issued)
 })
 
 t(
