@@ -68,6 +68,9 @@ async function runOffers(context: Context): Promise<number> {
   )
 }
 
+/** The typical width of the list without the names of sites. */
+const figuresWidth = 71
+
 function offersText(context: Context, rows: readonly OfferRow[], where?: string): string {
   const { terminal } = context
   if (rows.length === 0) {
@@ -82,9 +85,11 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
     .flatMap((row) => row.reasons ?? [])
     .map((reason) => `${printable(reason)}\n`)
   const rentals = marked.map((row) => row.rentals && `${row.site} ${rentalsText(row.rentals)}\n`)
+  // Users copy the names into --sites, so a narrow terminal omits redundant columns instead.
+  const isWide = rows.every(({ site }) => site.length + figuresWidth <= terminal.out.columns())
   return (
     itemTable(context, marked, [
-      { title: 'SITE', shrinkTo: 10, cell: (row) => `${row.site}${row.own ? '*' : ''}` },
+      { title: 'SITE', shrinkTo: 24, cell: (row) => `${row.site}${row.own ? '*' : ''}` },
       {
         title: 'FREE',
         align: 'right',
@@ -93,11 +98,19 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
       { title: 'CORES', align: 'right', cell: (row) => String(row.coresTotal) },
       { title: 'MEMORY', align: 'right', cell: (row) => mib(row.memoryMibTotal) },
       { title: 'WAITING', align: 'right', cell: (row) => String(row.tasksQueued) },
-      { title: 'SPEED', align: 'right', cell: (row) => formatMultiplier(row.speedPermille) },
+      (isWide || rows.some((row) => row.speedPermille !== 1_000)) && {
+        title: 'SPEED',
+        align: 'right',
+        cell: (row) => formatMultiplier(row.speedPermille),
+      },
       { title: 'CORE-HOUR', align: 'right', cell: (row) => credits(row.rateCoreHour) },
-      { title: 'NOW', align: 'right', cell: (row) => credits(row.askedCoreHour) },
+      (isWide || rows.some((row) => row.askedCoreHour !== row.rateCoreHour)) && {
+        title: 'NOW',
+        align: 'right',
+        cell: (row) => credits(row.askedCoreHour),
+      },
       { title: 'MAXTIME', align: 'right', cell: (row) => formatDuration(row.walltimeSecondsMax) },
-      { title: 'TYPE', shrinkTo: 5, cell: (row) => row.scheduler },
+      { title: 'TYPE', shrinkTo: 10, cell: (row) => row.scheduler },
     ]) + [...rentals, ...reasons].join('')
   )
 }

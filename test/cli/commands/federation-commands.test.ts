@@ -19,13 +19,25 @@ offers('lists the sites within 80 columns, the local site first', async (ctx) =>
     code: 0,
     err: '',
     out: `\
-                                                  CORE-
-SITE        FREE  CORES   MEMORY  WAITING  SPEED   HOUR   NOW  MAXTIME  TYPE
-a.example*     2      4    8 GiB        3   1.0x   0.05  0.05       1d  embedded
-b.example     96    128  512 GiB        3   1.5x   0.08  0.08       1d  slurm
-cluster-w…  down      4    8 GiB        3  0.85x   0.05  0.05       1d  embedded
+SITE                             FREE  CORES   MEMORY  WAITING  SPEED  CORE-HOUR
+a.example*                          2      4    8 GiB        3   1.0x       0.05
+b.example                          96    128  512 GiB        3   1.5x       0.08
+cluster-with-a-long-name.depar…  down      4    8 GiB        3  0.85x       0.05
+
+SITE                                                    MAXTIME  TYPE
+a.example*                                                   1d  embedded
+b.example                                                    1d  slurm
+cluster-with-a-long-name.department.university.example       1d  embedded
 `,
   })
+})
+
+offers('omits redundant columns before it truncates the name of a site', async (ctx) => {
+  const json = [{ ...offerRows.find(({ own }) => own)!, site: 'hpc.physics.example' }]
+  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json } })
+  const ran = await run(ctx, ['sites', '--dir', directory], wide)
+  assert.match(ran.out, /^hpc\.physics\.example\* .* embedded$/m)
+  assert.match((await run(ctx, ['sites', '--dir', directory])).out, /SPEED +CORE-HOUR +NOW/)
 })
 
 offers('marks a drained site', async (ctx) => {
@@ -50,7 +62,7 @@ offers('shows the current price of a loaded site next to its posted price', asyn
   const loaded = offerRows.map((row) => ({ ...row, askedCoreHour: '100000' }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: loaded } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
-  assert.match(ran.out, /a\.example\*.* 0\.05 +0\.10 /)
+  assert.match(ran.out, /a\.example\*.* 0\.05 +0\.10\s/)
 })
 
 offers(
