@@ -7,7 +7,7 @@ import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import type { UsageMonth } from '../../protocol/machine/model/log-records.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/users/allowance.ts'
-import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
+import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 type AccountingContext = Parameters<typeof allowanceFor>[0]
@@ -97,7 +97,7 @@ export function isPaidByProject({
   return !granted || Boolean(slice)
 }
 
-/** Returns the monthly totals of local users by project key. */
+/** Returns the monthly totals of local users by configured project name. */
 function usageByProject(
   { view, self }: AccountingContext,
   onlyUser: string | undefined,
@@ -106,7 +106,7 @@ function usageByProject(
     (used) =>
       used.home === self.site && isPaidByProject(used) && (onlyUser ?? used.user) === used.user,
   )
-  return Map.groupBy(records, ({ project }) => projectKey(project))
+  return Map.groupBy(records, ({ project }) => configuredName(self.people, project) ?? '')
 }
 
 /** Returns the spending by user, highest first. */
@@ -116,7 +116,7 @@ function spentBy(
   months: readonly string[],
 ): ProjectRow['people'] {
   return ranked(
-    (usage.get(projectKey(project)) ?? [])
+    (usage.get(project) ?? [])
       .filter(({ month }) => months.includes(month))
       .map(({ user, amount }) => ({ user, spent: amount })),
   )

@@ -5,6 +5,7 @@
 
 import { matchesQuery, totalOf, type MonthOfUsage } from '../../../protocol/accounting/report.ts'
 import type { ProjectUsage } from '../../../protocol/api/relations.ts'
+import { configuredName } from '../../../protocol/rules/jobs/users/project-name.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { isPaidByProject } from '../../users/project-rows.ts'
 import type { Services } from '../services.ts'
@@ -36,12 +37,15 @@ export async function projectUsage(
   const totals = Array.from(viewOf(tables).entries('usageMonths'), ([, record]) => record).filter(
     (record) => matchesQuery(record, selection),
   )
-  const users = ranked(totals.filter(isPaidByProject), ({ user }) => user).map(
+  // The selection ignores case, but two configured projects may differ only in case.
+  const isCharged = (record: Parameters<typeof isPaidByProject>[0] & MonthOfUsage): boolean =>
+    isPaidByProject(record) && configuredName(self.people, record.project) === project
+  const users = ranked(totals.filter(isCharged), ({ user }) => user).map(
     ({ first: { user }, sums }) => ({ user, ...sumsResponse(sums) }),
   )
   if (totalOf(totals).jobs > rankedJobsMax) return { users }
   const records = await jobUsageFor(tables, selection)
-  const jobs = ranked(records.filter(isPaidByProject), ({ job }) => job)
+  const jobs = ranked(records.filter(isCharged), ({ job }) => job)
     .slice(0, jobsListed)
     .map(({ first: { job, name, user }, sums }) => ({ job, name, user, ...sumsResponse(sums) }))
   return { users, jobs }

@@ -33,6 +33,7 @@ t('projects are listed with their users, highest spending first', async () => {
   const projects = new Map<string, Project>([
     ['physics', physics],
     ['free', { people: [] }],
+    ['Physics', { people: [] }],
   ])
   const [world, home] = federation(1, [{ people: { people: new Map(), projects } }])
   const { name: site } = home!
@@ -64,11 +65,13 @@ t('projects are listed with their users, highest spending first', async () => {
   assert.equal(
     rows.map(({ project, allowance: of }) => [project, of?.spent, of?.left]),
     [
+      ['Physics', undefined, undefined],
       ['free', undefined, undefined],
       ['physics', '12', '88'],
     ],
   )
-  assert.equal(rows[1]!.people, [
+  assert.equal(rows[0]!.people, [], 'a section that differs only in case is another project')
+  assert.equal(rows[2]!.people, [
     { user: 'bob', spent: '7' },
     { user: 'ada', spent: '5' },
   ])
