@@ -259,10 +259,13 @@ function parseToml(text: string, file: string): Record<string, unknown> {
   } catch (error) {
     if (!(error instanceof TomlError)) throw error
     const what = error.message.split('\n')[0]?.replace(/^Invalid TOML document: /, '') ?? ''
+    const hint = /[\u00a0\u2018-\u201e]/.test(text.split('\n')[error.line - 1] ?? '')
+      ? '; retype the non-breaking spaces or typographic quotes in this line'
+      : ''
     const before = openedBefore(text, error.line)
     const message =
       before === undefined
-        ? `invalid TOML at column ${error.column}: ${what}`
+        ? `invalid TOML at column ${error.column}: ${what}${hint}`
         : `this section is already defined on line ${before}; merge the two`
     throw new ConfigProblem(file, [{ line: error.line, key: '', message }])
   }

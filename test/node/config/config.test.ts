@@ -271,6 +271,9 @@ addresses on which other sites connect`,
     faults('[site]\nname = site-a\n'),
     /^the config has 1 error:\n {2}gridnode.toml:2: invalid TOML at column 8: /,
   )
+  for (const pasted of ['name =\u00a0"a"', 'name = \u201ca\u201d']) {
+    assert.match(faults(`[site]\n${pasted}\n`), /:2: .*non-breaking spaces or typographic quotes/)
+  }
   assert.match(faults('site = 5'), /:1: site: expected a section, got 5/)
   assert.throws(
     () => readConfig(join(ctx.tmp(), 'gridnode.toml')),
