@@ -27,7 +27,12 @@ export function Allocations({
   const actions: Column<Row> = {
     title: 'Actions',
     plain: true,
-    cell: (row) => row.project !== '' && <TopUpButton row={row} ask={ask} small />,
+    cell: (row) =>
+      row.project !== '' && (
+        <span class="whole">
+          <TopUpButton row={row} ask={ask} small />
+        </span>
+      ),
   }
   return (
     <>
@@ -80,7 +85,11 @@ const columns: readonly Column<Row>[] = [
     cell: ({ allowance }) =>
       allowance?.left === undefined ? '–' : <Money amount={allowance.left} />,
   },
-  { title: 'Until', cell: ({ allowance }) => (allowance ? lastDay(allowance.untilEpochMs) : '–') },
+  {
+    title: 'Until',
+    cell: ({ allowance }) =>
+      allowance ? <span class="whole">{lastDay(allowance.untilEpochMs)}</span> : '–',
+  },
   {
     title: 'When exhausted',
     cell: ({ allowance }) =>
