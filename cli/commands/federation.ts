@@ -134,7 +134,7 @@ function federationText(context: Context, response: FederationResponse): string 
       value === undefined ? '' : roundedCredits(value)
     parts.push(
       itemTable(context, response.grants, [
-        { title: 'ALLOCATION', cell: (one) => one.name },
+        { title: 'SITE ALLOCATION', cell: (one) => one.name },
         { title: 'GRANTEE', cell: (one) => one.grantee },
         { title: 'AUTHORITY', cell: (one) => one.authority },
         { title: 'AMOUNT', align: 'right', cell: (one) => roundedCredits(one.amount) },
@@ -231,7 +231,7 @@ function grantText(
   sid: string,
 ): string {
   return (
-    `granted ${body.grantee} the allocation ${body.name}: ${formatCredits(amount)} until ` +
+    `granted ${body.grantee} the site allocation ${body.name}: ${formatCredits(amount)} until ` +
     `${instant(body.until)}\n  statement ${sid}\n`
   )
 }

@@ -306,7 +306,7 @@ const checks: Readonly<Checks> = {
     ).length
     if (here >= quorum || now - startedEpochMs < 2 * minuteMs) return undefined
     return {
-      text: `${here} of ${witnesses.length} witnesses are reachable, but allocations require ${quorum}`,
+      text: `${here} of ${witnesses.length} witnesses are reachable, but site allocations require ${quorum}`,
       todo: 'gridnode sites federation',
       count: quorum - here,
     }

@@ -113,7 +113,7 @@ t(
 
 t('a job that names an unknown allocation is rejected at submission', async () => {
   const options = { allocation: 'chemistry' }
-  await assert.rejects(submit(home(), { ...job, options }), /no active allocation chemistry/)
+  await assert.rejects(submit(home(), { ...job, options }), /no active site allocation chemistry/)
 })
 
 t(

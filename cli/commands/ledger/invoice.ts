@@ -121,7 +121,7 @@ async function runInvoice(context: Context): Promise<number> {
   )
   if (hasAllocationWork && !account) {
     await terminal.err.write(
-      `work on allocations of ${them} is invoiced separately: add ` + '--allocations\n',
+      `work on site allocations of ${them} is invoiced separately: add ` + '--allocations\n',
     )
   }
   return exitCodes.done

@@ -60,7 +60,7 @@ export const statementOptions: OptionTable = {
   allocations: {
     kind: 'flag',
     isAdvanced: true,
-    help: "settle: record SITE's payment for work on its allocations",
+    help: "settle: record SITE's payment for work on its site allocations",
   },
   forgive: { kind: 'flag', isAdvanced: true, help: 'close: also write off unaccepted claims' },
 }

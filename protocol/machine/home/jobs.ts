@@ -46,7 +46,9 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   if (ofToken) return answer(turn, request, { kind: 'refused', ...ofToken })
   const { allocation } = document
   if (allocation !== undefined && !grantNamed(turn, allocation)) {
-    const detail = `this site has no active allocation ${allocation}; run 'gridnode sites federation'`
+    const detail =
+      `no active site allocation ${allocation}; see 'gridnode sites federation', ` +
+      "or use --project for a project's allocation"
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
   const wait = checkWait(turn, document)

@@ -101,7 +101,9 @@ function whyNoQuote(
   if (conflict !== undefined) return { code: 'bad_wish', detail: conflict }
   const { allocation } = document
   if (allocation !== undefined && !grantFor(turn, document)) {
-    const detail = `this site has no active allocation ${allocation}; run 'gridnode sites federation'`
+    const detail =
+      `no active site allocation ${allocation}; see 'gridnode sites federation', ` +
+      "or use --project for a project's allocation"
     return { code: 'no_allocation', detail }
   }
   const queue = queueRefusal(turn, document, tasks)

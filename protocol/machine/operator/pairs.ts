@@ -192,7 +192,7 @@ export function settleAllocations(
   const owed = microcredits(owedByAuthority(turn, site))
   if (amount === 0n || amount > owed) {
     return conflict(
-      `${site} owes ${formatCredits(owed)} for work on its allocations: expected ` +
+      `${site} owes ${formatCredits(owed)} for work on its site allocations: expected ` +
         'an amount above 0 and at most that',
     )
   }
@@ -208,7 +208,7 @@ export function settleAllocations(
     issued,
     site,
     `recorded that ${site} has paid ${formatCredits(amount)} ` +
-      `of ${formatCredits(owed)} for work on its allocations`,
+      `of ${formatCredits(owed)} for work on its site allocations`,
   )
 }
 

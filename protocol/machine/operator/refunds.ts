@@ -31,7 +31,9 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
     return conflict(`several jobs start with ${prefix}; add more digits`)
   }
   if (records.some(([, { granted }]) => granted)) {
-    return conflict(`job ${id} was paid from an allocation, which only its authority can increase`)
+    return conflict(
+      `job ${id} was paid from a site allocation, which only its authority can increase`,
+    )
   }
   const refundable = records.reduce((sum, [, record]) => sum + unrefunded(record), 0n)
   const amount = requested ?? refundable

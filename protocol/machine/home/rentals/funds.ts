@@ -29,7 +29,7 @@ export function whyUnaffordable(
       left: allowance.standing.left,
     },
     token && { name: budgetName(token.token), left: token.left },
-    grant && { name: 'the allocation', left: freeOf(grant) },
+    grant && { name: 'the site allocation', left: freeOf(grant) },
   ]
   const [lowest] = funds
     .flatMap((one) =>
