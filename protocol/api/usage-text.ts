@@ -233,9 +233,10 @@ function isIdle({ cores, gpus = 0, usage = {} }: SizedJob, resource: 'cpu' | 'gp
   const { verdict = '', finished } = usage
   const isComplete = ['oversized', 'fits', 'near_limit', 'unmeasured'].includes(verdict)
   if (!isComplete || !finished || finished.partial?.includes(resource)) return false
+  // The cores of a GPU job mostly wait for its GPUs.
   const [used, quarter] =
     resource === 'cpu'
-      ? [cores > 1 && finished.millicores, cores * 250]
+      ? [cores > 1 && gpus === 0 && finished.millicores, cores * 250]
       : [gpus > 0 && finished.gpuPercent, 25]
   return used ? used.max <= quarter && 10 * used.tasks >= 9 * finished.tasks : false
 }

@@ -148,6 +148,11 @@ t('a partial value is never shown as an upper bound', () => {
   assert.equal(usageSections(detail)[0]!.rows[0]!.used!.max.text, '>= 0 cores (0%)')
 })
 
+t('a job with one waiting core per busy GPU gets no note about idle cores', () => {
+  const { detail } = finish(() => ({ ...idle, gpuPercent: 95 }), { gpus: 4 })
+  assert.ok(!adviceText(detail).includes('idle'))
+})
+
 t('a free job saves core-hours', () => {
   const { detail } = finish(() => idle, { place: 'home' })
   assert.match(adviceText(detail), 'saved 0.03 core-hours and 0.03 GiB-hours.')
