@@ -2,7 +2,7 @@
 // cause, followed by the commands that show a log and rerun the tasks.
 
 import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
-import { shortRanges } from '../../protocol/base/ranges.ts'
+import { formatRanges, rangesOf, shortRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
@@ -14,14 +14,7 @@ const rangesWidth = 18
 
 /** Returns text that ends in a newline, or '' if no task has failed. */
 export function failuresText(context: Context, detail: JobDetail, columns: number): string {
-  // A home that runs an older version does not send groups.
-  const groups =
-    detail.failures ??
-    detail.taskRows
-      .filter(({ state }) => state === 'failed')
-      .toSorted((a, b) => a.task - b.task)
-      .slice(0, groupsShown)
-      .map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first }))
+  const groups = detail.failures ?? groupsOfRows(detail.taskRows)
   if (groups.length === 0) return ''
   const width = Math.min(columns, 100) - 2
   const { job, tasks, failuresOther: other, failuresUnread: unread } = detail
@@ -53,6 +46,16 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
     else lines.push(`${rerun} \\`, `  ${options}`)
   }
   return lines.map((line) => (line === '' ? '\n' : `  ${line}\n`)).join('')
+}
+
+/** A home sends no groups to a user who may not read the logs, or if it runs an older version. */
+function groupsOfRows(rows: readonly TaskRow[]): FailureGroup[] {
+  const failed = rows.filter(({ state }) => state === 'failed').sort((a, b) => a.task - b.task)
+  return [...Map.groupBy(failed, failureText).values()].slice(0, groupsShown).map((group) => ({
+    tasks: formatRanges(rangesOf(group.map(({ task }) => task))),
+    count: group.length,
+    first: group[0]!,
+  }))
 }
 
 function tableLines(

@@ -53,3 +53,13 @@ next time: --memory 2G
   const { running } = (JSON.parse(await status('--json')) as JobDetail).usage!
   assert.equal(running!.millicores, { tasks: 5, median: 1_500, max: 2_500 })
 })
+
+t('groups failures by exit code if the home sends no groups', async (ctx) => {
+  const { job, taskRows: rows, tasks } = activeDetail
+  const failed = { ...rows[0]!, state: 'failed', reason: 'exit_code' }
+  const taskRows = [2, 2, 2, 1].map((exitCode, task) => ({ ...failed, task, exitCode }))
+  const json = { ...activeDetail, failures: undefined, taskRows, tasks: { ...tasks, running: 0 } }
+  const { directory } = await fixtureNode(ctx, { [`GET /v1/jobs/${job}`]: { json } })
+  const { out } = await run(ctx, ['status', '--dir', directory, job])
+  assert.match(out, /3 +0-2 +exit code 2\n +1 +3 +exit code 1\n/)
+})
