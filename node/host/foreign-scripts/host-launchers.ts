@@ -73,7 +73,8 @@ const quoting = `gn_quote() {
 
 /**
  * Body of a wrapper. Its header sets `gn_program` (the real launcher), `gn_shell`, `gn_seen`,
- * `gn_real`, and any of the following. Lists are shell patterns.
+ * `gn_real`, `gn_own_job` (the job id that the script sees), and any of the following.
+ * Lists are shell patterns.
  *
  * - `gn_flags`: options without a separate value.
  * - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
@@ -121,6 +122,7 @@ gn_option() {
     case $3 in /*) gn_cwd=$3 ;; *) gn_cwd=$(pwd -P)/$3 ;; esac
     gn_outside "$gn_cwd"
   elif gn_is "$1" "$gn_files"; then gn_outside "$3"
+  elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
   elif gn_is "$1" "$gn_host_lists"; then gn_hosts=0; fi
   if [ "$2" = ' ' ]; then gn_add "$1" "$gn_path"; else gn_add "$1$2$gn_path"; fi
 }
@@ -223,7 +225,7 @@ gn_wrap() {
     command -v "$1") || return 0
   {
     gn_header
-    printf 'gn_program=%s\\n%s\\n' "$(gn_quote "$gn_program")" "$3"
+    printf 'gn_own_job=$SLURM_JOB_ID gn_program=%s\\n%s\\n' "$(gn_quote "$gn_program")" "$3"
     export -p | grep -E "^export ($2)=.*[^\\\\]$" | grep -v "='[^']*$" | grep -v '="[^"]*$'
     printf '%s\\n' "$4"
     cat <<'GN_PROGRAM_END'

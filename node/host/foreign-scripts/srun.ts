@@ -27,7 +27,8 @@ option() {
       *,NONE,*) fail '--export=NONE is not supported here' ;;
       *=*) fail "$1 with values is not supported here: export them before srun" ;;
     esac ;;
-    --jobid | --het-group | --pack-group) fail "$1 requires Slurm, which this host does not have" ;;
+    --jobid) [ "$2" = "$SLURM_JOB_ID" ] || fail "$1 must be the id of this job" ;;
+    --het-group | --pack-group) fail "$1 requires Slurm, which this host does not have" ;;
   esac
 }
 while [ $# -gt 0 ]; do

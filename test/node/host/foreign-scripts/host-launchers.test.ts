@@ -94,3 +94,13 @@ t("[VAR-5] without Slurm, Open MPI starts its daemons in the task's mount namesp
   const [step = '', directory = '', daemon] = agent.split(' ')
   assert.equal([daemon, outside([step, directory, 'pwd'])], ['orted', `${seen}\n`])
 })
+
+t("[VAR-5] srun --jobid translates the script's own job id, and no other", (ctx) => {
+  const line = 'srun -V >/dev/null; SLURM_JOB_ID=12 srun --jobid 12 --jobid=12 --jobid=13 tool'
+  assert.equal(printed(ctx, 'SLURM_JOB_ID', line).slice(1, 5), [
+    '--jobid',
+    'host',
+    '--jobid=host',
+    '--jobid=13',
+  ])
+})
