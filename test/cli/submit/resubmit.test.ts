@@ -198,3 +198,13 @@ t(
     )
   },
 )
+
+t('does not replace a requeued job, which would lose its checkpoint', async (ctx) => {
+  const { gridnode, submit, status } = openDirectory(ctx)
+  const { job } = await submit('submit --memory 50M -- sleep 600')
+  await eventually(async () => (await status(job)).tasks.running === 1)
+  await gridnode(`job hold ${job}`)
+  await gridnode(`job requeue ${job}`)
+  await eventually(async () => (await status(job)).tasks.waiting === 1)
+  assert.match((await gridnode(`resubmit ${job}`)).err, 'has started')
+})

@@ -53,7 +53,9 @@ export async function selectTasks(
   const listed = args.value('tasks') ?? name.tasks
   if (listed !== undefined) return some(listedTasks(listed, detail.taskNumbers), 'task')
   const isOpen = detail.endedEpochMs === undefined
-  if (isOpen && waiting + queued === total) return { ...whole, replaces: true }
+  // A requeued task is pending too, but a replacement would lose its checkpoint.
+  const hasRun = detail.used !== undefined
+  if (isOpen && !hasRun && waiting + queued === total) return { ...whole, replaces: true }
   if (ways.length > 0) return whole
   const failed = await failedTasks(detail, (query) =>
     context.client().call('GET /v1/jobs/:id/tasks', { id: job, query }),
