@@ -117,7 +117,10 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
       help: 'accept cheaper capacity that hosts may preempt; a preempted task runs again',
     },
     project: { value: 'NAME', help: 'project to charge' },
-    allocation: { value: 'NAME', help: 'allocation of the home site that pays for remote tasks' },
+    allocation: {
+      value: 'NAME',
+      help: 'site allocation that pays for remote tasks; see also --project',
+    },
   }),
   ...under('Notifications', {
     notify: {
