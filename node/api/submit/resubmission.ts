@@ -7,10 +7,10 @@ import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
-import { arrayVariables } from '../../../protocol/rules/jobs/array-variables.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
+import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import {
   isLayoutVariable,
   layoutVariables,

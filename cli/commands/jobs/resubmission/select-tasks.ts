@@ -11,8 +11,8 @@ import {
   type Ranges,
 } from '../../../../protocol/base/ranges.ts'
 import { plural } from '../../../../protocol/base/units.ts'
-import { arrayVariables } from '../../../../protocol/rules/jobs/array-variables.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
+import { arrayVariables } from '../../../../protocol/scripts/array-variables.ts'
 import {
   overrideJobOptions,
   readArray,

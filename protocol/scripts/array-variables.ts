@@ -1,8 +1,8 @@
 // Defines the scheduler variables that describe an entire array. Scripts divide their work by them,
 // so a job that reruns some tasks must keep the values of the original array.
 
-import type { Ranges } from '../../base/ranges.ts'
-import type { Dialect } from './job.ts'
+import type { Ranges } from '../base/ranges.ts'
+import type { Dialect } from '../rules/jobs/job.ts'
 
 const variables: Partial<Record<Dialect, Record<string, keyof ReturnType<typeof arrayOf>>>> = {
   slurm: {
