@@ -20,10 +20,11 @@ import {
   type DirectiveError,
   type IgnoredDirective,
 } from '../../protocol/scripts/options/parser-state.ts'
+import { requiredModules } from '../../protocol/scripts/script-modules.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
-import { jsonText, table } from '../base/output.ts'
+import { jsonText, printable, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
 import { pinsText } from '../submit/data/data-text.ts'
 import { resolveWorkInputs, type JobInputs } from '../submit/data/job-inputs.ts'
@@ -35,7 +36,7 @@ import {
   ScriptRefused,
   type Work,
 } from '../submit/job-script.ts'
-import { printNote } from '../submit/notes.ts'
+import { hangingText, printNote } from '../submit/notes.ts'
 import { jobOptionTable } from '../submit/option-help.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
 import type { PreviewedJob } from '../submit/quoted-job.ts'
@@ -128,6 +129,7 @@ async function runExplain(context: Context): Promise<number> {
         })
       : acceptedText(context, file, explained, rows) +
           (data ? pinsText(context, data) : '') +
+          modulesText(context, script) +
           shareTable(context, planned),
   )
   return exitCodes.done
@@ -153,8 +155,16 @@ export function previewText(
   const text =
     (hasSettings ? acceptedText(context, file, explained, rows) : '') +
     (data ? pinsText(context, data) : '') +
+    modulesText(context, script) +
     shareTable(context, planned)
   return text && `${text.trimStart()}\n`
+}
+
+function modulesText({ terminal }: Context, script: string): string {
+  const names = printable(requiredModules(script, terminal.env['HOME']).join(', '))
+  return (
+    names && `\n${hangingText(`modules that the script loads: ${names}`, terminal.out.columns())}`
+  )
 }
 
 /** Users explain scripts that they do not trust yet, so a directive must not disclose a variable. */
@@ -248,9 +258,14 @@ function rowsText(
   rows: readonly ExplainRow[],
 ): string {
   const width = terminal.out.columns()
+  // --sites sets both the place and the list of sites.
+  const hasSites = rows.some(({ what }) => what === 'sites')
+  const listed = rows.filter(
+    ({ what, value }) => !(hasSites && what === 'place' && value === 'anywhere'),
+  )
   const shown = table(
     [{ title: 'OPTION' }, { title: 'VALUE', shrinkTo: 20 }, { title: 'FROM', shrinkTo: 12 }],
-    rows.map((row) => [row.what, row.value, fromText(row)]),
+    listed.map((row) => [row.what === 'place' ? 'sites' : row.what, row.value, fromText(row)]),
     { width, style, indent: 2 },
   )
   return `${shown}${ignoredText(ignored, width)}`

@@ -87,10 +87,20 @@ async function oneTask(
     stop.abort(new Error('interrupted'))
   })
   if (request.follow) context.client().awaitJob(stop.signal)
-  const read = (one: Stream) => job.log({ ...request, stream: one }, stop.signal)
+  let isEmpty = true
+  async function* read(one: Stream): AsyncIterable<Uint8Array> {
+    for await (const chunk of job.log({ ...request, stream: one }, stop.signal)) {
+      isEmpty &&= chunk.length === 0
+      yield chunk
+    }
+  }
   try {
     if (stream === 'both') await printBoth(context, read, request.follow)
     else await printStream(context, read(stream), { task: request.task, stream })
+    if (isEmpty && context.terminal.err.tty && !context.json) {
+      const what = stream === 'both' ? 'output' : stream
+      await context.terminal.err.write(`note: the ${what} of task ${request.task} is empty\n`)
+    }
     return exitCodes.done
   } catch (error) {
     if (isInterrupted) return exitCodes.interrupted

@@ -16,7 +16,7 @@ export const prices: Command = {
   usage: ['[SITE]'],
   about:
     'Shows the prices that SITE charges this site or, without SITE, the prices that this site ' +
-    'charges others. The first row that matches a task applies. UP TO is the price factor when ' +
+    'charges others. The first row that matches a task applies. IF FULL is the price factor when ' +
     'the site is full. Hours are in the local time of the site that charges. A site that runs ' +
     'an older version has one row, with - for values that it does not report.',
   options: {},
@@ -40,7 +40,7 @@ function pricesText(context: Context, response: PricesResponse): string {
   const { rows, offsetMinutes } = response
   const isOlder = offsetMinutes === undefined
   const list = itemTable(context, rows, [
-    { title: 'ROW', cell: (row) => row.name },
+    { title: 'NAME', cell: (row) => row.name },
     { title: 'WHEN', shrinkTo: 12, cell: (row) => row.hours.join(', ') || 'always' },
     { title: 'FOR', shrinkTo: 10, cell: describePriceTerms },
     { title: 'TASK', align: 'right', cell: (row) => credits(row.task) },
@@ -49,7 +49,7 @@ function pricesText(context: Context, response: PricesResponse): string {
     { title: 'GPU-HOUR', align: 'right', cell: (row) => (isOlder ? '-' : credits(row.gpuHour)) },
     // The load does not affect the price of a rental.
     {
-      title: 'UP TO',
+      title: 'IF FULL',
       align: 'right',
       cell: (row) =>
         isOlder || row.for === 'rentals' ? '-' : formatMultiplier(row.factorPermilleMax),
@@ -59,6 +59,7 @@ function pricesText(context: Context, response: PricesResponse): string {
     .filter((part) => part !== '')
     .join('; ')
   const lines = [
+    'prices are in cr; they rise with the load, up to the factor under IF FULL',
     ...(last === '' ? [] : [last]),
     ...(response.rentals ? [rentalsText(response.rentals)] : []),
     ...(response.reasons ?? []).map(printable),

@@ -2,7 +2,7 @@
 
 import {
   totalClaimed,
-  type ContractRow,
+  type JobDetail,
   type WhyResponse,
   type WhyRow,
 } from '../../protocol/api/jobs.ts'
@@ -30,9 +30,9 @@ import {
   table,
 } from '../base/output.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
-import { adviceLines, returnedTasksText } from '../jobs/job-text.ts'
+import { adviceLines, returnedTasksText, shortageLines } from '../jobs/job-text.ts'
 import { withTimeLeft } from '../jobs/rental-text.ts'
-import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
+import { interruptibleText, isStartUnknown, reasonText, verdictText } from '../jobs/why-text.ts'
 
 export const why: Command = {
   usage: ['[options] JOB'],
@@ -54,8 +54,11 @@ export const why: Command = {
     ["gridnode why 3f2a --json | jq '.rounds[-1].rows'", 'print the last round as JSON'],
   ],
   notes:
+    'SLOTS is the number of tasks that a site could start at once, or queue if it was full. ' +
+    'WAIT and DONE IN are its estimates at the time of the bid. BILLED is what the site has ' +
+    'claimed, and PAID is what the home has accepted. ' +
     'For a job with 16 MiB of inputs or more, TO MOVE shows what a site must fetch first and ' +
-    'the estimated time, which START and DONE IN include. ' +
+    'the estimated time, which WAIT and DONE IN include. ' +
     "See 'gridnode help reasons' for the meaning of each reason.",
   run: runWhy,
 }
@@ -82,11 +85,11 @@ async function runWhy(context: Context): Promise<number> {
   return printResult(
     context,
     shown,
-    () => whyText(context, shown) + contractsText(context, home.detail.contracts),
+    () => whyText(context, shown, home.detail) + contractsText(context, home.detail),
   )
 }
 
-function whyText(context: Context, response: WhyResponse): string {
+function whyText(context: Context, response: WhyResponse, detail: JobDetail): string {
   const { style } = context
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
@@ -96,6 +99,7 @@ function whyText(context: Context, response: WhyResponse): string {
   const head = [
     ...wrap(`job ${response.job}: ${note}`, width),
     ...adviceLines(context, response, width),
+    ...shortageLines(context, detail, width),
     ...[...start, ...schedulingFacts(response.scheduling, clock)].flatMap(([label, text]) =>
       wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
     ),
@@ -108,21 +112,21 @@ function whyText(context: Context, response: WhyResponse): string {
     parts.push(`${wrap(text, width).join('\n')}\n`)
   }
   for (const round of response.rounds.slice(-roundsShown)) {
-    const length =
+    const when =
       round.closedEpochMs === undefined
         ? 'still open'
-        : `open for ${age(round.openedEpochMs, round.closedEpochMs)}`
-    const title = style.bold(`round ${round.round}`)
+        : `bids as of ${age(round.closedEpochMs, now)} ago`
+    const title = style.bold(`auction round ${round.round}`)
     const purpose = round.isRevision ? listed(`this round ${revisionText}`, width) : ''
     parts.push(
-      `${title}, ${round.policy}, ${length}\n${purpose}${rowsText(context, round.rows)}` +
+      `${title}: ${when}, ranked by the policy '${round.policy}'\n${purpose}${rowsText(context, round.rows)}` +
         unnamedText(context, round),
     )
   }
   return parts.join('\n')
 }
 
-function contractsText(context: Context, contracts: readonly ContractRow[]): string {
+function contractsText(context: Context, { contracts }: JobDetail): string {
   const { style } = context
   if (contracts.length === 0) return ''
   const text = itemTable(context, contracts, [
@@ -132,12 +136,13 @@ function contractsText(context: Context, contracts: readonly ContractRow[]): str
       title: 'STATE',
       paint: (text) => paintState(text, style),
       shrinkTo: 6,
-      cell: (row) => row.state,
+      // A contract is 'working' even while all its tasks are queued.
+      cell: (row) => (row.state === 'working' ? 'awarded' : row.state),
     },
     { title: 'SLOTS', align: 'right', cell: (row) => String(row.slots) },
     { title: 'TASKS', align: 'right', cell: (row) => String(row.tasks) },
     { title: 'RESERVED', align: 'right', cell: (row) => roundedCredits(row.held) },
-    { title: 'CLAIMED', align: 'right', cell: (row) => roundedCredits(totalClaimed(row)) },
+    { title: 'BILLED', align: 'right', cell: (row) => roundedCredits(totalClaimed(row)) },
     { title: 'PAID', align: 'right', cell: (row) => roundedCredits(row.accepted) },
   ])
   return `\n${style.bold('contracts')}, with amounts in cr\n${text}`
@@ -162,17 +167,17 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
         { title: 'SLOTS', align: 'right' },
         { title: 'TASK PRICE', align: 'right' },
         ...(hasTransfer ? [{ title: 'TO MOVE', align: 'right' } as const] : []),
-        { title: 'START', align: 'right' },
+        { title: 'WAIT', align: 'right' },
         { title: 'DONE IN', align: 'right' },
         { title: 'AWARDED', align: 'right' },
       ],
       bids.map((row) => [
         row.rank === undefined ? '' : String(row.rank),
         row.site,
-        row.slots === undefined ? '' : String(row.slots),
+        row.slots === undefined ? '' : String(row.slots || 'queue'),
         row.taskPrice === undefined ? '' : amountText(row.taskPrice),
         ...(hasTransfer ? [toMoveText(row)] : []),
-        delayText(row.startInSeconds),
+        isStartUnknown(row) ? 'unknown' : delayText(row.startInSeconds),
         row.completionInSeconds === undefined ? '' : formatDuration(row.completionInSeconds),
         row.awardedTasks === undefined ? '' : String(row.awardedTasks),
       ]),
@@ -201,7 +206,7 @@ function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][n
 
 function delayText(seconds: number | undefined): string {
   if (seconds === undefined) return ''
-  return seconds <= 0 ? 'now' : formatDuration(seconds)
+  return seconds <= 0 ? 'none' : formatDuration(seconds)
 }
 
 /** Describes a bid that the job's constraints exclude. */

@@ -2,6 +2,7 @@
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../protocol/api/jobs.ts'
 import { stateText } from '../../protocol/api/shown-state.ts'
+import { freeSiteText, shortageText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
@@ -68,4 +69,25 @@ export function adviceLines(
   const advice = wrap(printable(`to run it now, ${wait.obstacle.advice}`), width - 2)
   const command = !isOthers && resubmitAdvice(context, job, wait.obstacle)
   return [...advice, ...(command ? [`  ${command}`] : [])].map((line) => `  ${line}`)
+}
+
+/** Returns indented lines that say what a waiting job lacks, and where it could start instead. */
+export function shortageLines(
+  context: Context,
+  { job, start, isOthers, tasks }: JobDetail,
+  width: number,
+): string[] {
+  if (!start?.shortage) return []
+  const { shortage, freeSite } = start
+  const lines = wrap(printable(shortageText(shortage)), width - 2)
+  if (freeSite !== undefined) {
+    // Only a job that has not started can be replaced.
+    const isReplaceable = !isOthers && tasks.waiting + tasks.queued === tasks.total
+    lines.push(...wrap(printable(freeSiteText(freeSite)), width - 2))
+    if (isReplaceable)
+      lines.push(
+        `to run it there: ${context.suggest('resubmit', job, '--sites', printable(freeSite))}`,
+      )
+  }
+  return lines.map((line) => `  ${line}`)
 }

@@ -10,6 +10,7 @@ import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.
 import { shownState, stateText } from '../../protocol/api/shown-state.ts'
 import { startText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
+import { decimalOf } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
@@ -34,7 +35,7 @@ import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
-import { adviceLines, returnedTasksText, tasksText } from './job-text.ts'
+import { adviceLines, returnedTasksText, shortageLines, tasksText } from './job-text.ts'
 import { withTimeLeft } from './rental-text.ts'
 import { silenceTexts } from './silence-text.ts'
 import { taskRanges, taskRowsOf } from './task-rows.ts'
@@ -99,13 +100,13 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   const lines = wrap(`job ${detail.job} ${title}`, width - state.length - 1)
   lines[0] = lines[0]!.replace(detail.job, style.bold(detail.job))
   lines.push(`${lines.pop()} ${paintState(state, style)}`)
-  // The note of a failed array names only the first of its causes.
-  if (!isCountsNote(detail) && !(state === 'failed' && (detail.failures?.length ?? 0) > 1)) {
+  // The note of a failed job repeats the counts and the first cause.
+  if (!isCountsNote(detail) && !(state === 'failed' && detail.failures?.length)) {
     const rental = detail.endedEpochMs === undefined ? detail.rental : undefined
     const note = withTimeLeft(printable(inLocalTime(detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }
-  lines.push(...adviceLines(context, detail, width))
+  lines.push(...adviceLines(context, detail, width), ...shortageLines(context, detail, width))
   const fact = (name: string, text: string): void => {
     const [first = '', ...more] = wrap(printable(text), width - 13)
     lines.push(`  ${style.dim(name.padEnd(10))} ${first}`)
@@ -162,8 +163,9 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   fact(
     'cost',
     `${amountText(detail.spent)} spent, ${amountText(detail.held)} reserved, budget ` +
-      `${amountText(detail.budget)}; ${detail.policy}`,
+      `${amountText(detail.budget)}`,
   )
+  fact('policy', detail.policy)
   if (detail.allowance) fact('allocation', allowanceText(detail.allowance, detail.user))
   // A home of an older version sends only these totals.
   if (detail.used && !detail.usage) {
@@ -176,6 +178,8 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   if (detail.requirements !== '') fact('requires', detail.requirements)
   for (const [label, text] of inputFacts(detail)) fact(label, text)
   if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
+  if (detail.streams)
+    fact('number', `${decimalOf(detail.job)}, the job's ID in the names of log files`)
   if (detail.checkpoint) fact('saves', detail.checkpoint.join(' '))
   if (detail.uploads) fact('uploads', uploadedText(detail.uploads))
   const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
@@ -186,11 +190,12 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
     )
   let text = `${lines.join('\n')}\n${returnedTasksText(context, detail.givenBack)}`
   text += unreturnedText(context, detail)
+  const failures = failuresText(context, detail, width)
+  if (failures !== '') text += `\n${failures}`
   text += usageText(context, detail, width)
   if (detail.asked !== undefined) text += `\n${requestsText(context, detail.asked)}`
   if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail, isSelection)}`
-  const failures = failuresText(context, detail, width)
-  return failures === '' ? text : `${text}\n${failures}`
+  return text
 }
 
 const requestsShown = 5
@@ -240,20 +245,23 @@ function taskRowsText(context: Context, detail: JobDetail, isSelection: boolean)
   }
   const all = [...groups.values()]
   const isComplete = isSelection || (all.length <= linesMax && detail.taskRows.length < taskRowsMax)
-  if (isComplete) return taskTable(context, all)
+  if (isComplete) return taskTable(context, detail, all)
   // The counts and the causes of failures summarize the finished tasks of a large array.
   const active = all.filter(({ row }) => !['done', 'failed', 'cancelled'].includes(row.state))
   const some = formatRanges(takeRanges(taskRanges(detail.taskNumbers), 5).taken)
   const command = context.suggest('status', `'${detail.job}[${some}]'`)
-  const shown = active.length > 0 ? taskTable(context, active.slice(0, linesMax)) : ''
+  const shown = active.length > 0 ? taskTable(context, detail, active.slice(0, linesMax)) : ''
   return `${shown}  list ${shown ? 'other ' : ''}tasks: ${command}\n`
 }
 
-function taskTable(context: Context, rows: readonly TaskGroup[]): string {
+function taskTable(context: Context, detail: JobDetail, rows: readonly TaskGroup[]): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   return itemTable(context, rows, [
-    { title: 'TASKS', cell: ({ tasks }) => shortRanges(tasksRanges(tasks), 18) },
+    detail.taskNumbers !== '0' && {
+      title: 'TASKS',
+      cell: ({ tasks }) => shortRanges(tasksRanges(tasks), 18),
+    },
     {
       title: 'STATE',
       paint: (text) => paintState(text, style),

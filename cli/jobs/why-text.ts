@@ -18,14 +18,21 @@ const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
 export function bidText(row: WhyRow): string {
   if (row.verdict !== 'bid') return `${row.site} ${verdicts[row.verdict]}${reasonText(row)}`
   const parts: string[] = []
-  if (row.slots !== undefined) parts.push(plural(row.slots, 'slot'))
+  if (row.slots === 0) parts.push('a place in its queue')
+  else if (row.slots !== undefined) parts.push(plural(row.slots, 'slot'))
   if (row.taskPrice !== undefined) parts.push(`${amountText(row.taskPrice)} per task`)
   if (row.transferSeconds) parts.push(`${formatBytes(row.transferBytes ?? 0)} to move`)
-  if (row.startInSeconds !== undefined) parts.push(`start ${inSeconds(row.startInSeconds)}`)
+  if (row.startInSeconds !== undefined && !isStartUnknown(row))
+    parts.push(`start ${inSeconds(row.startInSeconds)}`)
   if (row.completionInSeconds !== undefined) {
     parts.push(`done ${inSeconds(row.completionInSeconds)}`)
   }
   return `${row.site} bids ${parts.join(', ')}`
+}
+
+/** A bid without a free slot does not start now, even if the site states no delay. */
+export function isStartUnknown({ slots, startInSeconds }: WhyRow): boolean {
+  return slots === 0 && startInSeconds === 0
 }
 
 export function verdictText(row: WhyRow): string {
@@ -37,7 +44,9 @@ function inSeconds(seconds: number): string {
 }
 
 export function reasonText(row: WhyRow): string {
-  const code = row.reason === undefined ? '' : ` (${reasonName(row.reason)})`
+  // The detail of a placement says more than its code.
+  const isExplained = row.reason === 'placement' && row.detail !== undefined
+  const code = row.reason === undefined || isExplained ? '' : ` (${reasonName(row.reason)})`
   return `${code}${row.detail === undefined ? '' : `: ${row.detail}`}`
 }
 

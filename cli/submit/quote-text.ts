@@ -47,6 +47,7 @@ export function plansText(context: Context, response: QuoteResponse, all: boolea
   const rows = all ? response.plans : response.plans.slice(0, response.shown)
   const now = response.madeEpochMs
   const hasTransfer = rows.some((row) => row.transferBytes !== undefined)
+  const hasTypical = rows.some((row) => row.usually !== undefined)
   const text = table(
     [
       { title: '#', align: 'right' },
@@ -55,7 +56,7 @@ export function plansText(context: Context, response: QuoteResponse, all: boolea
       { title: 'STARTS' },
       { title: 'DONE BY', align: 'right' },
       { title: 'AT MOST', align: 'right' },
-      { title: 'TYPICAL', align: 'right' },
+      ...(hasTypical ? [{ title: 'TYPICAL', align: 'right' } as const] : []),
     ],
     rows.map((row) => [
       `${row.best ? '* ' : ''}${row.number}`,
@@ -64,7 +65,7 @@ export function plansText(context: Context, response: QuoteResponse, all: boolea
       startText(row, now),
       clockText(row.doneEpochMs, now),
       inCents(row.atMost),
-      row.usually === undefined ? '-' : inCents(row.usually),
+      ...(hasTypical ? [row.usually === undefined ? '-' : inCents(row.usually)] : []),
     ]),
     { width: out.columns(), style },
   )

@@ -1,6 +1,6 @@
 // Formats the expected start of a job for the command line and the console.
 
-import { formatDuration, minuteMs } from '../base/units.ts'
+import { formatBytes, formatDuration, minuteMs, plural } from '../base/units.ts'
 import type { StartEstimate } from './jobs.ts'
 
 /** @param clockText formats a time in the reader's time zone */
@@ -29,4 +29,25 @@ export function startText(
   } satisfies Record<StartEstimate['basis'], string>
   // A newer home may send another basis.
   return Object.hasOwn(texts, basis) ? texts[basis]! : 'unknown'
+}
+
+/** Formats a reason such as `needs 4 cores; b.example has 0 of 8 free`. */
+export function shortageText({
+  site,
+  resource,
+  needed,
+  free,
+  total,
+}: NonNullable<StartEstimate['shortage']>): string {
+  const amount = (count: number): string =>
+    resource === 'memory' ? formatBytes(count * 2 ** 20) : String(count)
+  const need =
+    resource === 'memory'
+      ? `${amount(needed)} of memory`
+      : plural(needed, resource === 'gpus' ? 'GPU' : 'core')
+  return `needs ${need}; ${site} has ${amount(free)} of ${amount(total)} free`
+}
+
+export function freeSiteText(site: string): string {
+  return `${site} has free capacity, but is not among the job's sites`
 }

@@ -82,7 +82,7 @@ t('explain, quote and submit show the same default budget for 24 cores for 15 ho
   assert.equal([quoted.budget, quoted.plans[0]?.atMost], ['720000000', '360000000'])
   const ran = await gridnode('submit', '--wait', ...usual, 'job.sh')
   assert.equal(ran.code, 0)
-  const [, job] = /^job (\w+) submitted: job\.sh, at most 720\.00 cr/.exec(ran.out) ?? []
+  const [, job] = /^job (\w+) submitted: job\.sh, budget 720\.00 cr/.exec(ran.out) ?? []
   assert.equal((await home.client.get<JobDetail>(`/v1/jobs/${job}`)).sites, ['b.example'])
 })
 

@@ -139,11 +139,11 @@ function submittedText(
   const inputs =
     sent.files === 0
       ? ''
-      : `  ${plural(sent.files, 'input file')}, ${formatBytes(sent.sizeBytes)}, ` +
-        `${formatBytes(sent.bytes)} sent\n`
+      : `  ${plural(sent.files, 'input file')} (${formatBytes(sent.sizeBytes)}); ` +
+        `${formatBytes(sent.bytes)} sent, including metadata\n`
   const now = context.terminal.nowEpochMs()
   const { deadline_ms: deadline, start_by_ms: startBy, at_most: atMost } = document
-  const parts = [`at most ${amountText(document.budget)}`]
+  const parts = [`budget ${amountText(document.budget)}`]
   if (atMost) parts.push(`bids up to ${ceilingsText(atMost)}`)
   if (startBy !== undefined) parts.push(`started by ${clockText(startBy, now)}`)
   if (deadline !== undefined) parts.push(`done by ${clockText(deadline, now)}`)

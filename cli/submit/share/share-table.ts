@@ -24,15 +24,21 @@ export function shareJson(planned: JobShare) {
 
 export function shareTable({ terminal, style }: Context, planned: JobShare): string {
   const { paths, omitted, runsAtHome, warnings } = shareJson(planned)
+  const hasKind = paths.some(({ kind }) => kind !== '')
   const rows = paths
     .slice(0, rowsShown)
     .map(({ path, access, kind, files, bytes }) => [
       path,
       access,
       files > 0 ? formatBytes(bytes) : '',
-      kind,
+      ...(hasKind ? [kind] : []),
     ])
-  const columns = [{ title: 'PATH' }, { title: 'ACCESS' }, { title: 'SIZE' }, { title: 'KIND' }]
+  const columns = [
+    { title: 'PATH' },
+    { title: 'ACCESS' },
+    { title: 'SIZE' },
+    ...(hasKind ? [{ title: 'KIND' }] : []),
+  ]
   const shown = table(columns, rows, { width: terminal.out.columns(), style, indent: 2 })
   const section = (title: string, lines: readonly string[]): string =>
     lines.length === 0

@@ -86,10 +86,25 @@ export function offerRow(
     }),
     scheduler: offer.scheduler,
     attributes,
+    ...(offer.platform?.modules !== undefined && moduleNames(view, offer.site, own)),
     sequence: offer.sequence,
     expiresInSeconds: Math.max(0, Math.floor((stored.expiresEpochMs - now) / 1000)),
     ...(reasons.length > 0 && { reasons }),
   }
+}
+
+const modulesListedMax = 100
+
+/** Omits a long list, because one response contains the offers of all sites. */
+function moduleNames(
+  view: View<CoreTables>,
+  site: SiteName,
+  own: boolean,
+): Pick<OfferRow, 'modules'> {
+  const known = own ? view.get('capacity', 'own')?.platform : view.get('moduleLists', site)
+  const lines = known?.modules?.lines.split('\n', modulesListedMax + 1).filter(Boolean) ?? []
+  if (lines.length === 0 || lines.length > modulesListedMax) return {}
+  return { modules: [...new Set(lines.map((line) => line.split(' ')[0]!))] }
 }
 
 export function evidenceRows(tables: Tables): EvidenceRow[] {

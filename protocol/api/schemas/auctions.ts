@@ -150,6 +150,21 @@ export const startEstimate = named(
       ),
       epochMs: optional(integer('Absent if unknown. It is not a promise.')),
       site: optional(string('The host, if the task is queued at one.')),
+      shortage: optional(
+        object(
+          {
+            site: string(),
+            resource: code(['cores', 'memory', 'gpus'], 'Memory is in MiB.'),
+            needed: integer(),
+            free: integer(),
+            total: integer(),
+          },
+          "What a task lacks, according to the site's latest offer.",
+        ),
+      ),
+      freeSite: optional(
+        string("A site with free capacity that only the job's list of sites excludes."),
+      ),
     },
     'When the next task starts. Present while the job is pending or queued and no task runs.',
   ),

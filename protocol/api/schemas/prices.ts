@@ -153,6 +153,9 @@ export const offerRow = named(
     ),
     scheduler: string(),
     attributes: map(anyOf(string(), integer())),
+    modules: optional(
+      list(string('An environment module. The list is absent if it is unknown or exceeds 100.')),
+    ),
     sequence: integer(),
     expiresInSeconds: integer(),
     reasons: optional(

@@ -155,7 +155,8 @@ job 3f2a91c0b7d4 count-words, user alice: running
   5 tasks run at b.example and c.example, 8 wait for a slot
   tasks      3 of 16 tasks done, 5 running, 8 pending
   submitted  2026-03-01 11:58:25Z, 1m35s ago
-  cost       0.12 cr spent, 0.40 cr reserved, budget 5.00 cr; soonest
+  cost       0.12 cr spent, 0.40 cr reserved, budget 5.00 cr
+  policy     soonest
   requires   os == "linux" && cores_total >= 4
   inputs     3.3 MiB
   outputs    counts/*.txt log
@@ -272,6 +273,18 @@ status("shows a peer's error message with its control characters masked", async 
   assert.equal(ran.err, 'gridnode: b.example says ?]0;owned??[2Jgone?and back\n')
 })
 
+status('says what a queued job lacks, and how to run it at a free site', async (ctx) => {
+  const shortage = { site: 'b.example', resource: 'cores', needed: 4, free: 0, total: 8 }
+  const json = {
+    ...activeDetail,
+    tasks: { ...activeDetail.tasks, done: 0, running: 0, queued: 8 },
+    start: { basis: 'other_work', shortage, freeSite: 'c.example' },
+  }
+  const { out } = await ask(ctx, { 'GET /v1/jobs/3f2a': { json } }, ['status', '3f2a'])
+  assert.match(out, '  needs 4 cores; b.example has 0 of 8 free\n')
+  assert.match(out, /gridnode resubmit .*--sites c\.example/)
+})
+
 const why = suite('gridnode why')
 
 why("shows each site's bid or refusal reason, best first", async (ctx) => {
@@ -283,10 +296,10 @@ why("shows each site's bid or refusal reason, best first", async (ctx) => {
     out: `\
 job 3f2a91c0b7d4: 5 tasks run at b.example and c.example, 8 wait for a slot
 
-round 1, soonest, open for 1s
-  #  BIDDER     SLOTS  TASK PRICE  START  DONE IN  AWARDED
-  1  b.example      4     0.04 cr    now    6m40s        7
-  2  c.example      1     0.12 cr    30s      10m        1
+auction round 1: bids as of 1m33s ago, ranked by the policy 'soonest'
+  #  BIDDER     SLOTS  TASK PRICE  WAIT  DONE IN  AWARDED
+  1  b.example      4     0.04 cr  none    6m40s        7
+  2  c.example      1     0.12 cr   30s      10m        1
   - a.example is not eligible (too_large): a task asks for 2 cores of 512 MiB;
       the largest task here has 1 core
   - d.example refuses (credit): a.example would owe 12.00 cr, the limit is
@@ -294,9 +307,9 @@ round 1, soonest, open for 1s
   - e.example did not respond
 
 contracts, with amounts in cr
-CONTRACT          SITE       STATE  SLOTS  TASKS  RESERVED  CLAIMED  PAID
-aaaabbbbccccdddd  b.example  open       4      7      0.28     0.12  0.12
-1111222233334444  c.example  open       1      1      0.12     0.00  0.00
+CONTRACT          SITE       STATE  SLOTS  TASKS  RESERVED  BILLED  PAID
+aaaabbbbccccdddd  b.example  open       4      7      0.28    0.12  0.12
+1111222233334444  c.example  open       1      1      0.12    0.00  0.00
 `,
   })
   const json = await ask(ctx, routes, ['why', '3f2a', '--json'])
@@ -310,7 +323,7 @@ why('shows the last three auction rounds, or the one given by --round', async (c
   const last = await ask(ctx, routes, ['why', '3f2a'])
   assert.equal(last.out.match(/round \d/g), ['round 3', 'round 4', 'round 5'])
   assert.match(last.out, '2 earlier rounds not shown')
-  assert.match(last.out, 'round 5, soonest, open for 1s\n  no offers were available\n')
+  assert.match(last.out, /round 5: .*\n {2}no offers were available\n/)
   const one = await ask(ctx, routes, ['why', '3f2a', '--round', '2'])
   assert.equal(one.out.match(/round \d/g), ['round 2'])
   const none = await ask(ctx, routes, ['why', '3f2a', '--round', '9'])
@@ -350,6 +363,12 @@ logs('prints both streams on a terminal, and only stdout into a pipe', async (ct
   )
   const followed = await run(ctx, [...words, '--follow'], { columns: 80 })
   assert.equal(followed.out.match(/^2 .*/gm)?.toSorted(), ['2 stderr 1', '2 stdout 1'])
+})
+
+logs('reports an empty log on a terminal', async (ctx) => {
+  const routes = { ...here, [`GET /v1/jobs/${activeDetail.job}/log`]: { bytes: '' } }
+  const ran = await ask(ctx, routes, ['logs', '3f2a', '-t', '2', '-s', 'stderr'], { columns: 80 })
+  assert.equal(ran, { code: 0, out: '', err: 'note: the stderr of task 2 is empty\n' })
 })
 
 logs('never splits a multibyte character in JSON output', async (ctx) => {

@@ -57,11 +57,12 @@ t('lists the price rows in order, and the price currently in effect', async (ctx
 b.example, sat 14:05 local time (+01:00): 6.00 cr per core-hour for this site now \
 (default 3.00, 2.0x due to
 load)
-ROW       WHEN                 FOR                      TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
-night     mon-sun 20:00-07:00  all                      0.00       1.00      0.00     12.00   2.0x
-partners  always               a.example, without GPUs  0.00       2.40      0.00     20.00   2.0x
-large     always               256 GiB to 512 GiB       0.00       3.00      0.00     20.00  1.25x
-default   always               all                      0.00       3.00      0.00     20.00   2.0x
+NAME      WHEN                 FOR                      TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  IF FULL
+night     mon-sun 20:00-07:00  all                      0.00       1.00      0.00     12.00     2.0x
+partners  always               a.example, without GPUs  0.00       2.40      0.00     20.00     2.0x
+large     always               256 GiB to 512 GiB       0.00       3.00      0.00     20.00    1.25x
+default   always               all                      0.00       3.00      0.00     20.00     2.0x
+prices are in cr; they rise with the load, up to the factor under IF FULL
 the first matching row applies; guests until mon 00:00 on at most 64 cores
 `,
   })
@@ -80,8 +81,9 @@ t(
       ran.out,
       `\
 b.example: 3.00 cr per core-hour for this site now (default)
-ROW      WHEN    FOR  TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
-default  always  all  0.00       3.00      0.00         -      -
+NAME     WHEN    FOR  TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  IF FULL
+default  always  all  0.00       3.00      0.00         -        -
+prices are in cr; they rise with the load, up to the factor under IF FULL
 prices for the queue big do not count
 `,
     )

@@ -234,7 +234,7 @@ t(
     const { submit, signed, asked } = await submitter(ctx, 'active')
     const taken = await submit(['--take', '2'])
     assert.equal([taken.code, taken.err], [0, ''])
-    assert.match(taken.out, `at most 128.00 cr\n  b.example + c.example, done by ${localTime}\n`)
+    assert.match(taken.out, `budget 128.00 cr\n  b.example + c.example, done by ${localTime}\n`)
     // Four hours, a twentieth of them and a minute.
     assert.equal(signed(), {
       sites: ['b.example', 'c.example'],

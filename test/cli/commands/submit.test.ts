@@ -97,7 +97,7 @@ submit(
     const ran = await at.submit(...options, 'count.sh', '-v', 'x')
     const document = at.document()
     assert.equal(ran.code, 0)
-    assert.match(ran.out, /^job [0-9a-f]{12} submitted: from-slurm, at most 12\.50 cr\n$/)
+    assert.match(ran.out, /^job [0-9a-f]{12} submitted: from-slurm, budget 12\.50 cr\n$/)
     assert.match(
       ran.err,
       /^note: line 2: #SBATCH --nice is ignored: each site sets its own scheduling policy/,
@@ -158,7 +158,7 @@ submit(
     writeFileSync(join(at.cwd, 'data'), 'abc')
     writeFileSync(join(at.cwd, 'unrelated'), 'x')
     const { out, err } = await at.submit('job.sh')
-    assert.match(out, '1 input file, 3 B')
+    assert.match(out, '1 input file (3 B)')
     assert.equal(err, 'note: sending 3 B: data (3 B)\n')
     assert.equal(at.document().outputs, ['**/**'])
     for (const options of [
@@ -225,7 +225,7 @@ submit('sends each distinct chunk once, and only if the daemon lacks it', async 
   const args = ['--in', 'data', '--in', 'tool=bin/run', '--', 'bin/run'] as const
   const first = await at.submit(...args)
   assert.equal(first.err, '')
-  assert.match(first.out, /^ {2}4 input files, 12 MiB, 4 MiB sent$/m)
+  assert.match(first.out, /^ {2}4 input files \(12 MiB\); 4 MiB sent, including metadata$/m)
   const { inputs, inputs_bytes } = at.document()
   const manifest = manifestOf(at.node, inputs)
   assert.equal([sizeOf(manifest), inputs_bytes], [large.length * 3 + 4, packedSizeOf(manifest)])
@@ -341,7 +341,7 @@ submit(
     writeFileSync(join(at.cwd, 'program'), '#!/bin/sh\n', { mode: 0o755 })
     const { code, out } = await at.submit('--', './program')
     assert.equal(code, 0)
-    assert.match(out, '1 input file, 10 B')
+    assert.match(out, '1 input file (10 B)')
     for (const args of [
       ['--in', 'program'],
       ['--in', '.'],

@@ -56,7 +56,7 @@ watch('prints each event once as a plain line, and exits with 0', async (ctx) =>
   assert.equal(ran.code, 0)
   assert.equal(
     ran.out,
-    `job ${job} submitted: true, at most 100.00 cr
+    `job ${job} submitted: true, budget 100.00 cr
 job ${job} done: 16 of 16 tasks done at b.example, c.example, 0.64 cr
 `,
   )

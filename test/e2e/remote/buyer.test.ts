@@ -69,7 +69,7 @@ t(
         return out.includes('no eligible site') ? out : undefined
       })
       assert.match(why, 'the job can run only at shop.example, which has no scheduler')
-      assert.match(why, /shop\.example is not eligible \(placement\): the site has no scheduler/)
+      assert.match(why, /shop\.example is not eligible: the site has no scheduler/)
     }
   },
 )

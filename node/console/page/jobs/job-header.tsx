@@ -3,7 +3,7 @@
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { shownState } from '../../../../protocol/api/shown-state.ts'
-import { startText } from '../../../../protocol/api/start-text.ts'
+import { freeSiteText, shortageText, startText } from '../../../../protocol/api/start-text.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'
@@ -74,6 +74,12 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
       <p class="sentence">
         <JobBadge job={job} /> <KindBadge job={job} /> {reason}
       </p>
+      {job.start?.shortage && (
+        <p class="start">
+          <b>Reason:</b> {plain(shortageText(job.start.shortage))}
+          {job.start.freeSite && plain(`. ${freeSiteText(job.start.freeSite)}.`)}
+        </p>
+      )}
       {job.start && (
         <p class="start">
           <b>Expected start:</b> {plain(startText(job.start, Date.now(), clockText))}
