@@ -17,6 +17,7 @@ import {
   type Forecast,
   type ForecastSource,
 } from './forecast.ts'
+import { withShortage } from './shortage.ts'
 
 /** All estimates of a response share one forecast, which is computed only if one of them needs it. */
 export interface Estimator {
@@ -40,13 +41,16 @@ export function estimateStart(
   const summary = jobSummary(source.tables, job)
   const state = shownState(summary)
   const estimator = newEstimator(source, now)
-  if (state === 'pending' || state === 'placing') return { start: atHome(estimator, summary) }
+  if (state === 'pending' || state === 'placing') {
+    const start = atHome(estimator, summary)
+    return { start: waitsForCapacity(summary.wait) ? withShortage(source, job, start, now) : start }
+  }
   if (state !== 'queued') return {}
   if (summary.staging) return { start: { basis: 'staging' } }
   const [start] = queuedTranchesOf(source.tables, job)
     .map((queued) => ({ ...atHost(estimator, queued), site: queued.host }))
     .sort((a, b) => (a.epochMs ?? Number.MAX_VALUE) - (b.epochMs ?? Number.MAX_VALUE))
-  return start ? { start } : {}
+  return start ? { start: withShortage(source, job, start, now) } : {}
 }
 
 /** Returns the estimates for `squeue --start`, which lists queued and unplaced tasks separately. */

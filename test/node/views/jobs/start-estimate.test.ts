@@ -61,7 +61,7 @@ function setUp() {
     if (found?.epochMs === undefined) return found?.basis
     return `${found.basis} ${Math.round((found.epochMs - world.nowMs) / minuteMs)}`
   }
-  return { world, submit, observe, fill, start }
+  return { world, home: home!, host: host!, submit, observe, fill, start }
 }
 
 t('on a full cluster, each job starts when the jobs before it reach their walltime', () => {
@@ -87,6 +87,24 @@ t("[RUN-17] behind a cluster's own jobs, the start is unknown until its schedule
   observe(jobs[0]!, { kind: 'queued', expectedEpochMs: world.nowMs + 5 * hourMs })
   pass(world, 1_000)
   assert.equal(jobs.map(start), ['scheduler 300', 'forecast 360'])
+})
+
+t('a waiting job names what it lacks, and a free site that only --sites excludes', () => {
+  const { world, home, host, submit, fill } = setUp()
+  fill()
+  const startOf = (id: JobId) =>
+    estimateStart(home, view(home).get('jobs', id)!, world.nowMs).start!
+  const queued = startOf(submit({ place: 'anywhere', sites: [host.name] }))
+  assert.equal(queued.shortage, {
+    site: host.name,
+    resource: 'cores',
+    needed: 8,
+    free: 0,
+    total: 8,
+  })
+  assert.equal(queued.freeSite, home.name)
+  const remote = startOf(submit({ sites: [host.name] }))
+  assert.equal([remote.shortage, remote.freeSite], [queued.shortage, undefined])
 })
 
 t('[RUN-17] only large changes of the earliest estimate of a tranche are reported', () => {
