@@ -1,5 +1,5 @@
 // Forwards a free loopback port to a Unix socket, for a browser that runs under the same account.
-// Connections from other accounts are closed.
+// Connections from other accounts receive an error page.
 
 import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
@@ -14,6 +14,12 @@ const loopback = '127.0.0.1'
 const connectionsMax = 64
 const attemptsMax = 5
 const lsofMs = 10_000
+const refusalMs = 1_000
+const refusalsMax = 8
+const refusal =
+  'HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n' +
+  "This address serves only the Unix account that ran 'gridnode open'.\n" +
+  'Run the browser and that command under the same account.\n'
 
 /** @param isOwn checks that the peer of a connection is the current user */
 export async function openBridge(
@@ -25,9 +31,23 @@ export async function openBridge(
     open.add(socket)
     return socket.on('error', () => {}).on('close', () => open.delete(socket))
   }
+  let refusals = 0
+  // Closing with an unread request would reset the connection and discard the response. Other
+  // accounts may hold only a few connections, and only briefly.
+  const refuse = (from: Socket): void => {
+    if (refusals >= refusalsMax) return void from.destroy()
+    refusals++
+    const timer = setTimeout(() => from.destroy(), refusalMs)
+    from.on('close', () => {
+      refusals--
+      clearTimeout(timer)
+    })
+    from.resume().end(refusal)
+  }
   const forward = async (from: Socket): Promise<void> => {
     const isAllowed = await isOwn(from.remotePort ?? 0, from.localPort ?? 0)
-    if (!isAllowed || from.destroyed) return void from.destroy()
+    if (from.destroyed) return
+    if (!isAllowed) return refuse(from)
     const to = track(connect(socketPath))
     from.on('close', () => to.destroy())
     // The end of a download may still be buffered for a slow browser.

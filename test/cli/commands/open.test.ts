@@ -79,7 +79,8 @@ t(
       await once(socket, 'close')
       return text
     }
-    assert.equal([await said(), await said(() => false)], ['hello', ''])
+    assert.equal(await said(), 'hello')
+    assert.match(await said(() => false), /^HTTP\/1\.1 403 [^]*under the same account\.\n$/)
     const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid
    0: 0100007F:A3D1 0100007F:1E6E 01 00000000:00000000 00:00000000 00000000  1001        0 1
    1: 0100007F:1E6E 0100007F:A3D1 01 00000000:00000000 00:00000000 00000000  1000        0 2\n`
