@@ -168,10 +168,12 @@ const measureLabels: Readonly<Record<Measure, readonly [string, MeasuredResource
 function coverageNotes(summary: UsageSummary, rows: readonly UsageRow[]): string[] {
   const counts = rows.flatMap(({ measure, label }) => {
     const { tasks } = summary[measure] ?? summary
-    return tasks < summary.tasks ? `${grouped(tasks)} for ${label}` : []
+    return tasks < summary.tasks ? `${label} in ${grouped(tasks)}` : []
   })
   return [
-    ...(counts.length > 0 ? [`Tasks measured: ${counts.join(', ')}.`] : []),
+    ...(counts.length > 0
+      ? [`Measured ${counts.join(', ')} of the ${grouped(summary.tasks)} tasks.`]
+      : []),
     ...(summary.partial
       ? ['Values with >= cover only part of a task, such as its first node.']
       : []),

@@ -291,7 +291,7 @@ t('running tasks are shown separately, with their coverage', () => {
       '>= 2 cores (50%)',
       '>= 4 cores (100%)',
       undefined,
-      'Tasks measured: 3 for CPU, 3 for time.',
+      'Measured CPU in 3, time in 3 of the 5 tasks.',
     ],
   )
 })
