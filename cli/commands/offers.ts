@@ -7,7 +7,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { attributeName, renamedAttributes } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
-import { printResult, type Command, type Context } from '../base/command.ts'
+import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { clockText, credits, itemTable, printable } from '../base/output.ts'
 
@@ -87,6 +87,12 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
   const rentals = marked.map((row) => row.rentals && `${row.site} ${rentalsText(row.rentals)}\n`)
   // Users copy the names into --sites, so a narrow terminal omits redundant columns instead.
   const isWide = rows.every(({ site }) => site.length + figuresWidth <= terminal.out.columns())
+  const hasNow = isWide || rows.some((row) => row.askedCoreHour !== row.rateCoreHour)
+  const legend = [
+    ...(rows.some(({ own }) => own) ? ['* this site'] : []),
+    'CORE-HOUR: posted price in cr',
+    ...(hasNow ? ['NOW: current price'] : []),
+  ].join('; ')
   return (
     itemTable(context, marked, [
       { title: 'SITE', shrinkTo: 24, cell: (row) => `${row.site}${row.own ? '*' : ''}` },
@@ -104,14 +110,14 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
         cell: (row) => formatMultiplier(row.speedPermille),
       },
       { title: 'CORE-HOUR', align: 'right', cell: (row) => credits(row.rateCoreHour) },
-      (isWide || rows.some((row) => row.askedCoreHour !== row.rateCoreHour)) && {
+      hasNow && {
         title: 'NOW',
         align: 'right',
         cell: (row) => credits(row.askedCoreHour),
       },
       { title: 'MAXTIME', align: 'right', cell: (row) => formatDuration(row.walltimeSecondsMax) },
       { title: 'TYPE', shrinkTo: 10, cell: (row) => row.scheduler },
-    ]) + [...rentals, ...reasons].join('')
+    ]) + [`${legend}\n`, ...rentals, ...reasons].join('')
   )
 }
 
@@ -173,13 +179,18 @@ function offerText(context: Context, row: OfferRow): string {
       ([name, value]) => [attributeName(name), String(value)] as const,
     ),
   ]
+  if (row.modules) facts.push(['modules', row.modules.join(' ')])
+  else if (Object.keys(row.attributes).some((name) => name.startsWith('software_')))
+    facts.push(['modules', 'not listed; the site may have other versions of its software'])
   for (const reason of row.reasons ?? []) facts.push(['note', reason])
   if (row.frozen) facts.push(['evidence', 'proven misbehavior; excluded from auctions'])
   const width = Math.max(...facts.map(([name]) => name.length))
   const state = stateText(row, terminal.nowEpochMs())
   const where = `${row.own ? ' (this site)' : ''}${state === undefined ? '' : ` (${state})`}`
   const lines = facts.map(
-    ([name, text]) => `  ${style.dim(name.padEnd(width))}  ${printable(text)}`,
+    ([name, text]) =>
+      `  ${style.dim(name.padEnd(width))}  ` +
+      wrap(printable(text), terminal.out.columns() - width - 4).join(`\n${' '.repeat(width + 4)}`),
   )
   return `${style.bold(row.site)}${where}\n${lines.join('\n')}\n`
 }

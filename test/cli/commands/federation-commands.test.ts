@@ -28,6 +28,7 @@ SITE                                                    MAXTIME  TYPE
 a.example*                                                   1d  embedded
 b.example                                                    1d  slurm
 cluster-with-a-long-name.department.university.example       1d  embedded
+* this site; CORE-HOUR: posted price in cr
 `,
   })
 })
@@ -99,6 +100,7 @@ a.example (this site)
   os            linux
   arch          x86_64
   software_gcc  12.2
+  modules       not listed; the site may have other versions of its software
 `,
   })
   const unknown = await run(ctx, ['offers', '--dir', directory, 'z.example'], wide)
