@@ -129,7 +129,7 @@ t("a job fails without a charge if the image lacks the script's interpreter", as
   const job = await submit('#!/bin/bash\ntrue\n', ['--image', 'data:images/root'])
   assert.equal((await ended(home, job)).state, 'failed')
   const { out } = await gridnodeAs(home, ['status', job], { user: 'ann', folder })
-  assert.match(out, 'the image has no /bin/bash')
+  assert.match(out.replaceAll(/\s+/g, ' '), 'the image has no /bin/bash')
   assert.match(out, '0.00 cr spent')
   assert.match(out, /image +data:images\/root\n +inputs +.*; data set images\n/)
 })

@@ -94,7 +94,7 @@ t('[DATA-6] a deleted input source fails only the task that uses it, at no cost'
     taskRows.map(({ state, reason }) => reason ?? state),
     ['done', 'source_failed', 'done'],
   )
-  assert.match(await run(home, 'status', job), /part-2.csv.*404/)
+  assert.match(await run(home, 'status', job), /part-2.csv.*(\n {4}.*)?404/)
   await verifyLedgers(federation)
 })
 

@@ -81,7 +81,7 @@ t(
     const second = await run('test -s renamed', '--in', 'reference=renamed')
     assert.equal(second.sites, ['c.example'])
     const why = await gridnode('why', second.job)
-    assert.match(why, /TO MOVE +START/)
+    assert.match(why, /TO MOVE +WAIT/)
     assert.match(why, /2 +b\.example .* 17 MiB, 1s +1s /)
   },
 )
