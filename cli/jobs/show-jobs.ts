@@ -100,8 +100,9 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   const lines = wrap(`job ${detail.job} ${title}`, width - state.length - 1)
   lines[0] = lines[0]!.replace(detail.job, style.bold(detail.job))
   lines.push(`${lines.pop()} ${paintState(state, style)}`)
-  // The note of a failed job repeats the counts and the first cause.
-  if (!isCountsNote(detail) && !(state === 'failed' && detail.failures?.length)) {
+  // The note of a failed job repeats the counts and the first cause, and says why tasks were cancelled.
+  const isRepeated = state === 'failed' && detail.failures?.length && detail.tasks.cancelled === 0
+  if (!isCountsNote(detail) && !isRepeated) {
     const rental = detail.endedEpochMs === undefined ? detail.rental : undefined
     const note = withTimeLeft(printable(inLocalTime(detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))

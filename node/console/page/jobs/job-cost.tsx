@@ -15,7 +15,7 @@ const columns: readonly Column<ContractRow>[] = [
   { title: 'Site', cell: ({ site }) => <b>{site}</b> },
   { title: 'Tasks sent', number: true, cell: ({ tasks }) => grouped(tasks) },
   { title: 'Reserved (cr)', number: true, cell: ({ held }) => <Money amount={held} /> },
-  { title: 'Claimed (cr)', number: true, cell: (row) => <Money amount={totalClaimed(row)} /> },
+  { title: 'Billed (cr)', number: true, cell: (row) => <Money amount={totalClaimed(row)} /> },
   { title: 'Paid (cr)', number: true, cell: ({ accepted }) => <Money amount={accepted} /> },
   {
     title: 'Contract',
