@@ -91,7 +91,7 @@ t('an array runs in an image, reads its data in place and uploads its outputs', 
   }
   const why = await ada.run(`gridnode why ${job}`)
   transcribe(`ada@embedded$ gridnode why ${job}\n${why}`)
-  assert.match(why, /embedded\.example .*ability/)
+  assert.match(why, /embedded\.example .*missing_feature/)
 
   const found = await campus
     .site('slurm')

@@ -30,8 +30,7 @@ let a: Terminal
 let b: Terminal
 const member: Member = {
   async invite() {
-    await a.follow('Get an invitation')
-    return (await a.quietly('gridnode', 'cat token')).trim()
+    return (await a.quietly('gridnode', 'gridnode invite')).trim()
   },
   asUser: (command) => a.run('ada', command),
 }
@@ -108,6 +107,8 @@ t(
     ).trim()
     await eventually(() => a.quietly('root', 'grep -rl ^began /srv/gridnode/spool'))
     await a.follow('Upgrade')
+    await a.follow('Get an invitation')
+    assert.match(await a.quietly('gridnode', 'cat token'), /^\S{40,}\n$/)
     await a.quietly('root', 'for task in /srv/gridnode/spool/*/*/; do touch $task/go; done')
     assert.match(await a.run('ada', `gridnode logs --follow ${job}`), /^began\nended$/m)
   },

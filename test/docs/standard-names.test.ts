@@ -21,6 +21,8 @@ t('guides and messages teach no alias', () => {
   const found = [...documents(), ...sources].filter((path) => !exempt.test(path)).flatMap((path) =>
     read(path).split('\n')
       .filter((line) => !/^\s*(\/\/|\/?\*+ )/.test(line) && pattern.test(line))
+      // The first command of an upgrade runs the old program.
+      .filter((line) => !line.endsWith('# works in every version'))
       .map((line) => `${path}: ${line.trim()}`))
   assert.equal(found, [])
 })

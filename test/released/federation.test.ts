@@ -225,7 +225,7 @@ mkdir out; sleep 1
         const job = await submit(today(), 'test -s "$GRIDNODE_INPUT"', ...options)
         const last = await ended(today(), job)
         assert.equal([last.state, last.sites], ['done', [latest.name]], last.note)
-        assert.match(await as(today(), 'why', job), /founder\.example .*ability/)
+        assert.match(await as(today(), 'why', job), /founder\.example .*missing_feature/)
         await settled({ sites })
       },
     )
