@@ -169,7 +169,10 @@ async function* polledEvents(
   for (let pauseMs = 500; ; pauseMs = Math.min(pollMsMax, pauseMs * 1.5)) {
     const summary = await job.status()
     const current = JSON.stringify([summary.state, summary.tasks, summary.note])
-    if (summary.endedEpochMs !== undefined) return yield { kind: 'end', summary }
+    if (summary.endedEpochMs !== undefined) {
+      yield { kind: 'end', summary }
+      return
+    }
     if (current !== previous) yield { kind: 'state', summary }
     previous = current
     await terminal.sleep(pauseMs, signal)

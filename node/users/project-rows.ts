@@ -7,7 +7,7 @@ import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import type { UsageMonth } from '../../protocol/machine/model/log-records.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/users/allowance.ts'
-import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
+import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 type AccountingContext = Parameters<typeof allowanceFor>[0]

@@ -230,8 +230,8 @@ t('the admin log and the queue can be exported as CSV', () => {
       .split('\r\n')
       .slice(1),
     [
-      '"1970-01-01T00:00:00.000Z","ada","gridnode admin drain",7',
-      '"1970-01-01T00:00:00.000Z","\'=b","gridnode admin undrain",',
+      '"1970-01-01T00:00:00.000Z","ada","gridnode drain",7',
+      '"1970-01-01T00:00:00.000Z","\'=b","gridnode undrain",',
       '',
     ],
   )
