@@ -35,7 +35,7 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
     const stream = logged.tail?.stream ?? 'stderr'
     lines.push(`full log: ${context.suggest('logs', job, ...which, '--stream', stream)}`)
   }
-  if (!detail.isOthers && !detail.rental) {
+  if (!detail.isOthers && !detail.rental && !detail.isResubmitted) {
     const what = tasks.total > 1 ? ` ${plural(tasks.failed, 'failed task')}` : ''
     const rerun = `rerun${what}: ${context.suggest('resubmit', job)}`
     // With the same request, a task that exceeded a limit would be killed again.

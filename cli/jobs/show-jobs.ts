@@ -7,7 +7,7 @@ import {
   type TaskRow,
 } from '../../protocol/api/jobs.ts'
 import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
-import { shownState, stateText } from '../../protocol/api/shown-state.ts'
+import { rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
 import { startText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
 import { decimalOf } from '../../protocol/base/decimal-id.ts'
@@ -129,6 +129,9 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
       detail.rental.assignments.map(({ task, user }) => `${task}=${user}`).join(', '),
     )
   }
+  if (detail.rerunOf !== undefined)
+    fact('rerun of', `job ${detail.rerunOf}, which keeps its own results`)
+  for (const rerun of detail.reruns ?? []) fact('rerun as', `job ${rerun.job}: ${rerunText(rerun)}`)
   if (detail.isPurged) fact('results', 'purged')
   for (const row of schedulingFacts(detail.scheduling, (at) => clockText(at, now))) fact(...row)
   if (!detail.usage)

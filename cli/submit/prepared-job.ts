@@ -3,6 +3,7 @@
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
+import { rerunNonce } from '../../protocol/base/rerun-nonce.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
@@ -43,6 +44,7 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
   readonly constraints: JobChange | undefined
   /** Set if results return to directories outside the job's own. `manifest` lists the files sent from them. */
   readonly returning: { readonly planned: JobShare; readonly manifest: Manifest } | undefined
+  readonly rerunOf?: string
   describe(user: JobRequest['user'], nonce: string): JobDocument
 }
 
@@ -123,7 +125,10 @@ export async function checkedJob(
 ): Promise<Preflight & { readonly user: User }> {
   const user = openUser(context.terminal)
   const publicKeyHex = toHex(user.signer.key.publicKey)
-  const draft = prepared.describe({ name: user.name, publicKeyHex }, freshNonce())
+  const draft = prepared.describe(
+    { name: user.name, publicKeyHex },
+    rerunNonce(freshNonce(), prepared.rerunOf),
+  )
   return { user, ...(await preflight(context, draft, prepared.options)) }
 }
 

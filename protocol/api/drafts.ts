@@ -33,6 +33,8 @@ export type LocalTime =
 export interface DraftResponse {
   /** The settings that could be parsed. */
   readonly rows: readonly DraftRow[]
+  /** The script lines that an option overrides, by the `what` of their row. */
+  readonly overriddenLines?: Readonly<Record<string, number>>
   /** The scheduler whose directives the script uses. Absent if it has none. */
   readonly dialect?: Dialect
   /** Errors that prevent submission. `line` is 0 if an error concerns no particular line. */
@@ -145,13 +147,13 @@ export interface TreeResponse {
   readonly secrets?: readonly Secret[]
 }
 
-/** An earlier job as a draft for resubmission. */
 /** A waiting job with all of its dependencies. */
 export interface Dependent {
   readonly job: string
   readonly after: NonNullable<JobDocument['after']>
 }
 
+/** An earlier job as a draft for resubmission. */
 export interface ResubmissionResponse {
   readonly script: string
   /** The script's arguments, as they would be typed. */
@@ -164,6 +166,8 @@ export interface ResubmissionResponse {
   /** The job's inputs, if the site still has all of them. */
   readonly inputs?: TreeResponse & {
     readonly files: number
+    /** The paths of the first files. */
+    readonly paths?: readonly string[]
     /** The inputs include an image, URLs, data sets or per-task files. */
     readonly hasData?: boolean
   }

@@ -1,9 +1,10 @@
 // Derives the state and the reason that the command line and the console display for a job or task.
 // The API has fewer states (job-states.ts), and its values never change.
 
+import { plural } from '../base/units.ts'
 import { isCountsNote } from '../rules/jobs/legacy-reasons.ts'
 import { stagingText } from '../rules/market/locality/transfer-text.ts'
-import type { JobStateName, JobSummary, TaskRow } from './jobs.ts'
+import type { JobDetail, JobStateName, JobSummary, TaskRow } from './jobs.ts'
 
 export const shownStates = [
   'pending',
@@ -67,4 +68,12 @@ export function shownReason(job: JobSummary): string {
     if (tasks.running === 1) return ''
   }
   return wait?.obstacle?.detail ?? job.note
+}
+
+/** Describes the progress of a rerun, such as `23 of 25 tasks done, 2 failed`. */
+export function rerunText(rerun: NonNullable<JobDetail['reruns']>[number]): string {
+  const others = (['failed', 'cancelled'] as const).flatMap((state) =>
+    rerun[state] > 0 ? `${rerun[state]} ${state}` : [],
+  )
+  return [`${rerun.done} of ${plural(rerun.tasks, 'task')} done`, ...others].join(', ')
 }

@@ -81,6 +81,7 @@ async function runResubmit(context: Context): Promise<number> {
   const missing = record && missingPath(record)
   if (record && missing === undefined) {
     return repeatCommand(context, {
+      rerunOf: job,
       record,
       selection,
       isHeld: detail.state === 'held',
@@ -102,7 +103,7 @@ async function runResubmit(context: Context): Promise<number> {
   )
   await terminal.err.write(`  ${instead}\n`)
   if (stored?.leftOut) await printNote(terminal, `note: not copied: ${stored.leftOut.join(', ')}`)
-  return submitPrepared(context, prepared, onSubmitted)
+  return submitPrepared(context, { ...prepared, rerunOf: job }, onSubmitted)
 }
 
 async function ownJob(context: Context): Promise<JobHome> {

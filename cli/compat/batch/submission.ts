@@ -6,6 +6,7 @@ import { isAbsolute, join, relative, resolve } from 'node:path'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
   jobIdOf,
@@ -52,6 +53,7 @@ import { variableOptions } from './variables.ts'
 export interface BatchJob {
   readonly dialect: Dialect
   readonly options: JobOptions
+  readonly rerunOf?: string
   readonly script: string
   /** See script-text.ts. */
   readonly isUtf8: boolean
@@ -193,7 +195,7 @@ async function submitOnce(
     inputs: snapshot,
     data: snapshot.data,
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
-    nonce: freshNonce(),
+    nonce: rerunNonce(freshNonce(), batch.rerunOf),
     env: terminal.env,
     dialect: batch.dialect,
     after,

@@ -61,6 +61,8 @@ import {
 import { endpoint, ofJob, strictReaderOf } from './endpoint.ts'
 import { templateFields } from './templates.ts'
 
+const inputPathsMax = 100
+
 const part = (max: number) => integer({ min: 0, max })
 const draftShape = record({
   ...templateFields,
@@ -323,10 +325,12 @@ async function storedInputs(
   const tree = await loadTree(chunks, inputs).catch(() => undefined)
   if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
   const { manifest } = tree
+  const files = manifest.files.filter(({ path }) => !isDataPath(path))
   return {
     treeHash: inputs,
     sizeBytes: packedSizeOf(manifest),
-    files: manifest.files.filter(({ path }) => !isDataPath(path)).length,
+    files: files.length,
+    paths: files.slice(0, inputPathsMax).map(({ path }) => path),
   }
 }
 

@@ -41,6 +41,7 @@ import { clock } from '../../system/clock.ts'
 import { batchJobsMax, batchText } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
 import { withFailures, withMessages } from '../../views/jobs/failures.ts'
+import { rerunsOf } from '../../views/jobs/failures/reruns.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
 import { jobEnd, jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
@@ -180,6 +181,7 @@ export const jobEndpoints = [
       const detail = asSeen(tables, reader, {
         ...jobDetail(tables, job, tasks),
         ...schedulingOf(node, job, clock.now()),
+        ...(!tasks && rerunsOf(tables, job)),
         ...(!tasks && estimateStart(node, job, clock.now())),
         ...(!tasks && estimateCompletion(tables, job, clock.now())),
       })

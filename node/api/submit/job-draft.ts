@@ -115,7 +115,12 @@ export function readDraft(
   if (!directives) return { rows: [], faults, wrong: optionErrors, notes: [], inputs: [], asks }
   const options = { ...layers, merged }
   const interpreter = interpreterOf(draft.script, directives)
-  const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
+  const explained = { directives, options, fallbackName: draft.fileName, interpreter }
+  const rows = explainRows(explained)
+  // The merged options are the same, so these rows differ only in their sources.
+  const overridden = explainRows({ ...explained, options: { ...options, commandLine: {} } }).filter(
+    ({ from }, at) => from === 'line' && rows[at]!.from === 'command line',
+  )
   const notes = scriptNotes(draft.script, { directives, merged, selection }).map(
     ({ line, text }) => ({
       line,
@@ -125,6 +130,9 @@ export function readDraft(
   const { dialect } = directives
   const shown = {
     rows,
+    ...(overridden.length > 0 && {
+      overriddenLines: Object.fromEntries(overridden.map(({ what, line }) => [what, line])),
+    }),
     wrong: optionErrors,
     notes,
     inputs: merged.inputs?.filter((input) => !isDataInput(input)) ?? [],

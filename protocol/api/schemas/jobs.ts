@@ -329,6 +329,20 @@ export const jobDetail = named(
     startByEpochMs: optional(integer('Time by which every task must have started.')),
     token: optional(string('The name of the token that submitted this job.')),
     parent: optional(string('The job whose task submitted this job.')),
+    rerunOf: optional(string('The job from which this one was resubmitted.')),
+    reruns: optional(
+      list(
+        object({
+          job: string(),
+          tasks: integer(),
+          done: integer(),
+          failed: integer(),
+          cancelled: integer(),
+        }),
+        'The latest jobs that were resubmitted from this one, oldest first, with their task counts.',
+      ),
+    ),
+    isResubmitted: flag('The `reruns` without cancelled tasks include every failed task.'),
     children: optional(
       object(
         { jobs: integer(), unfinished: integer(), spent: amount(), budget: amount() },

@@ -1,10 +1,11 @@
 // Accepts submitted jobs at their home, and cancels them.
 
 import { emptyRanges, rangesSize } from '../../base/ranges.ts'
+import { earlierJobIn } from '../../base/rerun-nonce.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
-import { answer, type Turn } from '../model/turn.ts'
+import { answer, change, type Turn } from '../model/turn.ts'
 import { openAuction } from './auction.ts'
 import { checkCheckpoint, checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
@@ -21,7 +22,10 @@ import { whyTooManyJobs } from './users/open-jobs.ts'
 import { countJob, hasWaiting, queueRefusal, whyNoQueueCapacity } from './users/queues.ts'
 import { countTokenJob } from './users/token-budgets.ts'
 import { tokenRefusal } from './users/tokens.ts'
+import { speaksFor } from './users/users.ts'
 import { beginWaiting, checkWait, submittedAt } from './waiting.ts'
+
+const rerunsMax = 8
 
 /**
  * [JOB-6] Resubmitting the same signed note refers to the same job and returns the same response.
@@ -119,6 +123,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     wait: { reason: 'auction' },
     ...(startEpochMs && { rental: { startEpochMs, confirmed: false } }),
   })
+  linkRerun(turn, signed)
   countJob(turn, undefined, view.get('jobs', signed.id))
   countTokenJob(turn, undefined, view.get('jobs', signed.id)!)
   answerSubmitted(turn, request, view.get('jobs', signed.id)!, false)
@@ -126,6 +131,16 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   enforceDeadlines(turn, signed.id)
   // [RENT-6] A rental does not wait in the queue.
   if (startEpochMs) openAuction(turn, signed.id)
+}
+
+/** [JOB-18] */
+function linkRerun(turn: Turn, { id, document }: EventOf<'jobSubmitted'>['job']): void {
+  const { view } = turn
+  const earlier = view.get('jobs', earlierJobIn(document.nonce))
+  if (!earlier || !speaksFor(view, document.key, view.get('jobNotes', earlier.id)!.document.key))
+    return
+  change(turn, 'jobs', id, { rerunOf: earlier.id })
+  change(turn, 'jobs', earlier.id, { reruns: [...(earlier.reruns ?? []), id].slice(-rerunsMax) })
 }
 
 function answerSubmitted(turn: Turn, request: string, job: Job, already: boolean): void {

@@ -56,6 +56,10 @@ export interface Job {
   readonly inputBytes?: number
   /** [ARCHIVE-4] Set once its results have been deleted on request. */
   readonly isPurged?: true
+  /** [JOB-18] The job from which this one was resubmitted. */
+  readonly rerunOf?: JobId
+  /** [JOB-18] The latest jobs that were resubmitted from this one, oldest first. */
+  readonly reruns?: readonly JobId[]
   /** [TRANCHE-4] Why results wait at a host. Empty once the results of a task have arrived. */
   readonly resultsWait?: string
   /** Number of tasks with files that were not returned, and the first of these tasks. */

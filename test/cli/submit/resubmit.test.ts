@@ -63,42 +63,55 @@ t.before(async (ctx) => {
   })
 })
 
-t('reruns the failed tasks with the corrected script and the earlier variables', async (ctx) => {
-  const { gridnode, submit, status, write, read } = openDirectory(ctx)
-  const header = '#!/bin/sh\n#SBATCH -a 1-3%2 --mem-per-cpu=50M\n'
-  write({ 'fit.sh': `${header}[ $SLURM_ARRAY_TASK_ID = 2 ] || exit 7\n` })
-  const { job } = await submit('submit --hold --env MODEL fit.sh', { env: { MODEL: 'large' } })
-  assert.equal(
-    statSync(join(env.HOME, '.local/state/gridnode/submissions', job)).mode & 0o777,
-    0o600,
-  )
-  assert.equal((await gridnode(`wait --timeout 0 ${job}`)).code, 124)
-  await gridnode(`job alter ${job} --walltime 9m`)
-  await gridnode(`job release ${job}`)
-  assert.equal((await gridnode('wait fit.sh')).code, 7)
+t(
+  '[JOB-18] reruns the failed tasks with the corrected script and the earlier variables',
+  async (ctx) => {
+    const { gridnode, submit, status, write, read } = openDirectory(ctx)
+    const header = '#!/bin/sh\n#SBATCH -a 1-3%2 --mem-per-cpu=50M\n'
+    write({ 'fit.sh': `${header}[ $SLURM_ARRAY_TASK_ID = 2 ] || exit 7\n` })
+    const { job } = await submit('submit --hold --env MODEL fit.sh', { env: { MODEL: 'large' } })
+    assert.equal(
+      statSync(join(env.HOME, '.local/state/gridnode/submissions', job)).mode & 0o777,
+      0o600,
+    )
+    assert.equal((await gridnode(`wait --timeout 0 ${job}`)).code, 124)
+    await gridnode(`job alter ${job} --walltime 9m`)
+    await gridnode(`job release ${job}`)
+    assert.equal((await gridnode('wait fit.sh')).code, 7)
 
-  write({ 'fit.sh': `${header}echo $MODEL $SLURM_ARRAY_TASK_COUNT > model\n` })
-  const again = await submit('resubmit fit.sh --memory 64M', { cwd: ctx.tmp() })
-  assert.match(again.err, /2 failed tasks of job \w+: 1,3\n {2}script: fit.sh, with your changes/)
-  assert.match(again.err, /not repeated: --hold\n.*earlier values: MODEL;/)
-  assert.equal((await gridnode(`wait ${again.job} --fetch results`)).code, 0)
-  assert.equal(read('results/3/model'), 'large 3\n')
-  const { taskNumbers, memoryMib, walltimeSeconds } = await status(again.job)
-  assert.equal([taskNumbers, memoryMib, walltimeSeconds], ['1,3', 64, 540])
-  assert.equal((await gridnode(`wait --timeout 0 ${job} ${again.job}`)).code, 7)
+    write({ 'fit.sh': `${header}echo $MODEL $SLURM_ARRAY_TASK_COUNT > model\n` })
+    const partial = await submit(`resubmit ${job} --tasks 1 --name partial`)
+    assert.match((await gridnode(`status ${job}`)).out, 'rerun 2 failed tasks:')
+    const again = await submit('resubmit fit.sh --memory 64M', { cwd: ctx.tmp() })
+    assert.match(again.err, /2 failed tasks of job \w+: 1,3\n {2}script: fit.sh, with your changes/)
+    assert.match(again.err, /not repeated: --hold\n.*earlier values: MODEL;/)
+    assert.equal((await gridnode(`wait ${again.job} --fetch results`)).code, 0)
+    assert.equal(read('results/3/model'), 'large 3\n')
+    const { taskNumbers, memoryMib, walltimeSeconds } = await status(again.job)
+    assert.equal([taskNumbers, memoryMib, walltimeSeconds], ['1,3', 64, 540])
+    assert.equal((await gridnode(`wait --timeout 0 ${job} ${again.job}`)).code, 7)
+    assert.equal(
+      (await status(job)).reruns?.map((one) => one.job),
+      [partial.job, again.job],
+    )
+    const { out } = await gridnode(`status ${job}`)
+    assert.match(out, new RegExp(`rerun as +job ${again.job}: 2 of 2 tasks done`))
+    assert.ok(!out.includes('rerun 2 failed tasks:'), out)
+    assert.match((await gridnode(`status ${again.job}`)).out, new RegExp(`rerun of +job ${job}`))
 
-  const draft = async (words: string) => (await gridnode(`resubmit --dry-run ${words}`)).out
-  assert.match(await draft(again.job), /"tasks": "1,3"[^]*"tasks_at_once": 2[^]*"memory_mib": 64/)
-  const stored = async (words: string) =>
-    (await gridnode(`resubmit --dry-run ${words}`, { env: { XDG_STATE_HOME: ctx.tmp() } })).out
-  const countIn = (text: string) => /"SLURM_ARRAY_TASK_COUNT",\s*"value": "(\d+)"/.exec(text)?.[1]
-  assert.equal(countIn(await stored(job)), '3')
-  assert.equal(countIn(await stored(`${again.job} --tasks 3`)), '3')
-  assert.equal(countIn(await stored(`${again.job} --array 1-9`)), undefined)
-  assert.match(await draft(`${job} --all`), '"tasks": "1-3"')
-  assert.match(await draft(`${job} --tasks 2`), '"tasks": "2"')
-  assert.match((await gridnode(`resubmit ${job} --tasks 3-4`)).err, 'expected tasks among 1-3')
-})
+    const draft = async (words: string) => (await gridnode(`resubmit --dry-run ${words}`)).out
+    assert.match(await draft(again.job), /"tasks": "1,3"[^]*"tasks_at_once": 2[^]*"memory_mib": 64/)
+    const stored = async (words: string) =>
+      (await gridnode(`resubmit --dry-run ${words}`, { env: { XDG_STATE_HOME: ctx.tmp() } })).out
+    const countIn = (text: string) => /"SLURM_ARRAY_TASK_COUNT",\s*"value": "(\d+)"/.exec(text)?.[1]
+    assert.equal(countIn(await stored(job)), '3')
+    assert.equal(countIn(await stored(`${again.job} --tasks 3`)), '3')
+    assert.equal(countIn(await stored(`${again.job} --array 1-9`)), undefined)
+    assert.match(await draft(`${job} --all`), '"tasks": "1-3"')
+    assert.match(await draft(`${job} --tasks 2`), '"tasks": "2"')
+    assert.match((await gridnode(`resubmit ${job} --tasks 3-4`)).err, 'expected tasks among 1-3')
+  },
+)
 
 t('a task of --each keeps its file when the matches change', async (ctx) => {
   const { cwd, gridnode, submit, write, read } = openDirectory(ctx)

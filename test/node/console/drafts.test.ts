@@ -166,7 +166,7 @@ t('formats the maximum cost and the expected start for the page', () => {
   ].map((one) => startText(one, 1))
   assert.equal(
     [...starts, startText(site, 4)],
-    ['now', 'when cores are free', 'after 7 queued tasks, 1.50x as fast', '1 of 4 now'],
+    ['now', 'when cores are free', 'after 7 queued tasks, 1.50x as fast', '1 task now, 3 later'],
   )
   const { job, ...rest } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -t 2:00:00\n')
   assert.equal(

@@ -26,6 +26,7 @@ import { fileOptions, optionsText, withChanges } from './changed-options.ts'
 import { withTasks, type Selection } from './select-tasks.ts'
 
 interface Repetition {
+  readonly rerunOf: string
   readonly record: SubmissionRecord
   readonly selection: Selection
   readonly isHeld: boolean
@@ -41,7 +42,7 @@ const variablesShownMax = 8
 /** Returns the exit code. */
 export async function repeatCommand(context: Context, repetition: Repetition): Promise<number> {
   const { args } = context
-  const { onSubmitted } = repetition
+  const { onSubmitted, rerunOf } = repetition
   const { record, text, notes } = updatedRecord(context, repetition)
   const { command, given, tasks, eachMatches } = record
   if (!args.flag('quiet') && !context.json) {
@@ -66,7 +67,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
       layers,
       command: { name: 'resubmit', options: {} },
     })
-    return submitPrepared(context, prepared, (job, document) => {
+    return submitPrepared(context, { ...prepared, rerunOf }, (job, document) => {
       recordSubmission(earlier.terminal, job, record, prepared)
       return onSubmitted(job, document)
     })
@@ -96,6 +97,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
     ...job,
     options,
     invocation: record,
+    rerunOf,
     waits: true,
   })
   await printSubmitted(context, response, document)

@@ -102,7 +102,7 @@ function Failure({
         )}
         {group.isLogMissing && <p>The log is unavailable.</p>}
         {advice !== undefined && <p>Hint: {inFormTerms(advice)}.</p>}
-        {remedy && (
+        {remedy && !job.isResubmitted && (
           <p>
             <Button small onClick={() => resubmit(job, remedy, setError)}>
               {remedy.label}

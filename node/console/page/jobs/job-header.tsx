@@ -2,7 +2,7 @@
 // with the other actions.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
-import { shownState } from '../../../../protocol/api/shown-state.ts'
+import { rerunText, shownState } from '../../../../protocol/api/shown-state.ts'
 import { freeSiteText, shortageText, startText } from '../../../../protocol/api/start-text.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
@@ -43,7 +43,11 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
     (job.endedEpochMs !== undefined && job.state !== 'done')
   // The results tab has its own primary action.
   const kind = tab === 'results' ? 'secondary' : 'primary'
-  const remedy = lacksBudget ? alter : needsResubmission ? offers[0] : undefined
+  const remedy = lacksBudget
+    ? alter
+    : needsResubmission && !job.isResubmitted
+      ? offers[0]
+      : undefined
   const primary = unpause ? items[verbs.indexOf(unpause)] : remedy
   const reason = reasonText(job)
   return (
@@ -85,6 +89,18 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
           <b>Expected start:</b> {plain(startText(job.start, Date.now(), clockText))}
         </p>
       )}
+      {job.rerunOf !== undefined && (
+        <p class="start">
+          <b>Rerun of:</b> <a href={linkTo(`jobs/${job.rerunOf}`)}>job {job.rerunOf}</a>, which
+          keeps <a href={linkTo(`jobs/${job.rerunOf}/results`)}>its own results</a>
+        </p>
+      )}
+      {job.reruns?.map((rerun) => (
+        <p class="start" key={rerun.job}>
+          <b>Rerun as:</b> <a href={linkTo(`jobs/${rerun.job}`)}>job {rerun.job}</a>,{' '}
+          {rerunText(rerun)}
+        </p>
+      ))}
       <ReadOut text={`${shownState(job)}: ${noteText(job)}`} />
       {actions.feedback}
     </div>
@@ -92,9 +108,9 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
 }
 
 /** Links to the view that a user most likely wants next, unless it is the current one. */
-function nextView({ job, state, tasks, isSummary }: JobDetail, tab: string): Inside {
+function nextView({ job, state, tasks, isSummary, isResubmitted }: JobDetail, tab: string): Inside {
   const [to, label] =
-    state === 'done'
+    state === 'done' || (isResubmitted && tasks.done > 0)
       ? ['results', 'View results']
       : tasks.running > 0
         ? ['log', 'View log']

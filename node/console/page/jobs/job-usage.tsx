@@ -118,7 +118,7 @@ function Advice({ job }: { job: JobDetail }): Rendered | null {
       </div>
       {advice.directives.length > 0 && (
         <div>
-          <h3>In the script</h3>
+          <h3>Suggested script lines</h3>
           <pre>{plain(advice.directives.join('\n'))}</pre>
         </div>
       )}

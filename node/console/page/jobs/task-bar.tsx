@@ -39,7 +39,7 @@ export function TaskBar({ tasks }: { tasks: TaskCounts }): Rendered {
       {failed > 0 && (
         <>
           {' '}
-          <span class="failed">{grouped(failed)} ✕</span>
+          <span class="failed">{grouped(failed)} failed</span>
         </>
       )}
     </>

@@ -121,8 +121,16 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   )
 }
 
+function JobWithId({ job, name }: JobSummary): Rendered {
+  return (
+    <>
+      <JobLink job={job} name={name} /> <span class="id">{job.slice(0, 4)}</span>
+    </>
+  )
+}
+
 const columns: readonly Column<JobSummary>[] = [
-  { title: 'Job', wide: true, cell: JobLink },
+  { title: 'Job', wide: true, cell: JobWithId },
   { title: 'State', cell: (job) => <JobBadge job={job} /> },
   { title: 'Tasks', cell: ({ tasks }) => <TaskBar tasks={tasks} /> },
   { title: 'Cost (cr)', number: true, cell: ({ spent }) => <Money amount={spent} /> },
@@ -148,7 +156,7 @@ function FailedJobs({ whose }: { whose: 'all' | '' }): Rendered {
         <ul class="summary-list">
           {value.rows.map((job) => (
             <li key={job.job}>
-              <JobLink job={job.job} name={job.name} />{' '}
+              <JobWithId {...job} />{' '}
               <span class="note">
                 <Ago at={job.endedEpochMs ?? job.submittedEpochMs} /> ago
               </span>

@@ -63,6 +63,7 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 
 export function age(sinceEpochMs: number, untilEpochMs = Date.now()): string {
   const seconds = Math.max(0, Math.floor((untilEpochMs - sinceEpochMs) / 1_000))
+  if (seconds === 0) return '<1s'
   // Rounds down to minutes so that the display does not change every second.
   return formatDuration(seconds < 60 ? seconds : seconds - (seconds % 60))
 }

@@ -187,7 +187,7 @@ const columns: readonly Column<PriceRowResponse>[] = [
   { title: 'GiB-hour (cr)', number: true, cell: ({ gibHour }) => <Money amount={gibHour} /> },
   { title: 'GPU-hour (cr)', number: true, cell: ({ gpuHour }) => <Money amount={gpuHour} /> },
   {
-    title: 'Max factor',
+    title: 'Price at full load',
     cell: ({ factorPermilleMax }) => formatMultiplier(factorPermilleMax),
   },
 ]

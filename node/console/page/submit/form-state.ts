@@ -6,6 +6,8 @@ import type { DraftText } from './parsed-draft.ts'
 
 export interface Form extends DraftText {
   readonly dropped: Dropped
+  /** The job that is being resubmitted. */
+  readonly rerunOf?: string
   /** Inputs of an earlier job that the site no longer stores. */
   readonly gone?: { readonly job: string; readonly sizeBytes: number } | undefined
   /** Settings of the earlier job that were not copied. */

@@ -54,7 +54,11 @@ export function ParsedDraftView({
           rows={rows.map(({ what, value, line: at }) => [
             capitalized(what),
             <>
-              {plain(value)} <span class="note">line {at}</span>
+              {plain(value)}{' '}
+              <span class="note">
+                line {at}
+                {isLogName(what, value) && `; in Results and downloads, this log is named ${what}`}
+              </span>
             </>,
           ])}
         />
@@ -71,6 +75,10 @@ export function ParsedDraftView({
       )}
     </>
   )
+}
+
+function isLogName(what: string, value: string): boolean {
+  return what === 'stdout' || (what === 'stderr' && value !== 'with stdout')
 }
 
 /** Offers the portable options that can replace an unsupported line. */

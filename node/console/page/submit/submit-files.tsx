@@ -85,6 +85,7 @@ export function Files({
               <button type="button" class="link" onClick={() => change({ again: undefined })}>
                 Remove<span class="unseen"> the inputs of {again.job.slice(0, 4)}</span>
               </button>
+              {again.files > 0 && <EarlierFiles files={again.files} paths={again.paths ?? []} />}
             </li>
           )}
           {items.map((item) => (
@@ -109,6 +110,25 @@ export function Files({
         <UploadSummary dropped={dropped} ahead={ahead} />
       )}
     </div>
+  )
+}
+
+function EarlierFiles({ files, paths }: { files: number; paths: readonly string[] }): Rendered {
+  return (
+    <>
+      <p class="note">A file that you add replaces the earlier file with the same path.</p>
+      <details>
+        <summary>Earlier files</summary>
+        <ul class="items">
+          {paths.map((path) => (
+            <li key={path}>{plain(path)}</li>
+          ))}
+          {files > paths.length && (
+            <li class="note">and {plural(files - paths.length, 'other')}</li>
+          )}
+        </ul>
+      </details>
+    </>
   )
 }
 

@@ -9,11 +9,13 @@ import type {
 } from '../../../../protocol/api/drafts.ts'
 import type { SubmitResponse } from '../../../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
+import { rerunNonce } from '../../../../protocol/base/rerun-nonce.ts'
 import { signedRequest } from '../jobs/job-requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { call, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
-import { draftBody, type DraftText } from './parsed-draft.ts'
+import type { Form } from './form-state.ts'
+import { draftBody } from './parsed-draft.ts'
 import { sendOnce } from './send-once.ts'
 import { withTimestamps } from './timestamps.ts'
 import { upload, type Progress } from './upload.ts'
@@ -33,7 +35,7 @@ export async function submitJob(
     lost,
   }: {
     readonly dropped: Dropped
-    readonly form: DraftText
+    readonly form: Form
     readonly choice: Choice | undefined
     readonly onProgress: Progress
     /** Called when the connection is lost during the upload. */
@@ -42,7 +44,9 @@ export async function submitJob(
 ): Promise<SubmitResponse> {
   const more = { again: form.again, draft: 'data' in draft.document ? draftBody(form) : undefined }
   const inputs = await upload(dropped, more, onProgress, lost)
-  return sendSigned(JSON.stringify([draft, inputs, choice]), () => signed(draft, inputs, choice))
+  return sendSigned(JSON.stringify([draft, inputs, choice]), () =>
+    signed(draft, inputs, choice, form.rerunOf),
+  )
 }
 
 interface Signed {
@@ -60,6 +64,7 @@ async function signed(
   draft: DraftJob,
   { treeHash, sizeBytes, data, secrets }: TreeResponse,
   choice: Choice | undefined,
+  rerunOf: string | undefined,
 ): Promise<Signed> {
   const { user, key, at } = currentSigner()
   const { document, wishes } = withTimestamps(draft, at)
@@ -71,7 +76,7 @@ async function signed(
       inputs: treeHash,
       inputs_bytes: sizeBytes,
       ...(data !== undefined && { data }),
-      nonce: randomHex(16),
+      nonce: rerunNonce(randomHex(16), rerunOf),
     },
     { user, key },
   )

@@ -3,6 +3,11 @@
 
 import type { DraftResponse, DraftRow } from '../../../../protocol/api/drafts.ts'
 import {
+  platformOf,
+  withoutPlatform,
+  withPlatform,
+} from '../../../../protocol/rules/jobs/platform/platform-term.ts'
+import {
   entriesOf,
   optionTable,
   rowOf,
@@ -11,8 +16,11 @@ import {
 import { Field, FieldGroup } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
+import { PlatformNote } from './platform-note.tsx'
 import { promptValue, withoutPromptValues, withPromptValue } from './prompt-values.ts'
 
+/** The number of characters that fit in a field of one column. */
+const narrowLengthMax = 12
 const mpiTitle = 'MPI (cores, memory and GPUs are per node)'
 const titles = [
   'Files and environment',
@@ -216,6 +224,10 @@ export function Options(given: Given): Rendered {
         Interruptible{isPreset && ' (set by the script or the site)'}
       </label>
       <p class="note">Cheaper at some sites, but a task may be stopped and run again.</p>
+      <PlatformNote
+        requirement={options['require'] ?? ''}
+        set={(value) => change({ options: { ...options, require: value } })}
+      />
     </>
   )
 }
@@ -225,7 +237,7 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Rende
   const { options, draft, change } = given
   const entered = withoutPromptValues(options, draft?.asks ?? [])
   const set = further.flatMap(({ option }) => {
-    const value = entered[option] ?? ''
+    const value = shownValue(entered, option)
     return value === '' ? [] : [`${fieldLabel(option)} ${value.replaceAll('\n', ', ')}`]
   })
   if (args !== '') set.push(`Arguments ${args}`)
@@ -261,18 +273,36 @@ function fieldsOf(
   { options, draft, defaults, change }: Given,
 ): Rendered[] {
   const asks = draft?.asks ?? []
+  const sites = rowFor('sites', draft?.rows ?? defaults)?.value
   return fields
     .filter(({ option }) => !asks.some(({ name }) => name === option))
     .map((field) => (
       <Input
         key={field.option}
         field={field}
-        value={options[field.option] ?? ''}
+        value={shownValue(options, field.option)}
+        overriddenLine={draft?.overriddenLines?.[rowOf(field.option)]}
+        sites={field.option === 'place' ? sites : undefined}
         error={draft?.wrong[field.option]}
         row={rowFor(field.option, draft?.rows ?? defaults)}
-        set={(value: string) => change({ options: { ...options, [field.option]: value } })}
+        set={(value: string) =>
+          change({
+            options: { ...options, [field.option]: storedValue(options, field.option, value) },
+          })
+        }
       />
     ))
+}
+
+/** The platform term of an earlier job is shown by `PlatformNote` instead. */
+function shownValue(options: Given['options'], option: OptionName): string {
+  const value = options[option] ?? ''
+  return option === 'require' ? withoutPlatform(value) : value
+}
+
+function storedValue(options: Given['options'], option: OptionName, typed: string): string {
+  const platform = option === 'require' && platformOf(options[option] ?? '')
+  return platform ? (withPlatform(typed, platform) ?? typed) : typed
 }
 
 /** With several nodes, a row has the total of a resource whose field is per node. */
@@ -288,17 +318,23 @@ function Input({
   value,
   error,
   row,
+  overriddenLine,
+  sites,
   set,
 }: {
   field: OptionField
   value: string
   error: string | undefined
   row: DraftRow | undefined
+  overriddenLine: number | undefined
+  /** The sites to which another option restricts this choice. */
+  sites: string | undefined
   set: (value: string) => void
 }): Rendered {
   const isList = optionTable[option].kind === 'list'
   const now = row && row.from !== 'command line' ? row.value : (otherwise ?? '')
-  const shown = (word: string): string => choiceLabels[word] ?? word
+  const shown = (word: string): string =>
+    sites && word === 'anywhere' ? 'Listed sites' : (choiceLabels[word] ?? word)
   const shared = {
     name: option,
     value: value,
@@ -316,8 +352,12 @@ function Input({
         : isDefault
           ? 'Default'
           : undefined
+  const conflict = sites
+    ? `Only ${plain(sites)} (see More options)`
+    : !isList && value !== '' && overriddenLine && `Overrides line ${overriddenLine}`
+  const isWide = isList || (option === 'array' && value.length > narrowLengthMax)
   return (
-    <Field label={label} wide={isList} hint={hint} error={error && plain(error)}>
+    <Field label={label} wide={isWide} hint={conflict || hint} error={error && plain(error)}>
       {choices ? (
         <select {...shared}>
           <option value="">{shown(now || choices[0]!)}</option>

@@ -3,6 +3,7 @@
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
+import { platformOf } from '../../../../protocol/rules/jobs/platform/platform-term.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
@@ -129,7 +130,13 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
     const dropped = joined(saved.dropped, same?.dropped ?? added)
     change({ dropped, lost: undefined, ...(isNewer && { script: same.script }) })
     setUndoable(
-      isNewer ? { notes: ['The script was replaced.'], label: 'Undo', before } : undefined,
+      isNewer
+        ? {
+            notes: ['The script was replaced.'],
+            label: 'Restore the previous script and files',
+            before,
+          }
+        : undefined,
     )
     if (saved.script.trim() !== '') return
     const [only, ...others] = await runnableFiles(saved.dropped)
@@ -145,7 +152,7 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
     const { script, fileName, dropped, notes } = chosen
     change({ script, fileName, dropped, template: undefined })
     setProblem(undefined)
-    setUndoable({ notes, label: 'Undo', before })
+    setUndoable({ notes, label: 'Choose another script', before })
   }
   const price = async (): Promise<void> => {
     const of = saved
@@ -248,16 +255,16 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
       {draft?.prices?.obstacle && (
         <ObstacleAdvice obstacle={draft.prices.obstacle} applyOption={applyOption} />
       )}
-      {needed !== undefined && (
-        <p class="note">
-          The job fails at a site that does not have {needed}, and sites do not publish this. To be
-          sure,{' '}
-          <button type="button" class="link" onClick={() => applyOption('image')}>
-            set a container image
-          </button>
-          .
-        </p>
-      )}
+      {needed !== undefined &&
+        !platformOf(form.options['require'] ?? '')?.programs.includes(needed) && (
+          <p class="note">
+            The job fails at a site that does not have {needed}. To be sure,{' '}
+            <button type="button" class="link" onClick={() => applyOption('image')}>
+              set a container image
+            </button>
+            .
+          </p>
+        )}
       {problem && <Refusal error={problem} />}
       <div class="row submit-actions">
         <Button
@@ -330,8 +337,12 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
       onDrop={(event) => void drop(event)}
     >
       <PageHeader
-        title="Submit job"
-        subtitle="Run a script at this site or another one. The files that it writes come back as results."
+        title={form.rerunOf ? `Resubmit job ${form.rerunOf.slice(0, 4)}` : 'Submit job'}
+        subtitle={
+          form.rerunOf
+            ? 'This creates a new job. The earlier job keeps its results.'
+            : 'Run a script at this site or another one. The files that it writes come back as results.'
+        }
       />
       <TemplateList templates={templates} />
       <div class="grid">

@@ -42,13 +42,13 @@ export function draftSummary({ dialect, job, prices }: DraftResponse): string {
   return dialect ? `Parsed as ${dialects[dialect]}: ${size}.` : `The job requests ${size}.`
 }
 
-/** Describes the expected start, such as `now` or `4 of 12 now, 1.5x as fast`. */
+/** Describes the expected start, such as `now` or `4 tasks now, 8 later, 1.5x as fast`. */
 export function startText({ slots, queued, speedPermille }: DraftPrice, tasks: number): string {
   const start =
     slots >= tasks
       ? 'now'
       : slots > 0
-        ? `${grouped(slots)} of ${grouped(tasks)} now`
+        ? `${plural(slots, 'task')} now, ${grouped(tasks - slots)} later`
         : queued > 0
           ? `after ${plural(queued, 'queued task')}`
           : 'when cores are free'

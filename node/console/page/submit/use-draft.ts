@@ -92,6 +92,7 @@ export function useResubmit(
         const limit = /%\d+$/.exec(typed['array'] ?? '')?.[0] ?? ''
         replace({
           ...emptyForm,
+          rerunOf: job,
           script,
           args,
           options: { ...typed, ...(tasks && { array: tasks + limit }), ...sizes },

@@ -75,6 +75,9 @@ t('a user finds why a task failed, and resubmits it', async (ctx) => {
   await portal.finish('find why a task failed and resubmit it', 6)
   const [{ job }] = await home().client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
   assert.equal(await ada.run(`gridnode logs ${job} --task 2`), 'GATTACA\n')
+  await page.click('p:has-text("Rerun of:") a')
+  await page.getByText(`Rerun as: job ${job}, 1 of 1 task done`).waitFor()
+  assert.equal(await button('Resubmit 1 failed task').count(), 0)
 })
 
 /** Submits a job of ada on the command line, and opens its page. */

@@ -10,6 +10,7 @@ import { toMoveText } from '../../../../../protocol/rules/market/locality/transf
 import { Money, Table, type Column } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
 import {
+  age,
   capitalized,
   clockText,
   credits,
@@ -90,6 +91,9 @@ const verdicts: Readonly<Record<WhyRow['verdict'], readonly [string, Tone]>> = {
 const inSeconds = (seconds: number | undefined): string | undefined =>
   seconds === undefined ? undefined : seconds <= 0 ? 'now' : formatDuration(seconds)
 
+const tasksText = (count: number | undefined): string | undefined =>
+  count === undefined ? undefined : plural(count, 'task')
+
 const site: Column<WhyRow> = { title: 'Site', cell: (row) => <b>{row.site}</b> }
 const response: Column<WhyRow> = {
   title: 'Response',
@@ -99,14 +103,18 @@ const response: Column<WhyRow> = {
   },
 }
 const offers: readonly Column<WhyRow>[] = [
-  { title: 'Slots', number: true, cell: ({ slots }) => slots },
-  { title: 'Queue slots', number: true, cell: ({ queueSlots }) => queueSlots },
+  { title: 'Can start', number: true, cell: ({ slots }) => tasksText(slots) },
+  { title: 'Can queue', number: true, cell: ({ queueSlots }) => tasksText(queueSlots) },
   {
     title: 'Max per task (cr)',
     number: true,
     cell: ({ taskPrice }) => taskPrice && credits(taskPrice),
   },
-  { title: 'Start in', number: true, cell: ({ startInSeconds }) => inSeconds(startInSeconds) },
+  {
+    title: 'Offered wait',
+    number: true,
+    cell: ({ startInSeconds: seconds }) => (seconds === 0 ? 'none' : inSeconds(seconds)),
+  },
   { title: 'Done in', number: true, cell: (row) => inSeconds(row.completionInSeconds) },
   {
     title: 'Tasks awarded',
@@ -133,13 +141,14 @@ function RoundOf({ round }: { round: Round }): Rendered {
     .map((one) => `${plural(one.sites, 'other site')}: ${plain(reasonPhrase(one.reason))}`)
     .join(', ')
   const title = `Round ${round.round}${round.isRevision ? ': search for an earlier start' : ''}`
+  const at = round.closedEpochMs ?? round.openedEpochMs
   const hasBids = round.rows.some(({ verdict }) => verdict === 'bid')
   const transfer = round.rows.some((row) => row.transferBytes !== undefined) ? [toMove] : []
   return (
     <>
       <Card
         title={title}
-        subtitle={`${clockText(round.openedEpochMs)}, policy ${round.policy}`}
+        subtitle={`${hasBids ? 'Bids' : 'Responses'} as of ${clockText(at)} (${age(at)} ago), policy ${round.policy}. They are not updated.`}
         flush
       >
         <Table
