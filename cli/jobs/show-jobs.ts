@@ -277,7 +277,7 @@ function taskTable(context: Context, detail: JobDetail, rows: readonly TaskGroup
       align: 'right',
       cell: ({ row }) => (row.exitCode === undefined ? '' : String(row.exitCode)),
     },
-    { title: 'RAN', align: 'right', cell: ({ ran }) => ran },
+    { title: 'RAN', align: 'right', cell: ({ ran }) => (ran === '0s' ? '<1s' : ran) },
     {
       title: 'DETAIL',
       cell: ({ row }) => shortWords(inLocalTime(detailOf(row), now), terminal.out.columns() * 0.4),

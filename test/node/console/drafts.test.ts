@@ -41,16 +41,21 @@ function read(script: string, part: Partial<Draft> = {}) {
 }
 
 t("applies the script's directives, then the options of the form", () => {
-  const { rows, faults, job } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -d afterok:sweep\n./a', {
-    options: [
-      { name: 'cores', value: '4' },
-      { name: 'begin', value: '16:00' },
-      { name: 'out', value: 'a' },
-      { name: 'out', value: 'b c' },
-    ],
-    args: "one 'two three'",
-  })
+  const { rows, faults, job, overriddenLines } = read(
+    '#!/bin/sh\n#SBATCH -c 2 --mem=1G -d afterok:sweep\n./a',
+    {
+      options: [
+        { name: 'cores', value: '4' },
+        { name: 'begin', value: '16:00' },
+        { name: 'out', value: 'a' },
+        { name: 'out', value: 'b c' },
+      ],
+      args: "one 'two three'",
+    },
+  )
   assert.equal(faults, [])
+  assert.equal(overriddenLines, { cores: 2 })
+  assert.ok(!rows.some(({ what }) => what === 'sites'))
   const cores = rows.find(({ what }) => what === 'cores')
   const memory = rows.find(({ what }) => what === 'memory')
   assert.equal(

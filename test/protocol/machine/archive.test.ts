@@ -3,6 +3,7 @@
 import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { openOverview } from '../../../node/views/jobs/overview.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
+import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../harness.ts'
@@ -198,4 +199,20 @@ t("[SHARE-1] one user cannot fill a site's limit on open jobs", () => {
     "ada has 27 active jobs, which is one user's share of this site's limit of 30",
   ])
   assert.equal(accepted('bob'), [3, 'this site has reached its limit of 30 active jobs'])
+})
+
+t("[JOB-18] an archived job lists its last reruns, but no other user's job", () => {
+  const { world, home, run, where } = scene()
+  const id = run()
+  pair.pass(world, 2_000)
+  assert.equal(where(id), 'archived')
+  const nonce = (digit: number): string => rerunNonce(String(digit).repeat(32), id)
+  const reruns = Array.from({ length: 9 }, (_, digit) => run({ nonce: nonce(digit) }))
+  const signed = jobWith({ nonce: nonce(9) })
+  const other = { ...signed, document: { ...signed.document, user: 'eve', key: 'ee'.repeat(32) } }
+  pair.dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job: other })
+  pair.pass(world, 120_000)
+  const stored = (job: JobId) => pair.view(home).get('jobs', job)!
+  assert.equal([where(id), stored(id).reruns], ['archived', reruns.slice(1)])
+  assert.equal([stored(reruns[0]!).rerunOf, stored(other.id).rerunOf], [id, undefined])
 })

@@ -123,9 +123,9 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
 
 function JobWithId({ job, name }: JobSummary): Rendered {
   return (
-    <>
+    <span>
       <JobLink job={job} name={name} /> <span class="id">{job.slice(0, 4)}</span>
-    </>
+    </span>
   )
 }
 

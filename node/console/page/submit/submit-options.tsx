@@ -2,6 +2,7 @@
 // sets it.
 
 import type { DraftResponse, DraftRow } from '../../../../protocol/api/drafts.ts'
+import { shortRanges } from '../../../../protocol/base/ranges.ts'
 import {
   platformOf,
   withoutPlatform,
@@ -21,6 +22,8 @@ import { promptValue, withoutPromptValues, withPromptValue } from './prompt-valu
 
 /** The number of characters that fit in a field of one column. */
 const narrowLengthMax = 12
+/** A longer list of tasks may not fit in a wide field, so its hint repeats it. */
+const wideLengthMax = 32
 const mpiTitle = 'MPI (cores, memory and GPUs are per node)'
 const titles = [
   'Files and environment',
@@ -355,9 +358,18 @@ function Input({
   const conflict = sites
     ? `Only ${plain(sites)} (see More options)`
     : !isList && value !== '' && overriddenLine && `Overrides line ${overriddenLine}`
+  const tasks =
+    option === 'array' &&
+    value.length > wideLengthMax &&
+    `Tasks ${shortRanges(value, 400).replaceAll(',', ', ')}`
   const isWide = isList || (option === 'array' && value.length > narrowLengthMax)
   return (
-    <Field label={label} wide={isWide} hint={conflict || hint} error={error && plain(error)}>
+    <Field
+      label={label}
+      wide={isWide}
+      hint={[conflict, tasks].filter(Boolean).join('. ') || hint}
+      error={error && plain(error)}
+    >
       {choices ? (
         <select {...shared}>
           <option value="">{shown(now || choices[0]!)}</option>
