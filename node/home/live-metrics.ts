@@ -11,10 +11,12 @@ import {
   decodeMetricsResponse,
   encodeMetricsRequest,
   metricsTasksMax,
+  metricsTasksPerMinute,
   type RequestedTask,
 } from '../../protocol/rules/jobs/metrics/metrics-request.ts'
 import { get, resident } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
+import { openRate, type Rate } from '../net/rate.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
 import { orTimeout } from '../system/waiting.ts'
@@ -38,17 +40,26 @@ interface Cached {
 const timeoutMs = 2_000
 const cacheMs = 2_000
 const cachedJobsMax = 128
-const caches = new WeakMap<MetricsParts['loop'], BoundedMap<JobId, Cached>>()
+/** The jobs of one user must not use up a host's limit for this home. */
+const userTasksPerMinute = metricsTasksPerMinute / 3
+const usersMax = 1_024
+const states = new WeakMap<MetricsParts['loop'], { cache: BoundedMap<JobId, Cached>; rate: Rate }>()
 
 /** Never rejects. Tasks whose host does not respond within two seconds are listed as missing. */
 export function liveMetrics(parts: MetricsParts, job: JobId): Promise<JobMetrics> {
   const running = runningTasks(parts.loop.tables, job)
   if (running.length === 0) return Promise.resolve({ running: 0, tasks: [], missing: [] })
-  const cache = caches.get(parts.loop) ?? new BoundedMap<JobId, Cached>(cachedJobsMax)
-  caches.set(parts.loop, cache)
+  const { cache, rate } = states.get(parts.loop) ?? {
+    cache: new BoundedMap<JobId, Cached>(cachedJobsMax),
+    rate: openRate(userTasksPerMinute, usersMax),
+  }
+  states.set(parts.loop, { cache, rate })
   let cached = cache.get(job)
   if (!cached || cached.untilMs <= clock.monotonicMs()) {
-    cached = { untilMs: clock.monotonicMs() + cacheMs, metrics: queryHosts(parts, running) }
+    const { user } = resident(parts.loop.tables, 'jobs', job)!
+    const wanted = Math.min(running.length, metricsTasksMax)
+    const metrics = queryHosts(parts, running, rate.allow(user, wanted) ? wanted : 1)
+    cached = { untilMs: clock.monotonicMs() + cacheMs, metrics }
     cache.refresh(job, cached)
   }
   // A task that has finished meanwhile must not be counted both as running and as finished.
@@ -78,8 +89,11 @@ function runningTasks(tables: Tables, job: JobId): RunningTask[] {
   return running
 }
 
-async function queryHosts(parts: MetricsParts, all: readonly RunningTask[]): Promise<JobMetrics> {
-  const length = Math.min(all.length, metricsTasksMax)
+async function queryHosts(
+  parts: MetricsParts,
+  all: readonly RunningTask[],
+  length: number,
+): Promise<JobMetrics> {
   const selected = Array.from({ length }, (_, at) => all[Math.floor((at * all.length) / length)]!)
   const byHost = Map.groupBy(selected, ({ host }) => host)
   const results = await Promise.all([...byHost].map(([host, own]) => queryHost(parts, host, own)))

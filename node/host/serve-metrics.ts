@@ -6,15 +6,13 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import {
   decodeMetricsRequest,
   encodeMetricsResponse,
-  metricsTasksMax,
+  metricsTasksPerMinute,
 } from '../../protocol/rules/jobs/metrics/metrics-request.ts'
 import { get } from '../loop/tables.ts'
 import { openRate } from '../net/rate.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import { clock } from '../system/clock.ts'
 
-/** Per home. Each task may cost a read on a shared file system. */
-const tasksPerMinute = 120 * metricsTasksMax
 /** Shorter than the home's timeout, so that one slow task does not lose the others. */
 const timeoutMs = 1_500
 
@@ -22,7 +20,7 @@ export function metricsHandler(
   tables: Tables,
   driver: Pick<Driver, 'metrics'>,
 ): (from: SiteName, text: string) => Promise<string> {
-  const rate = openRate(tasksPerMinute, limits.sitesMax)
+  const rate = openRate(metricsTasksPerMinute, limits.sitesMax)
   return async (from, text) => {
     const tasks = decodeMetricsRequest(text)
     if (!tasks) return encodeMetricsResponse('refused')

@@ -2,6 +2,7 @@
 
 import { liveMetrics } from '../../../node/home/live-metrics.ts'
 import { metricsHandler } from '../../../node/host/serve-metrics.ts'
+import { clock } from '../../../node/system/clock.ts'
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -51,7 +52,7 @@ function openSites(
     network: { request },
     serving: { request },
   }
-  return { requests, read: () => liveMetrics(parts, job) }
+  return { parts, requests, read: () => liveMetrics(parts, job) }
 }
 
 t('[METRIC-3] every value arrives, and concurrent readers share a request', async () => {
@@ -70,6 +71,23 @@ t('[METRIC-3] a large array is sampled evenly, and an idle job causes no request
   assert.equal([running, tasks.length, tasks[0]?.task, tasks.at(-1)?.task], [2_560, 255, 10, 2_550])
   const idle = openSites(0)
   assert.equal([(await idle.read()).running, idle.requests], [0, []])
+})
+
+t("[METRIC-3] polling one user's jobs leaves live metrics for other users", async (ctx) => {
+  const real = { ...clock }
+  Object.assign(clock, { monotonicMs: () => 0 })
+  ctx.after(() => void Object.assign(clock, real))
+  const { parts } = openSites(256)
+  const { tables } = parts.loop
+  const measured = async (user: string, at: number): Promise<number> => {
+    const id = String(at).padStart(12, '0') as JobId
+    tables.get('jobs')!.set(id, { user, contracts: ['c'] })
+    for (let task = 0; task < 256; task++)
+      tables.get('homeTasks')!.set(taskKey(id, task), { state: 'running', tranche })
+    return (await liveMetrics(parts, id)).tasks.length
+  }
+  for (let at = 0; at < 125; at++) await measured('ada', at)
+  assert.equal([await measured('ada', 125), await measured('bob', 126)], [0, 255])
 })
 
 t("[METRIC-3] a host reveals nothing about another home's tasks", async () => {

@@ -23,6 +23,8 @@ import {
 } from './task-metrics.ts'
 
 export const metricsTasksMax = 256
+/** A host's limit for each home. Each task may cost a read on a shared file system. */
+export const metricsTasksPerMinute = 120 * metricsTasksMax
 
 const prefix = 'gridnode/metrics\n'
 const bytesMax = 1_024 * metricsTasksMax
