@@ -28,7 +28,7 @@ async function trade(homeId: SiteId, hostId: SiteId): Promise<void> {
     job=$(gridnode submit -q --sites ${host.name} -t 5m --in data --out copy -- sh -c '${script}')
     gridnode logs -f $job | {
       read -r line; echo $line
-      gridnode job exec $job -- sh -c 'echo entered >new; mv new go' >&2 </dev/null
+      gridnode exec $job -- sh -c 'echo entered >new; mv new go' >&2 </dev/null
       cat
     }
     until gridnode status $job --json | grep -q '"state": "done"'; do sleep 0.2; done
@@ -58,7 +58,7 @@ t('the firewalls block inbound connections, and outbound ones that bypass the pr
 
 t("two firewalled sites run each other's jobs, with logs -f and exec", async () => {
   await Promise.all([trade('firewalled', 'proxied'), trade('proxied', 'firewalled')])
-  const peers = await campus.site('firewalled').user('gridnode').run('gridnode sites peers')
+  const peers = await campus.site('firewalled').user('gridnode').run('gridnode peers')
   assert.match(peers, /proxied\.example +up via hub\.example/)
   // The hub sees the address of the proxy, not that of its own web server.
   const proxy = campus.network.listen('proxy').split('/')[2]
@@ -76,7 +76,7 @@ t(
   'join reports why a tunnel fails: no Upgrade header, proxy refusal or invalid certificate',
   async () => {
     const admin = campus.site('proxied').user('gridnode')
-    const input = await campus.site('hub').user('gridnode').run('gridnode admin invite')
+    const input = await campus.site('hub').user('gridnode').run('gridnode invite')
     await admin.run(
       `gridnode init --dir new --scheduler none --set network.proxy=${proxyUrl} c.example`,
     )
@@ -138,12 +138,12 @@ t('all ledgers verify, the sites are healthy, and the proxy password is not logg
       campus.sites.map(async (site) => {
         const admin = site.user('gridnode')
         const path = `/tmp/${directory}`
-        await admin.run(`gridnode billing ledger export ${path}`)
+        await admin.run(`gridnode ledger export ${path}`)
         execFileSync('cp', ['-r', admin.path(path), auditor.path(`${directory}/${site.name}`)])
       }),
     )
     execFileSync('chmod', ['-R', 'a+rX', auditor.path(directory)])
-    const report = JSON.parse(await auditor.run(`gridnode audit verify --json ${directory}`)) as {
+    const report = JSON.parse(await auditor.run(`gridnode verify --json ${directory}`)) as {
       verdict: string
       findings: unknown[]
       openHolds: unknown[]

@@ -179,7 +179,15 @@ t('[API-2] every stable endpoint responds as the OpenAPI document states', async
     ['failed', ['broken'], { core_hour: '5000000' }],
   )
   assert.equal(await call<string>(token, `GET ${at}/results/file?path=made.txt`), 'made\n')
-  for (const part of ['tasks', 'why', 'log', 'log/lines?stream=stderr', 'results', 'results/all'])
+  for (const part of [
+    'tasks',
+    'metrics',
+    'why',
+    'log',
+    'log/lines?stream=stderr',
+    'results',
+    'results/all',
+  ])
     await call(token, `GET ${at}/${part}`)
   for (const path of ['jobs?state=all', 'offers', 'prices', 'account'])
     await call(token, `GET /v1/${path}`)

@@ -88,7 +88,7 @@ t(
       `--in ${server.origin}/moved`,
       `--image ${image}`,
     ]) {
-      assert.match(await errorOf(one), /does not allow this address.*data\.from/)
+      assert.match(await errorOf(one), /does not allow this address.*data\.allow/)
     }
     const personal = [
       `--in ${server.origin}/a,token=HOME`,
