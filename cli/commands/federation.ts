@@ -31,7 +31,7 @@ export const federation: Command = {
     'only): a site allocation can be spent only after a quorum of more than two thirds of the ' +
     "witnesses has cosigned the ledger head. 'grant' gives SITE the site allocation NAME " +
     "(authorities only), which jobs select with --allocation. 'retire' works like 'gridnode " +
-    "ledger close', and also refuses work and credit if SITE reconnects. Each member must " +
+    "billing ledger close', and also refuses work and credit if SITE reconnects. Each member must " +
     'retire the site separately.',
   options: {
     witness: { kind: 'list', value: 'SITE', help: 'policy: a witness (repeatable)' },

@@ -68,7 +68,7 @@ function readText(path: string): string {
     throw new Problem(
       'system',
       `cannot read ${path}: ${messageOf(cause)}; expected a directory written by gridnode ` +
-        'ledger export',
+        'billing ledger export',
       cause,
     )
   }

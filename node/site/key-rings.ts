@@ -108,7 +108,7 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
     'QUARANTINE',
     `the root key has signed ${ring.directory}/${noteName}, but the database has no record of ` +
       'it: either it was restored from a backup, or a recovery was interrupted. Run gridnode ' +
-      'ledger recover',
+      'billing ledger recover',
   )
 }
 

@@ -46,7 +46,7 @@ export const backup: Command = {
   examples: [['gridnode admin backup /backup/$(date +%F)', 'create a nightly backup from cron']],
   notes:
     "The daemon writes the backup, and only its account can read it. Restore it with 'gridnode " +
-    "restore'. A plain copy does not start, because the site has signed further statements " +
+    "admin restore'. A plain copy does not start, because the site has signed further statements " +
     'since the backup.',
   run: runBackup,
 }

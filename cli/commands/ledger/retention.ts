@@ -125,7 +125,7 @@ export async function documents(context: Context, arg: string): Promise<number> 
   else {
     await terminal.out.write(
       `${plural(response.lines.length, 'document')} written to ${out}; verify with: gridnode ` +
-        `verify --documents ${out} DIR\n`,
+        `audit verify --documents ${out} DIR\n`,
     )
   }
   for (const missing of response.missing) await terminal.err.write(`${missing}\n`)
