@@ -5,7 +5,7 @@ import { earlierJobIn } from '../../base/rerun-nonce.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
-import { answer, change, type Turn } from '../model/turn.ts'
+import { answer, type Turn } from '../model/turn.ts'
 import { openAuction } from './auction.ts'
 import { checkCheckpoint, checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
@@ -139,8 +139,12 @@ function linkRerun(turn: Turn, { id, document }: EventOf<'jobSubmitted'>['job'])
   const earlier = view.get('jobs', earlierJobIn(document.nonce))
   if (!earlier || !speaksFor(view, document.key, view.get('jobNotes', earlier.id)!.document.key))
     return
-  change(turn, 'jobs', id, { rerunOf: earlier.id })
-  change(turn, 'jobs', earlier.id, { reruns: [...(earlier.reruns ?? []), id].slice(-rerunsMax) })
+  // The links affect none of the counts that `changeJob` maintains.
+  view.put('jobs', id, { ...view.get('jobs', id)!, rerunOf: earlier.id })
+  view.put('jobs', earlier.id, {
+    ...earlier,
+    reruns: [...(earlier.reruns ?? []), id].slice(-rerunsMax),
+  })
 }
 
 function answerSubmitted(turn: Turn, request: string, job: Job, already: boolean): void {

@@ -15,7 +15,7 @@ import { randomHex, signedNote } from '../shared/notes.ts'
 import { call, currentSigner, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
 import type { Form } from './form-state.ts'
-import { draftBody } from './parsed-draft.ts'
+import { draftBody, type DraftText } from './parsed-draft.ts'
 import { sendOnce } from './send-once.ts'
 import { withTimestamps } from './timestamps.ts'
 import { upload, type Progress } from './upload.ts'
@@ -35,7 +35,7 @@ export async function submitJob(
     lost,
   }: {
     readonly dropped: Dropped
-    readonly form: Form
+    readonly form: DraftText & Pick<Form, 'rerunOf'>
     readonly choice: Choice | undefined
     readonly onProgress: Progress
     /** Called when the connection is lost during the upload. */
