@@ -123,6 +123,9 @@ function whyText(context: Context, response: WhyResponse, detail: JobDetail): st
         unnamedText(context, round),
     )
   }
+  if (detail.start && detail.tasks.queued > 0) {
+    parts.push('WAIT and DONE IN were estimates when the site bid; the start above is current.\n')
+  }
   return parts.join('\n')
 }
 

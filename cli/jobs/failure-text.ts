@@ -23,7 +23,8 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
       ? groupLines(groups[0]!, width - 2)
       : tableLines(context, groups, other, width)
   const counted = [...groups, other, unread].reduce((sum, one) => sum + (one?.count ?? 0), 0)
-  if (tasks.failed > counted) lines.push(`and ${tasks.failed - counted} more`)
+  if (tasks.failed > counted)
+    lines.push(`and ${plural(tasks.failed - counted, 'other failed task')}`)
   if (unread) {
     lines.push(`not examined: ${plural(unread.count, 'more failed task')}, whose causes may differ`)
     lines.push(`continue: ${context.suggest('status', `'${job}[${unread.next}]'`)}`)

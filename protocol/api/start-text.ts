@@ -49,5 +49,5 @@ export function shortageText({
 }
 
 export function freeSiteText(site: string): string {
-  return `${site} has free capacity, but is not among the job's sites`
+  return `${site} has free capacity, but the job does not allow that site`
 }

@@ -81,7 +81,10 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
       {job.start?.shortage && (
         <p class="start">
           <b>Reason:</b> {plain(shortageText(job.start.shortage))}
-          {job.start.freeSite && plain(`. ${freeSiteText(job.start.freeSite)}.`)}
+          {job.start.freeSite &&
+            plain(
+              `. ${freeSiteText(job.start.freeSite)}. To run there, resubmit it and cancel this one.`,
+            )}
         </p>
       )}
       {job.start && (

@@ -157,7 +157,7 @@ function FailedRows({ job, rows }: { job: JobDetail; rows: readonly TaskRow[] })
       {next !== undefined && (
         <div class="row">
           <LinkButton small href={linkTo(`jobs/${job.job}`, { failed: next })}>
-            Next page, from task {grouped(next)}
+            Next page, from task {next}
           </LinkButton>
         </div>
       )}
@@ -200,7 +200,7 @@ function Rows({
   label: string
 }): Rendered {
   const columns: readonly Column<TaskRow>[] = [
-    { title: 'Task', number: true, cell: ({ task }) => grouped(task) },
+    { title: 'Task', number: true, cell: ({ task }) => String(task) },
     { title: 'State', cell: ({ state }) => <StateBadge state={state} /> },
     { title: 'Site', cell: ({ site }) => site },
     {
