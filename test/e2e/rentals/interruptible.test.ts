@@ -100,7 +100,7 @@ t('[SPARE-2] only a job with --interruptible is offered the lower price', async 
   const options = ['--sites', 'b.example', '--walltime', '10s']
   const quote = (...more: string[]): Promise<string> =>
     command('quote', ...options, ...more, '--', 'true')
-  assert.match(await quote('--interruptible'), / 1\.00 [^]*b.example: interruptible, with 13s/)
+  assert.match(await quote('--interruptible'), / 1\.00\nb.example: interruptible, with 13s/)
   const job = (await command('submit', '-q', ...options, '--', 'true')).trim()
   await ended(federation.site('a.example'), job)
   const { rounds } = await whyOf(federation.site('a.example'), job)
