@@ -422,7 +422,8 @@ function report(code: number): void {
 }
 
 const [, entry = '', ...others] = process.argv
-if (entry.endsWith('.test.ts')) void main([realpathSync(entry)], others[0] ?? '')
+const isTestFile = /(\.test|\/test\/outside\/[^/]+)\.ts$/.test(entry)
+if (isTestFile) void main([realpathSync(entry)], others[0] ?? '')
 else if (import.meta.main)
   void main(
     others.map((file) => realpathSync(file)),

@@ -4,6 +4,7 @@
 //
 //   node test/run.ts [WORDS...]   run the files whose path contains one of WORDS
 //   --all                         run the full suite
+//   --outside                     run test/outside/*.ts instead
 //   --root FOLDER                 look for test/ in FOLDER
 
 import { chmodSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
@@ -14,7 +15,7 @@ import type { FileResult } from './harness.ts'
 import { buildProgram } from './runner/build-program.ts'
 import { fillCompileCache } from './runner/compile-cache.ts'
 import { watchIdleCores } from './runner/idle-cores.ts'
-import { planOf, type Batch } from './runner/plan.ts'
+import { planOf, suitePattern, type Batch } from './runner/plan.ts'
 import { describeRunning, endAll, runBatch, type Report } from './runner/process.ts'
 import { summaryOf } from './runner/summary.ts'
 
@@ -27,6 +28,8 @@ const lanesMax = 16
 const causeLinesMax = 30
 const idleLanesEachCore = 2
 const idleWanted = 0.25
+/** A file of test/outside runs whole clusters or virtual machines, which need gigabytes of memory. */
+const [outsideLanes, outsideIdleLanes] = [2, 1] as const
 /** Below the kernel's ephemeral port range. */
 const [firstPort, portsEachLane, blocks] = [10_000, 200, 100] as const
 
@@ -35,11 +38,15 @@ const silenceSeconds = Number(process.env['GRIDNODE_TEST_SILENCE_SECONDS'] ?? 60
 
 const inCi = /^(1|true)$/i.test(process.env['CI'] ?? '')
 const { values, positionals: words } = parseArgs({
-  options: { root: { type: 'string' }, all: { type: 'boolean', default: false } },
+  options: {
+    root: { type: 'string' },
+    all: { type: 'boolean', default: false },
+    outside: { type: 'boolean', default: false },
+  },
   allowPositionals: true,
 })
 const root = values.root ?? join(import.meta.dirname, '..')
-const isQuick = !inCi && !values.all && words.length === 0
+const isQuick = !inCi && !values.all && !values.outside && words.length === 0
 
 // Tests that change user must be able to reach their directories.
 process.umask(0o022)
@@ -65,12 +72,13 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
   })
 }
 
-const plan = planOf(root, words, isQuick)
+const pattern = values.outside ? 'test/outside/*.ts' : suitePattern
+const plan = planOf(root, words, isQuick, pattern)
 const queue = [...plan.batches]
 const showAll = queue.length === 1
 const compileCache =
   process.env['NODE_COMPILE_CACHE'] ?? join(import.meta.dirname, '../node_modules/.cache/gridnode')
-if (words.length === 0 && !existsSync(compileCache)) {
+if (words.length === 0 && !values.outside && !existsSync(compileCache)) {
   const paths = queue.flatMap((batch) => batch.paths.map((path) => join(root, path)))
   fillCompileCache(paths, compileCache)
 }
@@ -81,8 +89,12 @@ const shared: Readonly<Record<string, string>> = {
   ...(isQuick ? { GRIDNODE_TEST_QUICK: '1' } : {}),
   ...(await buildProgram(root, join(root, '.cache', `program-${process.pid}`))),
 }
-const lanes = Math.min(lanesMax, availableParallelism() * lanesEachCore)
-const idleLanes = Math.min(lanesMax, availableParallelism() * idleLanesEachCore)
+const lanes = values.outside
+  ? outsideLanes
+  : Math.min(lanesMax, availableParallelism() * lanesEachCore)
+const idleLanes = values.outside
+  ? outsideIdleLanes
+  : Math.min(lanesMax, availableParallelism() * idleLanesEachCore)
 const idleCores = watchIdleCores()
 const silence = setInterval(() => {
   for (const line of describeRunning()) process.stdout.write(`still running: ${line}\n`)
@@ -92,7 +104,7 @@ idleCores.stop()
 clearInterval(silence)
 finish(
   plan.batches.length + plan.leftOut.length === 0
-    ? [`no test file matches ${words.join(' ') || 'test/**/*.test.ts'}`]
+    ? [`no test file matches ${words.join(' ') || pattern}`]
     : [],
 )
 

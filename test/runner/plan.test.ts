@@ -64,6 +64,9 @@ runs('ends by reporting the omitted tests and how to run them', (ctx) => {
     'b.test.ts': `// full suite only
       import { suite } from '${harness}'
       suite('s')('b', () => undefined)`,
+    'outside/large.ts': `import { suite } from '${harness}'
+      suite('s').slow('large', () => undefined)`,
+    'outside/campus/shared.ts': '',
   })
   const lines = (...args: readonly string[]): string[] => {
     const { CI: _, GRIDNODE_TEST_QUICK: __, ...env } = process.env
@@ -77,4 +80,7 @@ runs('ends by reporting the omitted tests and how to run them', (ctx) => {
   assert.equal(lines('--all').at(-1), '3 passed, 0 failed')
   // Naming a file runs all of its tests.
   assert.equal(lines('a.test').at(-1), '2 passed, 0 failed')
+  const outside = lines('--outside')
+  assert.match(outside.join('\n'), /^ok +test\/outside\/large\.ts /m)
+  assert.equal(outside.at(-1), '1 passed, 0 failed')
 })

@@ -5,9 +5,10 @@
 //   // full suite only        plain `npm test` omits the file
 //   // time limit: 60 s        when the file is killed as hung (default: 30 minutes)
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
+export const suitePattern = 'test/**/*.test.ts'
 const limitSecondsDefault = 1_800
 const headLines = 20
 /**
@@ -46,10 +47,13 @@ interface TestFile {
 }
 
 /** @param words selects the files whose path contains one of them; if empty, all files */
-export function planOf(root: string, words: readonly string[], quick: boolean): Plan {
-  const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.test.ts'))
-    .map((path) => `test/${path}`)
+export function planOf(
+  root: string,
+  words: readonly string[],
+  quick: boolean,
+  pattern = suitePattern,
+): Plan {
+  const files = globSync(pattern, { cwd: root })
     .filter((path) => words.length === 0 || words.some((word) => path.includes(word)))
     .toSorted()
     .map((path) => readHead(path, readFileSync(join(root, path), 'utf8')))

@@ -121,6 +121,7 @@ function emptyHome(folder: string): Record<string, string> {
     HOME: home,
     npm_config_userconfig: process.env['npm_config_userconfig'] ?? join(homedir(), '.npmrc'),
     npm_config_cache: process.env['npm_config_cache'] ?? join(homedir(), '.npm'),
+    MAMBA_ROOT_PREFIX: process.env['MAMBA_ROOT_PREFIX'] ?? join(homedir(), '.local/share/mamba'),
     GIT_CONFIG_GLOBAL: process.env['GIT_CONFIG_GLOBAL'] ?? join(homedir(), '.gitconfig'),
   }
 }
