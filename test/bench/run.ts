@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { buildProgram } from '../runner/build-program.ts'
 import { benchContext } from './context.ts'
-import { printFigures, type Figure } from './results.ts'
+import { printFigures, seconds, type Figure } from './results.ts'
 
 const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   ledger: async () => (await import('./ledger.ts')).ledgerFigures(),
@@ -66,15 +66,26 @@ console.log('ratio: median of paired rounds (range); above 1 means that gridnode
 // Users run the compiled program.
 const root = join(import.meta.dirname, '../..')
 Object.assign(process.env, await buildProgram(root, join(root, '.cache', `program-${process.pid}`)))
-const figures: Figure[] = []
 for (const name of named.length > 0 ? named : available) {
-  if (!endToEnd.includes(name)) figures.push(...(await benches[name]!()))
-  else {
-    figures.push(...(await measure(name, 'current')))
-    if (values.released) figures.push(...(await measure(name, 'released')))
+  console.log(`== ${name}`)
+  try {
+    const duration = await seconds(async () => {
+      const figures = await figuresOf(name)
+      if (figures.length > 0) printFigures(figures)
+    })
+    console.log(`(${duration.toFixed(0)} s)\n`)
+  } catch (error) {
+    // A run can take hours, so one failure must not discard the other results.
+    console.error(`${name} failed:`, error)
+    process.exitCode = 1
   }
 }
-printFigures(figures)
+
+async function figuresOf(name: string): Promise<Figure[]> {
+  if (!endToEnd.includes(name)) return benches[name]!()
+  const current = await measure(name, 'current')
+  return values.released ? [...current, ...(await measure(name, 'released'))] : current
+}
 
 async function measure(name: string, version: 'current' | 'released'): Promise<Figure[]> {
   const { currentProgram, latestRelease, releasedProgram } = await import('./programs.ts')
