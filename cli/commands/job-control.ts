@@ -11,10 +11,10 @@ import { controlOptions, filterOptions, runControl } from '../jobs/control-comma
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
 const jobNotes =
-  'JOB is a job id or a prefix of at least 4 digits. Append task indices as in 3f2a[3-5], and ' +
-  'a remote home site as in 3f2a@b.example. Filter options select multiple jobs instead; they ' +
-  'match only your jobs unless you specify a user. The exit code is 1 if any request was ' +
-  'rejected.'
+  'JOB is a job id, a prefix of at least 4 digits, or a name that only one of your unfinished ' +
+  'jobs has. Append task indices as in 3f2a[3-5], and a remote home site as in 3f2a@b.example. ' +
+  'Filter options select multiple jobs instead; they match only your jobs unless you specify a ' +
+  'user. The exit code is 1 if any request was rejected.'
 
 function controlCommand(verb: JobAction, about: string, examples: Command['examples']): Command {
   return {
@@ -64,9 +64,10 @@ export const resume = controlCommand('resume', 'Resumes suspended tasks.', [
 
 export const requeue = controlCommand(
   'requeue',
-  'Terminates tasks and places them again. The time already used is charged, and their output ' +
-    'is discarded. This does not count as a failed attempt. The tasks may be placed at the same ' +
-    "sites; to avoid that, use 'gridnode job move'.",
+  'Terminates tasks and places them again. The time already used is charged. A task of a ' +
+    'scheduler script keeps its directory; for other jobs, name the files to keep with ' +
+    "'submit --checkpoint'. This does not count as a failed attempt. The tasks may be placed at " +
+    "the same sites; to avoid that, use 'gridnode job move'.",
   [['gridnode job requeue 3f2a[7]', 'restart one task']],
 )
 

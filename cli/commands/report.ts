@@ -98,10 +98,10 @@ export const report: Command = {
     'from the submission of a job to the start of a task. REFUNDED is the part of COST that ' +
     "was returned to users with 'gridnode billing refund'.\n\nUsers and projects are reported only for " +
     'jobs of local users. With --by job, there is one row per job and site, most expensive ' +
-    'first. The 50,000 most recent rows are retained, even after the jobs have been purged. ' +
-    'CSV output has no total row, and text that a spreadsheet would interpret as a formula is ' +
-    "prefixed with '. The ur format has one record per month, job and site; a repeated record " +
-    'replaces the earlier one.',
+    'first. These rows are retained for 400 days, and the latest 50,000 for ten years, as are ' +
+    'the totals. CSV output has no total row, and text that a spreadsheet would interpret as a ' +
+    "formula is prefixed with '. The ur format has one record per month, job and site; a " +
+    'repeated record replaces the earlier one.',
   run: runReport,
 }
 

@@ -2,7 +2,8 @@
 //
 // Files are stored without compression, so the size is known in advance and the same entries always
 // produce the same bytes. Time is linear in the number of entries, and memory use is independent of
-// the file sizes.
+// the file sizes. The library yazl 3.3.1 scans all earlier entries for each entry, and overflows
+// the stack with 20,000 empty directories.
 
 import { crc32 } from 'node:zlib'
 

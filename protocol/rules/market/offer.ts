@@ -78,7 +78,7 @@ export const offerShape = openRecord({
   cores_free: count(),
   /**
    * Cores that run no task, even if they are reserved or a queued task waits for them, and cores
-   * that other workloads than gridnode's use. Both are absent at released sites.
+   * that other workloads than gridnode's use. Both are absent before version 0.4.0.
    */
   cores_idle: optional(count()),
   cores_other: optional(count()),
@@ -139,13 +139,13 @@ export const offerShape = openRecord({
   prices: optional(priceListShape),
   /** Optional capabilities of the scheduler. Default: none. */
   abilities: optional(knownOf(abilityNames, { max: 64 })),
-  /** [RUN-13] Size limit for the new and changed files of one task; absent at released sites. */
+  /** [RUN-13] Size limit for the new and changed files of one task; absent before version 0.3.0. */
   results_mib_max: optional(count()),
   /** [DATA-3] Origins, data sets and cache size. Present with the ability `data`. */
   data: optional(offeredDataShape),
   /** [DATA-12] Every input that was used after this time is still in the cache or the spool. */
   kept_since_ms: optional(count()),
-  /** [PLATFORM-2] Absent at released sites. */
+  /** [PLATFORM-2] Absent before version 0.4.0. */
   platform: optional(offeredPlatformShape),
   nodes_total: optional(count()),
   gpus_total: optional(count()),

@@ -73,7 +73,7 @@ export const rowShape = openRecord({
   bytes_min: optional(size()),
   /**
    * [PRICE-7] The row applies only if the task's full walltime is within its hours. In an offer,
-   * `seconds_max` is the configured limit, and `walltime_seconds_max` is for released homes.
+   * `seconds_max` is the configured limit, and `walltime_seconds_max` is for older homes.
    */
   whole_walltime: optional(openRecord({ seconds_max: optional(size()) })),
   task: amount(),
@@ -100,7 +100,7 @@ export const priceListShape = openRecord({
   rows: list(rowShape, { min: 1, max: priceLimits.rows + 1 }),
   /**
    * [PRICE-9] In an offer: the rows with `bytes_min`, which precede `rows`. They have their own key
-   * because released homes would apply them to every job.
+   * because older homes would apply them to every job.
    */
   bytes_rows: optional(list(rowShape, { max: priceLimits.rows })),
   /** [RENT-4] In an offer: the rows with `for`, which precede all others, for the same reason. */

@@ -67,7 +67,7 @@ export function apiPage(): string {
     'A request that submits or modifies a job must be signed with a user key; see ' +
       "[formats](formats.md). On a shared `node.sock`, reading a job's logs and results also " +
       "requires the header `x-gridnode-caller`, signed by the job's owner or an operator. " +
-      "The config key `console.others` sets how much of other users' jobs is visible. The " +
+      "`console.job_visibility` sets how much of other users' jobs is visible. The " +
       'metrics listener serves none of these routes.',
     '## Routes',
     table(['route', 'socket', 'browser', 'remote', 'parameters', 'description'], rows),
