@@ -31,9 +31,8 @@ export function httpApiPage(): string {
       `${names(supportedOptions)}.`,
     `It rejects ${names(unsupportedOptions.keys())}. Images and remote data are also rejected ` +
       'in directives, because the client resolves them with its own credentials; use ' +
-      '`gridnode submit` with `GRIDNODE_TOKEN` for such jobs. Without `out`, a script with ' +
-      'scheduler directives returns all new and changed files, and any other script only its ' +
-      'output streams.',
+      '`gridnode submit` with `GRIDNODE_TOKEN` for such jobs. Without `out`, a job returns all ' +
+      'new and changed files.',
     '## Endpoints',
     ...Object.entries(paths).flatMap(([path, item]) =>
       Object.entries(item).flatMap(([method, one]) => operationParts(`${method.toUpperCase()} ${path}`, one))),
