@@ -3,7 +3,6 @@
 //
 //   dist/gridnode-VERSION-linux-x64.tar.gz     unpack anywhere and run cli/gridnode
 
-import { spawnSync } from 'node:child_process'
 import {
   cpSync,
   existsSync,
@@ -14,14 +13,20 @@ import {
   readFileSync,
   rmSync,
 } from 'node:fs'
-import { join, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { bundleProgram } from './bundle.ts'
+import { runTool } from './run-tool.ts'
 
 interface PackageManifest {
   readonly version: string
+  readonly description: string
+  readonly license: string
   readonly files: readonly string[]
   readonly dependencies?: Readonly<Record<string, string>>
 }
+
+/** Makes the permissions independent of the builder's umask. */
+export const installedMode = 'u+rw,go+r,go-w,a+X,a-s'
 
 const platform = `${process.platform}-${process.arch}`
 
@@ -31,46 +36,47 @@ export async function writeArchive(
   directory: string,
   gzipLevel = 6,
 ): Promise<string> {
-  const { version, files } = readManifest(root)
-  const name = `gridnode-${version}-${platform}`
   mkdirSync(directory, { recursive: true })
   const scratch = mkdtempSync(join(directory, '.making-'))
   try {
-    const top = join(scratch, name)
-    await bundleProgram(root, top)
-    const patterns = [...files.filter((one) => one !== 'lib'), 'LICENSE', 'README.md']
-    for (const path of globSync(patterns, { cwd: root })) {
-      cpSync(join(root, path), join(top, path), { recursive: true })
-    }
-    for (const one of packagesFor(root)) copyPackage(root, top, one)
-    const archive = join(directory, `${name}.tar.gz`)
-    const result = spawnSync(
-      'tar',
-      [
-        '--create',
-        `--use-compress-program=gzip -${gzipLevel}`,
-        '--file',
-        archive,
-        '--directory',
-        scratch,
-        '--sort=name',
-        '--owner=0',
-        '--group=0',
-        '--numeric-owner',
-        '--mode=u+rw,go+r,go-w,a+X',
-        name,
-      ],
-      { encoding: 'utf8' },
-    )
-    if (result.status !== 0)
-      throw new Error(`tar failed: ${result.error?.message ?? result.stderr}`)
-    return archive
+    return packArchive(await stageProgram(root, scratch), directory, gzipLevel)
   } finally {
     rmSync(scratch, { recursive: true })
   }
 }
 
-function readManifest(directory: string): PackageManifest {
+/** Writes the contents of the archive to a new directory in `parent`, and returns its path. */
+export async function stageProgram(root: string, parent: string): Promise<string> {
+  const { version, files } = readManifest(root)
+  const top = join(parent, `gridnode-${version}-${platform}`)
+  await bundleProgram(root, top)
+  const patterns = [...files.filter((one) => one !== 'lib'), 'LICENSE', 'README.md']
+  for (const path of globSync(patterns, { cwd: root })) {
+    cpSync(join(root, path), join(top, path), { recursive: true })
+  }
+  for (const one of packagesFor(root)) copyPackage(root, top, one)
+  return top
+}
+
+/** @param top the result of `stageProgram` */
+export function packArchive(top: string, directory: string, gzipLevel: number): string {
+  const archive = join(directory, `${basename(top)}.tar.gz`)
+  runTool('tar', [
+    '--create',
+    `--use-compress-program=gzip -${gzipLevel}`,
+    `--file=${archive}`,
+    `--directory=${dirname(top)}`,
+    '--sort=name',
+    '--owner=0',
+    '--group=0',
+    '--numeric-owner',
+    `--mode=${installedMode}`,
+    basename(top),
+  ])
+  return archive
+}
+
+export function readManifest(directory: string): PackageManifest {
   return JSON.parse(readFileSync(join(directory, 'package.json'), 'utf8')) as PackageManifest
 }
 
@@ -104,7 +110,7 @@ function copyPackage(root: string, top: string, name: string): void {
   }
   cpSync(source, join(top, 'node_modules', name), {
     recursive: true,
-    filter: (path) => !excluded.includes(relative(source, path)),
+    filter: (path) => !excluded.includes(relative(source, path)) && !path.endsWith('.bare'),
   })
 }
 

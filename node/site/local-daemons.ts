@@ -4,12 +4,13 @@
 // or copied from another directory, so the process counts only if its own command line starts a
 // daemon for this directory.
 
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { isAbsolute } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isAlive, readProcess } from '../scheduler/processes/process-table.ts'
 import { codeOf } from '../system/failure.ts'
+import { packagedDirectory } from '../system/packaged-directory.ts'
 import { describeLeader, readLeader, readStandby } from './failover/status-files.ts'
 import { holderProcess } from './failover/token-name.ts'
 import { lockHolder } from './lock.ts'
@@ -75,5 +76,7 @@ function defaultDirectoryOf(pid: number): string {
   const entries = readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0')
   const variable = (name: string): string | undefined =>
     entries.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1)
-  return variable('GRIDNODE_DIR') ?? `${variable('HOME') ?? homedir()}/.gridnode`
+  const personal = `${variable('HOME') ?? homedir()}/.gridnode`
+  const packaged = existsSync(`${personal}/gridnode.toml`) ? undefined : packagedDirectory()
+  return variable('GRIDNODE_DIR') ?? packaged ?? personal
 }

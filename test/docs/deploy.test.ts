@@ -14,7 +14,7 @@ t('systemd accepts the unit, alone and with each drop-in', (ctx) => {
   const dropIns = `${unit}.d`
   // systemd also checks that the program exists.
   writeFileSync(unit, read(`${folder}/gridnode.service`)
-    .replaceAll('/usr/local/bin/gridnode', '/bin/true'))
+    .replaceAll('/opt/gridnode/cli/gridnode', '/bin/true'))
   const others = readdirSync(join(root, folder)).filter((name) => name.endsWith('.conf'))
   assert.ok(others.length > 0)
   for (const name of [undefined, ...others]) {

@@ -81,14 +81,17 @@ t(
     mkdirSync(join(folder, 'units/gridnode.service.d'), { recursive: true })
     const files = {
       trial,
-      'batch.conf': read('docs/deploy/systemd/batch.conf'),
+      'batch.conf': read('docs/deploy/systemd/batch.conf').replaceAll(
+        '/shared/gridnode',
+        '/srv/cache',
+      ),
       'setuid.conf': read('docs/deploy/systemd/setuid.conf'),
       // No unit of this machine is started in the virtual machine.
       'units/sysinit.target': '[Unit]\n',
       'units/basic.target': '[Unit]\n',
       'units/trial.service': '[Service]\nExecStart=/srv/top/trial\n',
       'units/gridnode.service': read('docs/deploy/systemd/gridnode.service').replaceAll(
-        '/usr/local/bin/gridnode',
+        '/opt/gridnode/cli/gridnode',
         '/srv/top/cli/gridnode',
       ),
       'units/gridnode.service.d/here.conf': [

@@ -1,0 +1,95 @@
+// Builds the files of a release for the build platform: `npm run packages [deb] [rpm] [archive]`.
+// All formats contain the same staged program. The build does not require root.
+//
+//   dist/gridnode_VERSION-1_amd64.deb
+//   dist/gridnode-VERSION-1.x86_64.rpm
+//   dist/gridnode-VERSION-linux-x64.tar.gz
+//   dist/SHA256SUMS
+
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, join } from 'node:path'
+import { packArchive, readManifest, stageProgram } from './archive.ts'
+import { runTool } from './run-tool.ts'
+import { stageTree } from './packages/contents.ts'
+import { writeDeb } from './packages/deb.ts'
+import { writeRpm } from './packages/rpm.ts'
+
+const tools = { deb: 'dpkg-deb', rpm: 'rpmbuild', archive: 'tar' }
+
+export type Format = keyof typeof tools
+
+export interface PackageOptions<F extends Format> {
+  readonly directory: string
+  readonly formats: readonly F[]
+  /** The number after the version; 1 by default. */
+  readonly release?: number
+  /** True by default. Compression takes most of the build time. */
+  readonly isCompressed?: boolean
+}
+
+/** Returns the programs that these formats require and that are not installed. */
+export function missingTools(formats: readonly Format[]): string[] {
+  return formats.map((one) => tools[one]).filter((tool) => spawnSync(tool, ['--version']).error)
+}
+
+/**
+ * Writes the packages and their checksums, and returns the path of each package.
+ *
+ * @param program the result of `stageProgram`, in a scratch directory
+ */
+export function writePackages<F extends Format>(
+  program: string,
+  { directory, formats, release = 1, isCompressed = true }: PackageOptions<F>,
+): Record<F, string> {
+  const { version, description, license } = readManifest(program)
+  const lines = description.match(/\S.{0,76}(?= |$)/g) ?? []
+  const plan = { directory, version, release, description: lines, license, isCompressed }
+  const scratch = mkdtempSync(`${program}-`)
+  const staged = join(scratch, 'staged')
+  stageTree({ program, tree: staged })
+  mkdirSync(directory, { recursive: true })
+  const write = (format: Format): string => {
+    if (format === 'archive') return packArchive(program, directory, isCompressed ? 6 : 1)
+    const tree = join(scratch, format)
+    runTool('cp', ['-al', staged, tree])
+    return (format === 'deb' ? writeDeb : writeRpm)({ ...plan, tree })
+  }
+  const written = formats.map((format) => [format, write(format)] as const)
+  const names = written.map(([, path]) => basename(path))
+  writeFileSync(join(directory, 'SHA256SUMS'), runTool('sha256sum', names, directory))
+  rmSync(scratch, { recursive: true })
+  return Object.fromEntries(written) as Record<F, string>
+}
+
+function fail(message: string): never {
+  process.stderr.write(`${message}\n`)
+  process.exit(1)
+}
+
+async function main(words: readonly string[]): Promise<void> {
+  const unknown = words.find((word) => !Object.hasOwn(tools, word))
+  if (unknown !== undefined) fail(`expected deb, rpm or archive, but got '${unknown}'`)
+  const formats = [...new Set(words.length > 0 ? words : Object.keys(tools))] as Format[]
+  const missing = missingTools(formats)
+  if (missing.length > 0) {
+    fail(
+      `Cannot find ${missing.join(' or ')}. Install the packages dpkg and rpm (RHEL: rpm-build),\n` +
+        "or build one format with 'npm run packages deb' or 'npm run packages rpm'.",
+    )
+  }
+  const root = join(import.meta.dirname, '../..')
+  const directory = join(root, 'dist')
+  // Not in the checkout, because rpmbuild cannot work in a path that contains a space.
+  const scratch = mkdtempSync(join(tmpdir(), 'gridnode-packages-'))
+  try {
+    process.stderr.write(`Building ${formats.join(', ')}. Compression takes a few minutes.\n`)
+    const paths = writePackages(await stageProgram(root, scratch), { directory, formats })
+    process.stdout.write(`${[...Object.values(paths), join(directory, 'SHA256SUMS')].join('\n')}\n`)
+  } finally {
+    rmSync(scratch, { recursive: true })
+  }
+}
+
+if (import.meta.main) await main(process.argv.slice(2))
