@@ -131,8 +131,9 @@ See docs/reference/api.md for its routes.
 const files = `Files and environment variables
 
   --dir DIR, $GRIDNODE_DIR, ~/.gridnode     the site's data directory, in order of precedence
+  /srv/gridnode                             the last default, if installed from the RPM or DEB
   $GRIDNODE_TOKEN, $GRIDNODE_TOKEN_FILE     a token, or its file; overrides $GRIDNODE_DIR
-  ~/.config/gridnode/sites/SITE/            a login; the most recent is the last default
+  ~/.config/gridnode/sites/SITE/            a login; the most recent follows ~/.gridnode
   $HTTPS_PROXY, $NO_PROXY                   the proxy for https:// addresses
   $GRIDNODE_USER_KEY                        your key file; default: gridnode/user.key in
                                             $XDG_CONFIG_HOME or ~/.config, created on first use

@@ -1,9 +1,11 @@
 // Selects the site on which a command acts [GATE-4]. In order of precedence: --dir, GRIDNODE_TOKEN,
-// GRIDNODE_TOKEN_FILE, GRIDNODE_DIR, ~/.gridnode if it is a site, and the most recent login.
+// GRIDNODE_TOKEN_FILE, GRIDNODE_DIR, ~/.gridnode if it is a site, the most recent login, and the
+// data directory of the RPM or DEB.
 
 import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
+import { packagedDirectory } from '../../node/system/packaged-directory.ts'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { failure, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
@@ -55,7 +57,7 @@ export async function selectSite(
     directory = join(tokensDirectory(terminal), `${remote.site}-${id}`)
     return { directory, terminal: { ...terminal, credentials }, isLocal: false, remote }
   }
-  if ((chosen ?? env['GRIDNODE_DIR']) === undefined && !isSite(directory)) {
+  if ((chosen ?? env['GRIDNODE_DIR']) === undefined && !isSite(personalDirectory(terminal))) {
     directory = loginDirectories(terminal)[0] ?? directory
   }
   if (!existsSync(siteFileIn(directory))) return { directory, terminal, isLocal: true }
@@ -80,8 +82,7 @@ export function localSite(
   const { env, cwd } = terminal
   const named = chosen ?? env['GRIDNODE_DIR']
   if (named === '') throw usageFailure('the data directory path is empty; use --dir DIR')
-  const directory =
-    named === undefined ? join(env['HOME'] ?? homedir(), '.gridnode') : resolve(cwd, named)
+  const directory = named === undefined ? defaultDirectory(terminal, command) : resolve(cwd, named)
   if (command !== undefined) requireLocal(directory, command)
   return { directory, terminal, isLocal: true }
 }
@@ -117,6 +118,19 @@ export function loginDirectories(terminal: Terminal): readonly string[] {
     .map((path) => ({ path, epochMs: statSync(siteFileIn(path)).mtimeMs }))
     .toSorted((a, b) => b.epochMs - a.epochMs)
     .map(({ path }) => path)
+}
+
+function defaultDirectory(terminal: Terminal, command: string | undefined): string {
+  const [personal, packaged] = [personalDirectory(terminal), packagedDirectory()]
+  if (packaged === undefined || isSite(personal)) return personal
+  if (command !== 'init') return packaged
+  // Other users cannot create the machine's site, but may create one of their own.
+  const uid = process.getuid?.()
+  return uid === 0 || uid === statSync(packaged).uid ? packaged : personal
+}
+
+function personalDirectory({ env }: Terminal): string {
+  return join(env['HOME'] ?? homedir(), '.gridnode')
 }
 
 function tokensDirectory(terminal: Terminal): string {
