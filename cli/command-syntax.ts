@@ -56,7 +56,7 @@ export async function commandSyntax(commands: CommandTable): Promise<readonly Co
         subcommands,
         words:
           name === 'help'
-            ? [...listed, 'demo', ...Object.keys(helpTopics)]
+            ? [...new Set([...listed, 'demo', ...Object.keys(helpTopics)])]
             : [...subcommandRows(commands, name).map(([word]) => word), ...actionsOf(command)],
       }
     }),

@@ -318,6 +318,12 @@ export const commandTable: CommandTable = {
     summary: 'join a federation with an invitation token',
     load: async () => (await import('./commands/join.ts')).join,
   },
+  config: {
+    role: 'administrator',
+    isLocal: true,
+    summary: 'check or print the configuration; its help lists all keys',
+    load: async () => (await import('./commands/daemon/config.ts')).config,
+  },
   health: {
     role: 'administrator',
     isCommon: true,

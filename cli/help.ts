@@ -92,7 +92,10 @@ async function pageText(
     if (extra !== undefined && command.usage.length === 0) {
       throw unknownSubcommand(commands, { group: resolved.name, word: extra })
     }
-    return helpText(commands, resolved, command, { isFull })
+    const text = helpText(commands, resolved, command, { isFull })
+    // `config` is also a topic.
+    const topic = extra === undefined ? tablePages[resolved.name] : undefined
+    return topic ? `${text}\n${fitTopic(await topic.load(isFull))}` : text
   }
   const [word = '', ...more] = words
   if (more.length > 0) throw usageFailure(`expected one command or topic, got '${words.join(' ')}'`)
@@ -151,7 +154,9 @@ function fullList({ style, commands }: Context): readonly string[] {
     }),
     section(
       'Help topics',
-      Object.entries(helpTopics).map(([name, { summary }]) => [name, summary]),
+      Object.entries(helpTopics)
+        .filter(([name]) => !listed.includes(name))
+        .map(([name, { summary }]) => [name, summary]),
     ),
     "'gridnode help NAME' describes a topic, or a command and its subcommands.\n" +
       "'gridnode help COMMAND --all' adds its advanced options and its aliases.\n" +

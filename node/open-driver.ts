@@ -3,13 +3,9 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { assert } from '../protocol/base/assert.ts'
-import { hasOwnNodes, traitsOf } from '../protocol/rules/jobs/platform/scheduler-traits.ts'
-import { whyMisplaced } from './config/cluster.ts'
 import type { Config } from './config/config.ts'
 import { driverFor, type DriverSite } from './config/driver.ts'
-import { whyFailoverUnsafe } from './config/isolation.ts'
-import { checkSignOnUsable } from './console/sign-on/secret.ts'
-import { checkProgram } from './host/bidder.ts'
+import { whyProgramUnusable, whyUnusable, whyUnusableIn } from './config/files/usable.ts'
 import type { Driver } from './scheduler/driver.ts'
 import { keyPath } from './site/identity.ts'
 import { readLastBackup } from './site/last-backup.ts'
@@ -30,28 +26,12 @@ export function checkConfigUsable(
   driver: Driver,
   directory: string,
 ): string | undefined {
-  const {
-    bidder,
-    notify: { run, mail },
-  } = config
-  const programs = { 'market.bidder': bidder, 'notify.program': run, 'notify.mail': mail }
-  for (const [key, program] of Object.entries(programs)) {
-    const why = checkProgram(program, key)
-    if (why !== undefined) return why
+  const executor = {
+    isSandboxed: driver.isolation?.sandbox === 'bubblewrap',
+    hasAccounts: driver.abilities.accounts,
   }
-  const signOn = checkSignOnUsable(directory, config.signOn)
-  if (signOn !== undefined) return signOn
-  const unsafe = whyFailoverUnsafe(config, driver.isolation?.sandbox === 'bubblewrap')
-  if (unsafe !== undefined) return unsafe
-  const misplaced = whyMisplaced(config, directory)
-  if (misplaced !== undefined) return misplaced
-  if (config.accounts.map.length === 0 || driver.abilities.accounts) return undefined
-  const { title, sandbox } = traitsOf(driver.kind)
-  if (sandbox === 'pod') return 'pods do not run under job accounts; remove accounts.map'
-  if (!hasOwnNodes(driver.kind)) return `${title} runs no tasks; remove accounts.map`
   return (
-    'with the embedded executor, accounts.map requires a daemon that runs as root and the ' +
-    'bubblewrap sandbox; provide both, or remove accounts.map'
+    whyProgramUnusable(config) ?? whyUnusableIn(config, directory) ?? whyUnusable(config, executor)
   )
 }
 

@@ -7,18 +7,15 @@
 import { join, resolve } from 'node:path'
 import type { SiteName } from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
-import {
-  configFileName,
-  localMachine,
-  parseConfig,
-  readText,
-  type Config,
-} from './config/config.ts'
+import { configFileName, loadConfig, type Config } from './config/config.ts'
 import { CurrentConfig } from './config/current-config.ts'
+import { get } from './loop/tables.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { openCore, type CoreOptions } from './open-core.ts'
 import { openFrontends } from './open-frontends.ts'
 import { openStorage } from './open-storage.ts'
+import { requireSite } from './site/enrollment/existing-site.ts'
+import { recordMembership } from './site/enrollment/membership-file.ts'
 import { requireSafeFailover } from './site/isolation-advice.ts'
 import { holdSiteAsDaemon } from './site/open-site.ts'
 import { setGeneration } from './system/generation.ts'
@@ -52,6 +49,7 @@ export async function start(options: StartOptions): Promise<RunningNode> {
   const directory = resolve(options.directory)
   const { signal } = options
   const first = configure(directory, options)
+  requireSite(directory)
   await requireSafeFailover(first.config)
   const held = await holdSiteAsDaemon({
     directory,
@@ -79,6 +77,7 @@ export async function start(options: StartOptions): Promise<RunningNode> {
       await openStorage({ directory, config, logger }, held, signal),
       closePhase,
     )
+    recordMembership(directory, get(storage.tables, 'ledgerHead', 'head')!)
     const self = { ...storage.self, linkedToAll: options.links?.toAll ?? limits.linkedToAll }
     const current = new CurrentConfig(config, self)
     const parts = { ...storage, directory, config, configText, current, logger, self, options }
@@ -119,7 +118,6 @@ function configure(
   directory: string,
   options: StartOptions,
 ): { readonly configText: string; readonly config: Config; readonly logger: Logger } {
-  const configText = readText(join(directory, configFileName))
-  const config = parseConfig(configText, join(directory, configFileName), localMachine())
+  const { config, text: configText } = loadConfig(join(directory, configFileName))
   return { configText, config, logger: options.logger ?? stderrLogger(config.log) }
 }

@@ -1,5 +1,7 @@
 // `gridnode init`: creates the data directory of a new site, with its keys and configuration.
 
+import { existsSync, lstatSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { parseBytes } from '../../protocol/base/units.ts'
 import {
   hasOwnNodes,
@@ -11,17 +13,29 @@ import { slurmAliases } from '../../protocol/scripts/options/table/resources.ts'
 import type { Arguments } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { admissionText, readToken, redeem, tunnelUrl, type JoinResult } from './join.ts'
+
+type Initialized = import('../../node/site/enroll.ts').Initialized
 
 export const init: Command = {
-  usage: ['[options] --found FEDERATION SITE', '[options] SITE'],
+  usage: [
+    '[options] [--found NAME | --join FILE] SITE',
+    '[options] [--found NAME | --join FILE] --config FILE',
+  ],
   about:
-    'Creates the data directory of a site, with private keys and a short configuration ' +
-    'file. With --found, it also creates the ledger of a new federation; otherwise, use ' +
-    "'gridnode join' to join an existing one. The batch scheduler and environment modules are " +
-    'detected and configured automatically. A directory that is not empty is never modified. ' +
-    'SITE is a name such as cluster.department.example.',
+    'Creates the data directory of a site, with private keys, and founds or joins a federation. ' +
+    'SITE is a name such as cluster.department.example. init detects the batch scheduler and ' +
+    'writes a short configuration file, unless you provide one with --config or as gridnode.toml ' +
+    'in the otherwise empty data directory.',
   options: {
+    config: {
+      kind: 'value',
+      value: 'FILE',
+      help: 'link to this configuration, which names the site',
+    },
     found: { kind: 'value', value: 'NAME', help: 'create a new federation with this name' },
+    join: { kind: 'value', value: 'FILE', help: 'join with the token in FILE (-: standard input)' },
+    via: { kind: 'value', value: 'URL', help: "with --join: connect through the member's tunnel" },
     scheduler: {
       kind: 'value',
       value: 'KIND',
@@ -63,40 +77,116 @@ export const init: Command = {
       'gridnode init --scheduler none --listen none shop.example',
       'create a site that only submits jobs and opens no port',
     ],
-    ['gridnode init --set market.window=200ms c.example', 'set an additional configuration key'],
+    [
+      'gridnode init --config /etc/gridnode/gridnode.toml --join token',
+      'create a site from a deployed file, and join a federation',
+    ],
   ],
+  notes:
+    'The command can be repeated, also while the daemon runs. It does only what remains, and ' +
+    'rejects arguments that contradict the site; --json reports "changed". If root runs it on a ' +
+    'directory that another account owns, it runs as that account.',
   run: runInit,
 }
 
 async function runInit(context: Context): Promise<number> {
-  const { args, directory } = context
+  const { args, directory, terminal } = context
   const [site, ...more] = args.words
-  if (site === undefined || more.length > 0) {
+  const config = args.value('config')
+  const isNamed =
+    (site ?? config ?? lstatSync(join(directory, 'gridnode.toml'), { throwIfNoEntry: false })) !==
+    undefined
+  if (!isNamed || more.length > 0) {
     throw usageFailure(
-      "expected one site name, such as cluster.department.example. Use 'gridnode init --found " +
-        "NAME SITE' for the first site of a federation, and 'gridnode init SITE' for a site that " +
-        'will join one.',
+      "expected one site name, such as cluster.department.example, or --config FILE. Use 'gridnode " +
+        "init --found NAME SITE' for the first site of a federation, and 'gridnode init SITE' for a " +
+        'site that will join one.',
     )
   }
+  const options = {
+    directory,
+    ...configOptions(args),
+    ...(site !== undefined && { site }),
+    ...(config !== undefined && { config: resolve(terminal.cwd, config) }),
+  }
+  const via = tunnelUrl(args.value('via'))
+  const source = tokenSource(context)
+  // Only root may be able to read the token.
+  const token = source === 0 || (source && existsSync(source)) ? readToken(source) : undefined
   const enroll = await import('../../node/site/enroll.ts')
-  const created = await enroll.init({ directory, site, ...configOptions(args) })
-  const next =
-    created.federation === undefined
-      ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode admin invite)`]
-      : []
-  next.push(context.suggest('start'))
-  if (created.federation !== undefined) {
+  const { becomeOwner } = await import('../../node/site/enrollment/directory-owner.ts')
+  const owner = becomeOwner(directory)
+  if (token !== undefined) enroll.parseToken(token)
+  else if (source !== undefined) {
+    // A used token may have been deleted.
+    const { membershipOf } = await import('../../node/site/enrollment/existing-site.ts')
+    if (!(await membershipOf(directory)))
+      throw usageFailure(`--join: cannot find the token file ${source}`)
+  }
+  let made = await enroll.init(options)
+  if (made.created && owner !== undefined) {
+    made = {
+      ...made,
+      notes: [`The daemon must run as ${owner}, the owner of the directory.`, ...made.notes],
+    }
+  }
+  let joined: JoinResult | undefined
+  try {
+    if (token !== undefined) joined = await redeem(context, { token, via })
+  } catch (error) {
+    // A repetition does not print the notes.
+    if (made.changed && !context.json) await terminal.out.write(siteText(context, made))
+    throw error
+  }
+  const result = { ...made, ...joined, changed: made.changed || joined?.changed === true }
+  const admission = joined?.changed ? `${admissionText(joined)}\n` : ''
+  const hasNext = made.created || admission !== '' || result.federation === undefined
+  return printResult(
+    context,
+    result,
+    () => siteText(context, result) + admission + (hasNext ? nextText(context, result) : ''),
+  )
+}
+
+/** Returns the path of the token file, or 0 for standard input. */
+function tokenSource({ args, terminal }: Context): string | 0 | undefined {
+  const file = args.value('join')
+  if (file === undefined) {
+    if (args.value('via') !== undefined) throw usageFailure('--via requires --join')
+    return undefined
+  }
+  if (args.value('found') !== undefined)
+    throw usageFailure('--found cannot be combined with --join')
+  // An error about a missing file would print the token.
+  if (file.includes('gridnode-join-v1.'))
+    throw usageFailure('--join: expected a file that contains the token, or - for standard input')
+  return file === '-' ? 0 : resolve(terminal.cwd, file)
+}
+
+function siteText({ args }: Context, made: Initialized): string {
+  const { site, directory, created, changed, federationName } = made
+  const state = created ? 'created' : changed ? 'updated' : 'already exists'
+  const isFounded = created && args.value('found') !== undefined
+  const lines = [
+    `site ${site} ${state} in ${directory}${changed ? '' : '; nothing was changed'}`,
+    ...(isFounded ? [`federation ${federationName} founded`] : []),
+    ...(!created && federationName !== undefined ? [`federation: ${federationName}`] : []),
+    `configuration: ${made.configPath}`,
+    ...made.notes.map((note) => `note: ${note}`),
+  ]
+  return `${lines.join('\n')}\n`
+}
+
+function nextText(context: Context, { federation }: Initialized): string {
+  const next = [context.suggest('start')]
+  if (federation === undefined) {
+    next.unshift(
+      `${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode admin invite)`,
+    )
+  } else if (context.args.value('found') !== undefined) {
     next.push(`${context.suggest('invite')}   to create a token for another site`)
   }
-  const name = args.value('found')
-  const founded = name === undefined ? '' : `\nfederation ${name} founded`
-  const lines = [
-    `site ${created.site} created in ${created.directory}${founded}`,
-    `configuration: ${created.configPath}`,
-    ...created.notes.map((note) => `note: ${note}`),
-    `next:\n${next.map((line) => `  ${line}`).join('\n')}`,
-  ]
-  return printResult(context, created, () => `${lines.join('\n')}\n`)
+  return `next:\n${next.map((line) => `  ${line}\n`).join('')}`
 }
 
 /**

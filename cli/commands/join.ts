@@ -8,6 +8,8 @@ import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, itemTable, jsonText } from '../base/output.ts'
 
+export type JoinResult = import('../../node/site/enroll.ts').JoinResult
+
 export const invite: Command = {
   usage: ['[options]', 'list', 'revoke ID'],
   about:
@@ -98,7 +100,8 @@ export const join: Command = {
     "Joins a federation with a token that a member created with 'gridnode admin invite'. The " +
     "member's daemon must be running, and the local daemon must not be. The member's response " +
     "is verified, starting from the federation's first statement. '-' reads the token from " +
-    'standard input, which hides it from other users of the machine.',
+    'standard input, which hides it from other users of the machine. At a site that is ' +
+    "already a member of the token's federation, the command succeeds and changes nothing.",
   options: {
     via: {
       kind: 'value',
@@ -115,16 +118,30 @@ export const join: Command = {
 }
 
 async function runJoin(context: Context): Promise<number> {
-  const { args, directory, terminal } = context
+  const { args, directory } = context
   const [tokenArg, ...more] = args.words
   if (tokenArg === undefined || more.length > 0) {
     throw usageFailure("expected one token; a member creates it with 'gridnode admin invite'")
   }
   const via = tunnelUrl(args.value('via'))
-  const token = tokenArg === '-' ? readToken() : tokenArg
+  const token = tokenArg === '-' ? readToken(0) : tokenArg
+  const { becomeOwner } = await import('../../node/site/enrollment/directory-owner.ts')
+  becomeOwner(directory)
+  const joined = await redeem(context, { token, via })
+  return printResult(context, joined, () =>
+    joined.changed
+      ? `${admissionText(joined)}\nnext: ${context.suggest('start')}\n`
+      : `${joined.site} is already a member of ${joined.federationName}; nothing was changed\n`,
+  )
+}
+
+export async function redeem(
+  { directory, terminal }: Context,
+  { token, via }: { readonly token: string; readonly via: string | undefined },
+): Promise<JoinResult> {
   const enroll = await import('../../node/site/enroll.ts')
   let isReported = false
-  const joined = await enroll.join({
+  return enroll.join({
     directory,
     token,
     via,
@@ -133,18 +150,22 @@ async function runJoin(context: Context): Promise<number> {
       isReported = true
     },
   })
-  return printResult(
-    context,
-    joined,
-    () =>
-      `${joined.site} is a member of ${joined.federationName}, admitted by ${joined.sponsor}: ` +
-      `${plural(joined.members.length, 'site')}\n  ${joined.members.join(', ')}\n` +
-      `next: ${context.suggest('start')}\n`,
+}
+
+export function admissionText({
+  site,
+  federationName,
+  sponsor,
+  members,
+}: Extract<JoinResult, { changed: true }>): string {
+  return (
+    `${site} is a member of ${federationName}, admitted by ${sponsor}: ` +
+    `${plural(members.length, 'site')}\n  ${members.join(', ')}`
   )
 }
 
 /** Returns the URL in the form of `network.url`. */
-function tunnelUrl(text: string | undefined): string | undefined {
+export function tunnelUrl(text: string | undefined): string | undefined {
   if (text === undefined) return undefined
   const href = URL.parse(text)?.href.replace(/\/?$/, '/') ?? ''
   if (href.length <= 255 && /^https:\/\/[^/@]+\/[^?#]*$/.test(href)) return href
@@ -156,11 +177,12 @@ function tunnelUrl(text: string | undefined): string | undefined {
 
 const tokenBytesMax = 64 * 1024
 
-function readToken(): string {
-  const read = readAtMost(0, tokenBytesMax)
+/** @param source a path, or 0 for standard input */
+export function readToken(source: string | 0): string {
+  const read = readAtMost(source, tokenBytesMax)
   if ('bytes' in read) return read.bytes.toString()
   throw usageFailure(
-    `standard input is too large for a token (${read.tooLarge}); a member creates a token with ` +
-      "'gridnode admin invite'",
+    `${source || 'standard input'} is too large for a token (${read.tooLarge}); ` +
+      "a member creates a token with 'gridnode admin invite'",
   )
 }

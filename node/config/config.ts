@@ -1,14 +1,13 @@
 // Reads and validates a site's config, `gridnode.toml` in its data directory. schema.ts defines the
-// keys, and text.ts generates the file that init writes.
+// keys, files/ finds and merges the files, and text.ts generates the file that init writes.
 //
 // Invariants: a parsed config is complete and within its limits. Up to 20 errors are reported
 // together, each with the file, line, key, and the expected and actual value. No key is silently
 // ignored.
 
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { dirname } from 'node:path'
-import { TomlError } from 'smol-toml'
 import * as v from 'valibot'
 import { releasedPath, standardPath } from '../../protocol/api/config-aliases.ts'
 import { clip } from '../../protocol/base/clip.ts'
@@ -23,13 +22,21 @@ import type { BillingRules } from '../../protocol/rules/jobs/users/billing-rules
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPrices } from '../../protocol/rules/market/prices.ts'
-import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { Problem } from '../system/failure.ts'
 import { accountsConfig, type AccountsConfig } from './accounts.ts'
 import { buildBilling } from './billing.ts'
 import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
 import { buildData, dataIssues, type DataConfig } from './data.ts'
 import type { FailoverConfig } from './failover.ts'
 import { describe, isTable, type Issues, type ListenAddress, type Machine } from './fields.ts'
+import { mergeSources, treeText, type ConfigIssue } from './files/merge.ts'
+import { requireProtected } from './files/permissions.ts'
+import {
+  readInitDefaults,
+  readSources,
+  siteConfigFiles,
+  type ConfigSource,
+} from './files/sources.ts'
 import type { PlatformConfig } from './platform.ts'
 import { buildPolling, type Polling } from './polling.ts'
 import { buildGuests, buildPrices, priceIssues } from './prices.ts'
@@ -39,8 +46,6 @@ import { buildRentals, rentalIssues } from './rentals.ts'
 import { buildScheduler, schedulerKeys, type SchedulerConfig } from './scheduler.ts'
 import { schemaFor, sections, type ConfigRead } from './schema.ts'
 import { buildSignOn, signOnIssues, type SignOnConfig } from './sign-on.ts'
-import { tomlLines } from './toml-lines.ts'
-import { openedBefore, parseTree, withStandardNames } from './toml.ts'
 import { buildUsers, projectIssues } from './users.ts'
 
 export const configFileName = 'gridnode.toml'
@@ -131,12 +136,12 @@ export interface Config {
   }
 }
 
-interface ConfigIssue {
-  /** 1-based. */
-  readonly line: number
-  /** Key path, such as `market.window`; empty for a TOML syntax error. */
-  readonly key: string
-  readonly message: string
+export interface LoadedConfig {
+  readonly config: Config
+  /** The main file. */
+  readonly file: string
+  /** All files merged into one, with standard names and without comments. */
+  readonly text: string
 }
 
 const issuesShownMax = 20
@@ -144,11 +149,11 @@ const issuesShownMax = 20
 export class ConfigProblem extends Problem {
   readonly faults: readonly ConfigIssue[]
 
-  constructor(file: string, issues: readonly ConfigIssue[]) {
+  constructor(issues: readonly ConfigIssue[]) {
     const lines = issues
       .slice(0, issuesShownMax)
       .map(
-        ({ line, key, message }) =>
+        ({ file, line, key, message }) =>
           `  ${file}:${line}: ${key === '' ? '' : `${clip(key, 200)}: `}${clip(message, 1_000)}`,
       )
     const count =
@@ -162,7 +167,6 @@ export class ConfigProblem extends Problem {
   }
 }
 
-const configBytesMax = 1024 * 1024
 const roundRetryMsMin = 2_000
 const roundRetryMsMax = 60_000
 
@@ -181,57 +185,44 @@ export function localMachine(): Machine {
   }
 }
 
-/** @throws ConfigProblem with all errors in the file, or Problem if the file cannot be read. */
 export function readConfig(path: string): Config {
-  return parseConfig(readText(path), path, localMachine())
+  return loadConfig(path).config
 }
 
-/** @throws Problem or ConfigProblem if the file is missing, too large or not UTF-8. */
-export function readText(path: string): string {
-  let bytes: Buffer
-  try {
-    const { size } = statSync(path)
-    if (size > configBytesMax) {
-      throw new Problem('config', `${path}: expected at most ${configBytesMax} bytes, got ${size}`)
-    }
-    bytes = readFileSync(path)
-  } catch (cause) {
-    if (cause instanceof Problem) throw cause
-    if (codeOf(cause) === 'ENOENT') {
-      throw new Problem(
-        'config',
-        `no site found at ${dirname(path)}; create one with 'gridnode init', or specify its ` +
-          'directory with --dir DIR or GRIDNODE_DIR',
-        cause,
-      )
-    }
-    throw new Problem('config', `cannot read the config ${path}: ${messageOf(cause)}`, cause)
+/**
+ * Reads all files of a site's config. `path` is in its data directory.
+ * @throws ConfigProblem with all errors in the files, or Problem if one is unreadable or unsafe
+ */
+export function loadConfig(path: string): LoadedConfig {
+  const directory = dirname(path)
+  const files = siteConfigFiles(path)
+  const sources = readSources(files)
+  const defaults = readInitDefaults(directory)
+  // Released versions accept a single file with any owner and mode.
+  if (defaults || existsSync(files.include)) {
+    requireProtected(files, { uid: statSync(directory).uid, directory })
   }
-  try {
-    // TOML never allows a bare CR, so it can only be a line ending.
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes).replaceAll(/\r(?!\n)/g, '\n')
-  } catch {
-    throw new ConfigProblem(path, [{ line: 1, key: '', message: 'expected UTF-8 text' }])
-  }
+  return parseSources(sources, localMachine(), defaults)
 }
 
-/** Parses and validates a config. This function is pure: the caller supplies `machine`. */
+/** Parses and validates a config of one file. */
 export function parseConfig(text: string, file: string, machine: Machine): Config {
-  const { tree, duplicates, asWritten } = withStandardNames(parseToml(text, file))
-  const lines = tomlLines(text)
+  return parseSources([{ file, text }], machine).config
+}
+
+/** Merges and validates the files of a config. This function is pure: the caller supplies `machine`. */
+export function parseSources(
+  sources: readonly ConfigSource[],
+  machine: Machine,
+  defaults?: ConfigSource,
+): LoadedConfig {
+  const { tree, issueAt, ...merged } = mergeSources(sources, defaults)
+  if (!tree) throw new ConfigProblem(merged.issues)
   const kind = isTable(tree['scheduler']) ? tree['scheduler']['kind'] : undefined
   const schema = schemaFor(kind, machine)
-  const issueAt = (path: readonly string[], message: string): ConfigIssue => ({
-    line: lines.lineOf(path),
-    key: path.join('.'),
-    message,
-  })
-  const issues = duplicates.map(([first, second]) => {
-    const other = `${first.join('.')} on line ${lines.lineOf(first)}`
-    return issueAt(second, `same as ${other}; use only the name ${standardPath(first).at(-1)}`)
-  })
+  const issues = [...merged.issues]
   const addIssue = (path: readonly string[], message: string): void => {
-    issues.push(issueAt(asWritten(path), message))
+    issues.push(issueAt(path, message))
   }
   for (const [path, message] of unknownKeys(tree, kind, machine)) {
     addIssue(path, message)
@@ -247,28 +238,12 @@ export function parseConfig(text: string, file: string, machine: Machine): Confi
     for (const [path, message] of contradictions(decoded.output)) addIssue(path, message)
   }
   if (issues.length > 0) {
-    issues.sort((a, b) => a.line - b.line)
-    throw new ConfigProblem(file, issues)
+    const order = new Map(sources.map(({ file }, at) => [file, at]))
+    const rank = ({ file }: ConfigIssue): number => order.get(file) ?? sources.length
+    throw new ConfigProblem(issues.toSorted((a, b) => rank(a) - rank(b) || a.line - b.line))
   }
-  return build((decoded as { output: ConfigRead }).output)
-}
-
-function parseToml(text: string, file: string): Record<string, unknown> {
-  try {
-    return parseTree(text)
-  } catch (error) {
-    if (!(error instanceof TomlError)) throw error
-    const what = error.message.split('\n')[0]?.replace(/^Invalid TOML document: /, '') ?? ''
-    const hint = /[\u00a0\u2018-\u201e]/.test(text.split('\n')[error.line - 1] ?? '')
-      ? '; retype the non-breaking spaces or typographic quotes in this line'
-      : ''
-    const before = openedBefore(text, error.line)
-    const message =
-      before === undefined
-        ? `invalid TOML at column ${error.column}: ${what}${hint}`
-        : `this section is already defined on line ${before}; merge the two`
-    throw new ConfigProblem(file, [{ line: error.line, key: '', message }])
-  }
+  const config = build((decoded as { output: ConfigRead }).output)
+  return { config, file: sources[0]!.file, text: treeText(tree) }
 }
 
 function messageFor(issue: v.BaseIssue<unknown>, path: readonly string[]): string {

@@ -9,7 +9,7 @@ import type { Loop } from '../loop/loop.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { configChanges, type ConfigChanges } from './changes.ts'
-import { localMachine, parseConfig, readText, type Config } from './config.ts'
+import { loadConfig, type Config } from './config.ts'
 import { settingsOf } from './settings.ts'
 
 interface Reloading {
@@ -39,8 +39,7 @@ export function openReload(parts: Reloading, text: string): Reload {
   let last = text
   const reload: Reload = () => {
     try {
-      const next = readText(path)
-      const config = parseConfig(next, path, localMachine())
+      const { config, text: next } = loadConfig(path)
       const why = refusal(config)
       if (why !== undefined) return refuse({ detail: why })
       if (config.site.name !== self.site) {

@@ -1,11 +1,14 @@
 // Generates the config file that init writes. It contains only the keys that init sets, so that an
-// upgrade can change a default that the administrator did not choose.
+// upgrade can change a default that the administrator did not choose. For a config that was deployed
+// first, init records the same choices as defaults in a file of their own.
 
 import { standardPath } from '../../protocol/api/config-aliases.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { Problem } from '../system/failure.ts'
-import { configFileName } from './config.ts'
+import { configFileName, ConfigProblem } from './config.ts'
 import type { Machine } from './fields.ts'
+import { mergeSources } from './files/merge.ts'
+import { initDefaultsName, type ConfigSource } from './files/sources.ts'
 import { machineTimeZone } from './time-zone.ts'
 
 export interface InitialConfig {
@@ -19,29 +22,74 @@ export interface InitialConfig {
   readonly set?: Readonly<Record<string, string>>
 }
 
+/** A dotted key and its TOML value. */
+type Entry = readonly [key: string, value: string]
+
 export function configText(initial: InitialConfig, machine: Machine): string {
-  const cores = initial.cores ?? machine.cores
-  const memory = `${Math.floor((initial.memoryBytes ?? machine.memoryBytes) / 2 ** 20)}MiB`
-  const chosen = new Map([
-    ['site.name', JSON.stringify(initial.site)],
-    ['network.listen', `[${initial.listen.map((one) => JSON.stringify(one)).join(', ')}]`],
-    ['scheduler.kind', JSON.stringify(initial.scheduler)],
+  const { site, listen, scheduler, set = {} } = initial
+  const { cores = machine.cores, memoryBytes = machine.memoryBytes } = initial
+  return fileText(head, [
+    ...entriesOf({ site, listen, scheduler }),
+    ...newSiteEntries(),
+    ...(scheduler === 'embedded' ? [...entriesOf({ cores, memoryBytes }), ...embeddedEntries] : []),
+    ...Object.entries(set),
+  ])
+}
+
+/** Returns only the keys that these options set. @throws Problem if a value is not TOML */
+export function chosenText(chosen: Partial<InitialConfig>): string {
+  const text = fileText('', [...entriesOf(chosen), ...Object.entries(chosen.set ?? {})])
+  const { issues } = mergeSources([{ file: '--set', text }])
+  if (issues.length > 0) throw new ConfigProblem(issues)
+  return text
+}
+
+export function initDefaults(): ConfigSource {
+  const text = fileText(defaultsHead, [...newSiteEntries(), ...embeddedEntries])
+  return { file: initDefaultsName, text }
+}
+
+/** The schema's defaults of these keys preserve the behavior of sites that are older than the keys. */
+function newSiteEntries(): Entry[] {
+  return [
     ['accounts.shared', 'false'],
     ['data.allow', '["public"]'],
     ['credit.default_limit', '"10000 cr"'],
     ['site.time_zone', JSON.stringify(machineTimeZone())],
     ['site.fair_share', 'true'],
     ['limits.default_budget', '"5000 cr"'],
-  ])
-  if (initial.scheduler === 'embedded') {
-    chosen
-      .set('scheduler.cores', String(cores))
-      .set('scheduler.memory', JSON.stringify(memory))
-      .set('scheduler.walltime_max', '"7d"')
-      .set('scheduler.sandbox_view', '"system"')
+  ]
+}
+
+const embeddedEntries: readonly Entry[] = [
+  ['scheduler.walltime_max', '"7d"'],
+  ['scheduler.sandbox_view', '"system"'],
+]
+
+function entriesOf({
+  site,
+  listen,
+  scheduler,
+  cores,
+  memoryBytes,
+}: Partial<InitialConfig>): Entry[] {
+  const values = {
+    'site.name': site === undefined ? undefined : JSON.stringify(site),
+    'network.listen': listen && `[${listen.map((one) => JSON.stringify(one)).join(', ')}]`,
+    'scheduler.kind': scheduler && JSON.stringify(scheduler),
+    'scheduler.cores': cores?.toString(),
+    'scheduler.memory':
+      memoryBytes === undefined ? undefined : `"${Math.floor(memoryBytes / 2 ** 20)}MiB"`,
   }
+  return Object.entries(values).flatMap(([key, value]): Entry[] =>
+    value === undefined ? [] : [[key, value]],
+  )
+}
+
+/** A later entry replaces an earlier one with the same key. */
+function fileText(comment: string, entries: readonly Entry[]): string {
   const sections = new Map<string, Map<string, string>>()
-  for (const [key, value] of [...chosen, ...Object.entries(initial.set ?? {})]) {
+  for (const [key, value] of entries) {
     const path = standardPath(pathOf(key, value)).map(quoted)
     const title = path.slice(0, -1).join('.')
     sections.set(title, (sections.get(title) ?? new Map<string, string>()).set(path.at(-1)!, value))
@@ -50,12 +98,17 @@ export function configText(initial: InitialConfig, machine: Machine): string {
     const lines = [...keys].map(([name, value]) => `${name} = ${value}\n`)
     return `[${title}]\n${lines.join('')}`
   })
-  return [head, ...parts].join('\n')
+  return [comment, ...parts].join('\n')
 }
 
 const head = `# ${configFileName}: the configuration of this site.
 # 'gridnode help config' describes the keys and their defaults.
 # 'gridnode admin reload' checks and applies changes.
+`
+
+const defaultsHead = `# The defaults that 'gridnode init' chose for this site. Do not edit this file:
+# a key in ${configFileName} or its include directory takes precedence.
+# [scheduler] applies only to the embedded executor.
 `
 
 /** The forms of a dotted key. The names of sites, users and projects may contain dots. */

@@ -2,13 +2,7 @@
 
 import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import {
-  ConfigProblem,
-  localMachine,
-  parseConfig,
-  readText,
-  type Config,
-} from '../config/config.ts'
+import { ConfigProblem, readConfig, type Config } from '../config/config.ts'
 import { messageOf } from '../system/failure.ts'
 
 /**
@@ -22,12 +16,13 @@ export function checkConfigFile(
   refusal: (config: Config) => string | undefined,
 ): string | undefined {
   try {
-    const config = parseConfig(readText(path), path, localMachine())
+    const config = readConfig(path)
     return config.site.name === site ? refusal(config) : `site.name must remain ${site}`
   } catch (error) {
     if (!(error instanceof ConfigProblem)) return clip(messageOf(error), 400)
-    const { line, key, message } = error.faults[0]!
+    const { file, line, key, message } = error.faults[0]!
     const more = error.faults.length > 1 ? ` (+${error.faults.length - 1})` : ''
-    return clip(`line ${line}: ${key === '' ? '' : `${key}: `}${message}`, 400) + more
+    const place = file === path ? `line ${line}` : `${file}:${line}`
+    return clip(`${place}: ${key === '' ? '' : `${key}: `}${message}`, 400) + more
   }
 }

@@ -7,11 +7,12 @@
 
 import { existsSync } from 'node:fs'
 import { chmod, copyFile, mkdir, open, readdir, stat } from 'node:fs/promises'
-import { join, resolve, sep } from 'node:path'
+import { basename, join, resolve, sep } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { ownTemplatesDirectory, templatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import { configFileName } from '../config/config.ts'
+import { configFiles, includeName, initDefaultsName } from '../config/files/sources.ts'
 import { openDiskReserve } from '../staging/disk-reserve.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
@@ -34,6 +35,8 @@ export const subjectsDirectory = 'sign-on-subjects'
 /** The entries of the data directory that a backup contains besides the database. */
 export const backedUpFiles: readonly string[] = [
   configFileName,
+  includeName,
+  initDefaultsName,
   'keys',
   snapshotsDirectory,
   siteDefaultsFile,
@@ -95,7 +98,11 @@ async function createBackup(
     const count = openCommitCount(database)
     count.set(commits + 1)
     count.close()
-    await copyEntries(backedUpFiles, { from: directory, to: building })
+    await copyFragments({ from: directory, to: building })
+    await copyEntries(
+      backedUpFiles.filter((name) => name !== includeName),
+      { from: directory, to: building },
+    )
     await protectAndSync(building)
     return records
   }).catch((error: unknown) => {
@@ -109,6 +116,20 @@ async function createBackup(
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: destination })
   return copied
+}
+
+/** The include directory is beside the target of a link, and its leftovers may be unreadable. */
+async function copyFragments({
+  from,
+  to,
+}: {
+  readonly from: string
+  readonly to: string
+}): Promise<void> {
+  for (const file of configFiles(join(from, configFileName)).fragments) {
+    await mkdir(join(to, includeName), { recursive: true, mode: 0o700 })
+    await copyFile(file, join(to, includeName, basename(file)))
+  }
 }
 
 /** A backup to the file system of the database must not fill it. */

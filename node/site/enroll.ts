@@ -1,7 +1,8 @@
 // Creates a site: `init` creates its data directory, and either founds a federation or leaves the
 // site ready to `join` one with a member's token.
 //
-// Invariants: init creates a complete directory or none, and never changes one that is not empty. A
+// Invariants: init creates a complete directory or none. Both commands can be repeated, also while
+// the daemon runs: they do only what remains, and reject arguments that contradict the site. A
 // joining site verifies everything, starting from the federation's own statement. Its ledger is
 // opened in one commit, which makes it a member. Until then the same token can be reused, because
 // the request is identical (the genesis is stored in `join.pending`).
@@ -9,13 +10,11 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join as joinPath, resolve } from 'node:path'
 import { fromHex, toHex } from '../../protocol/base/crypto.ts'
-import { parseSiteName, type FederationId, type SiteName } from '../../protocol/base/ids.ts'
+import type { FederationId, SiteName } from '../../protocol/base/ids.ts'
 import { isoTime } from '../../protocol/base/months.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
-import { shellWord } from '../../protocol/base/shell-word.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { openLedger, sealFederation, sealGenesis } from '../../protocol/rules/ledger/ledger.ts'
 import {
   encodeJoinRequest,
@@ -26,21 +25,22 @@ import {
 } from '../../protocol/rules/ledger/membership.ts'
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { ledgerHead } from '../../protocol/rules/ledger/tables.ts'
-import {
-  configFileName,
-  localMachine,
-  parseConfig,
-  readConfig,
-  type Config,
-} from '../config/config.ts'
-import type { Machine } from '../config/fields.ts'
-import { configText, type InitialConfig } from '../config/text.ts'
+import { configFileName, loadConfig, readConfig, type Config } from '../config/config.ts'
+import { isSameFile, readInitDefaults } from '../config/files/sources.ts'
 import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
-import { createFile, replaceFile } from '../system/files.ts'
-import { advice, ownAddresses, survey } from './host-environment.ts'
+import { replaceFile } from '../system/files.ts'
+import { isSite, linkConfig, membershipOf, requireSite } from './enrollment/existing-site.ts'
+import { recordMembership, type Membership } from './enrollment/membership-file.ts'
+import {
+  loadDeployed,
+  planConfig,
+  requireChoices,
+  type ConfigChoices,
+} from './enrollment/planned-config.ts'
+import { ownAddresses } from './host-environment.ts'
 import { generateKeys, keyUses, readKeys, siteKeysOf, type Keys } from './identity.ts'
 import { isolationAdvice } from './isolation-advice.ts'
 import { refusalText, verifyJoinResponse, type Joined } from './join-response.ts'
@@ -56,27 +56,20 @@ const busyMs = 90_000
 const retryMs = 5_000
 const keysInGenesis = ['log', 'statement', 'witness', 'network'] as const
 
-interface InitOptions extends Pick<InitialConfig, 'site' | 'cores' | 'memoryBytes' | 'set'> {
-  readonly directory: string
+interface InitOptions extends ConfigChoices {
   /** Name of the federation to found; omitted for a site that will join one. */
   readonly found?: string
-  /**
-   * Defaults to the detected scheduler if `look` is set, and otherwise to the embedded executor.
-   */
-  readonly scheduler?: SchedulerKind
-  /** Detects a scheduler and software on this machine and configures them. */
-  readonly look?: boolean
-  readonly listen?: readonly string[]
 }
 
-/** A machine without IPv6 uses only the IPv4 address. */
-const defaultListen = ['/ip4/0.0.0.0/tcp/7700', '/ip6/::/tcp/7700']
-
-interface Initialized {
+export interface Initialized {
+  /** Whether the site is new. */
+  readonly created: boolean
+  readonly changed: boolean
   readonly directory: string
   readonly configPath: string
   readonly site: SiteName
   readonly federation: FederationId | undefined
+  readonly federationName: string | undefined
   /** Messages for the administrator about what to check next. */
   readonly notes: readonly string[]
   /** The sudo rule for job accounts, if the site needs one. */
@@ -84,47 +77,103 @@ interface Initialized {
 }
 
 /**
- * Creates the data directory of a site.
+ * Creates the data directory of a site, unless it exists.
  *
  * @throws Problem `exists`, `config`, `system`; a failure leaves nothing behind
  */
 export async function init(given: InitOptions): Promise<Initialized> {
-  const detected = given.look ? await survey(given.scheduler, given.set) : undefined
-  const options =
-    detected === undefined
-      ? given
-      : { ...given, scheduler: detected.scheduler, set: { ...detected.set, ...given.set } }
-  const directory = resolve(options.directory)
-  const machine = localMachine()
-  const { config, text } = plannedConfig(options, machine)
+  const directory = resolve(given.directory)
+  const options = { ...given, directory }
   const federationName = options.found
   if (federationName !== undefined) requireFederationName(federationName)
+  if (isSite(directory)) return repeatInit(options)
+  const planned = await planConfig(options)
+  const { config } = planned
   try {
     const occupied = (names: readonly string[]): Problem => notEmpty(directory, names)
-    const federation = await fillDirectory(directory, occupied, async (building) => {
+    const build = async (building: string): Promise<FederationId | undefined> => {
       const keys = generateKeys(building)
-      createFile(joinPath(building, configFileName), text, 0o600)
-      return federationName === undefined
-        ? undefined
-        : await found(building, config, keys, federationName)
-    })
+      planned.write(building)
+      if (federationName === undefined) return undefined
+      const store = await openStore(joinPath(building, databaseName))
+      const founding = { directory: building, config, keys, name: federationName }
+      return (await found(founding, store).finally(() => store.close())).federation
+    }
+    const federation = await fillDirectory(directory, occupied, build, planned.deployed)
     const { notes, sudoers } = await isolationAdvice(config, directory)
     return {
+      created: true,
+      changed: true,
       directory,
-      configPath: joinPath(directory, configFileName),
+      configPath: options.config ?? joinPath(directory, configFileName),
       site: config.site.name,
       federation,
-      notes: [
-        ...(detected?.notes ?? (await advice(config, machine))),
-        ...notes,
-        ...tunnelNotes(config, directory),
-      ],
+      federationName,
+      notes: [...planned.notes, ...notes, ...tunnelNotes(config, directory)],
       ...(sudoers !== undefined && { sudoers }),
     }
   } catch (cause) {
     if (cause instanceof Problem) throw cause
     throw new Problem('system', `cannot create ${directory}: ${messageOf(cause)}`, cause)
   }
+}
+
+/** Checks the options against an existing site, and then links its config or founds its federation. */
+async function repeatInit(options: InitOptions): Promise<Initialized> {
+  const { directory, found: name } = options
+  const own = joinPath(directory, configFileName)
+  const file = options.config ?? own
+  const isMoved = file !== own && !isSameFile(file, own)
+  const loaded = isMoved
+    ? loadDeployed({ file, directory }, readInitDefaults(directory))
+    : loadConfig(own)
+  const { config, text } = loaded
+  let member = await membershipOf(directory)
+  const site = member?.site ?? config.site.name
+  const other = [options.site ?? site, config.site.name].find((one) => one !== site)
+  if (other !== undefined) {
+    throw new Problem(
+      'exists',
+      `${directory} is already the data directory of a site named ${site}, not ${other}; ` +
+        'nothing was changed. Choose another --dir.',
+    )
+  }
+  requireChoices(options, loaded)
+  if (name !== undefined && member && (member.federationName !== name || member.founder !== site)) {
+    throw otherFederation(member, `it cannot found ${name}`)
+  }
+  const isFounding = name !== undefined && !member
+  if (isFounding && existsSync(joinPath(directory, pendingName))) {
+    const what = `${site} has asked to join a federation, so it cannot found one`
+    throw new Problem('exists', `${what}; repeat 'gridnode join', or choose another --dir`)
+  }
+  const replaced = isMoved ? linkConfig(directory, { file, text }) : undefined
+  if (isFounding) {
+    const founding = { directory, config, keys: readKeys(directory, keyUses), name }
+    member = await asNonMember(directory, config, (store) => found(founding, store))
+  }
+  return {
+    created: false,
+    changed: isMoved || isFounding,
+    directory,
+    configPath: isMoved ? file : loaded.file,
+    site,
+    federation: member?.federation,
+    federationName: member?.federationName,
+    notes: [
+      ...(isMoved ? ["If the daemon is running, run 'gridnode admin reload'."] : []),
+      ...(replaced === undefined ? [] : [`The previous configuration is in ${replaced}.`]),
+    ],
+  }
+}
+
+function otherFederation(member: Membership, conflict: string): Problem {
+  const { site, federation, federationName, founder } = member
+  return new Problem(
+    'exists',
+    `${site} is already a member of ${federationName} (${federation.slice(0, 16)}), which ` +
+      `${founder} founded; ${conflict}`,
+  )
 }
 
 function tunnelNotes({ network, console }: Config, directory: string): string[] {
@@ -137,22 +186,6 @@ function tunnelNotes({ network, console }: Config, directory: string): string[] 
   ]
 }
 
-function plannedConfig(
-  options: InitOptions,
-  machine: Machine,
-): { readonly config: Config; readonly text: string } {
-  if (!parseSiteName(options.site)) {
-    throw new Problem(
-      'config',
-      'expected a site name of lowercase letters, digits, - and ., such as site-a.example, got ' +
-        `${JSON.stringify(options.site)}`,
-    )
-  }
-  const { listen = defaultListen, scheduler = 'embedded' } = options
-  const text = configText({ ...options, listen, scheduler }, machine)
-  return { config: parseConfig(text, configFileName, machine), text }
-}
-
 function requireFederationName(name: string): void {
   if (/^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(name)) return
   throw new Problem(
@@ -163,19 +196,22 @@ function requireFederationName(name: string): void {
 }
 
 function notEmpty(directory: string, names: readonly string[]): Problem {
-  const what = names.includes(configFileName)
-    ? `${directory} is already the data directory of a site (it contains ${configFileName})`
-    : `${directory} is not empty (it contains ${names.slice(0, 3).join(', ')})`
+  const what = `${directory} is not empty (it contains ${names.slice(0, 3).join(', ')})`
   return new Problem('exists', `${what}; nothing was changed. Choose another --dir.`)
+}
+
+interface Founding {
+  readonly directory: string
+  readonly config: Config
+  readonly keys: Keys
+  readonly name: string
 }
 
 /** Opens the ledger of a new federation, with this site as its founder. */
 async function found(
-  directory: string,
-  config: Config,
-  keys: Keys,
-  name: string,
-): Promise<FederationId> {
+  { directory, config, keys, name }: Founding,
+  store: Store,
+): Promise<Membership> {
   const site = config.site.name
   const at = clock.now()
   const root = rootSigner(site, keys.root)
@@ -183,19 +219,16 @@ async function found(
   const federation = unwrap(sealFederation(root, { name, founder: site, nonce, at }))
   const fed = federation.sid
   const genesis = unwrap(sealGenesis(root, { fed, site, keys: siteKeysOf(keys), at }))
-  const store = await openStore(joinPath(directory, databaseName))
-  try {
-    const view = draft<CoreTables>(new Map())
-    unwrap(openLedger(view, site, { federation: federation.note, genesis: genesis.note }))
-    view.put('federationNote', 'own', federation.note)
-    const addresses = ownAddresses(config)
-    const own = { site, genesis: genesis.note, policy: '', addresses, renewals: [] }
-    view.put('members', site, own)
-    await store.commit(view.writes())
-  } finally {
-    await store.close()
-  }
-  return fed
+  const view = draft<CoreTables>(new Map())
+  unwrap(openLedger(view, site, { federation: federation.note, genesis: genesis.note }))
+  view.put('federationNote', 'own', federation.note)
+  const addresses = ownAddresses(config)
+  const own = { site, genesis: genesis.note, policy: '', addresses, renewals: [] }
+  view.put('members', site, own)
+  await store.commit(view.writes())
+  const head = ledgerHead(view)!
+  recordMembership(directory, head)
+  return head
 }
 
 /**
@@ -220,27 +253,38 @@ export interface JoinOptions {
   readonly onBusy?: (why: string) => void
 }
 
+export type JoinResult =
+  | (Joined & { readonly changed: true })
+  | (Omit<Membership, 'founder'> & Partial<Joined> & { readonly changed: false })
+
 /**
- * Enrolls the site in `directory` in the token's federation.
+ * Enrolls the site in `directory` in the token's federation. If it is a member already, the token
+ * may be used or expired, and no site is contacted.
  *
  * @throws Problem `token`, `exists`, `unreachable`, `no_tunnel`, `proxy`, `refused`, `untrue`,
  * `locked`, `config`, `key`; the call can be repeated after any of them
  */
-export async function join(options: JoinOptions): Promise<Joined> {
+export async function join(options: JoinOptions): Promise<JoinResult> {
   const directory = resolve(options.directory)
-  const token = readToken(options)
+  const token = parseToken(options.token)
   const config = readConfig(joinPath(directory, configFileName))
+  requireSite(directory)
+  const member = await membershipOf(directory)
+  if (member) {
+    const { site, federation, federationName } = member
+    if (federation === token.federation) return { site, federation, federationName, changed: false }
+    throw otherFederation(member, 'the token is for another federation')
+  }
+  requireUsable(token, options.via)
   const keys = readKeys(directory, keyUses)
   if (token.sponsor === config.site.name) {
     const what = `this token was issued by ${token.sponsor} itself`
     throw new Problem('token', `${what}; use it at another site`)
   }
-  const held = await holdStoppedSite(directory, config.site.name)
-  try {
-    return await joinLocked({ ...options, directory }, { token, config, keys }, held)
-  } finally {
-    held.release()
-  }
+  const joined = await asNonMember(directory, config, (store) =>
+    joinLocked({ ...options, directory }, { token, config, keys }, store),
+  )
+  return { ...joined, changed: true }
 }
 
 interface Joining {
@@ -249,48 +293,44 @@ interface Joining {
   readonly keys: Keys
 }
 
-function readToken({ token: text, via }: JoinOptions): JoinToken {
+/** @throws Problem `token` */
+export function parseToken(text: string): JoinToken {
   const token = parseJoinToken(text.replace(/\s+/g, ''))
-  if (!token.ok) {
-    throw new Problem('token', `invalid join token: ${token.refusal.detail}`)
-  }
-  if (token.value.addresses.length === 0 && via === undefined) {
+  if (token.ok) return token.value
+  throw new Problem('token', `invalid join token: ${token.refusal.detail}`)
+}
+
+function requireUsable(token: JoinToken, via: string | undefined): void {
+  if (token.addresses.length === 0 && via === undefined) {
     throw new Problem(
       'token',
-      `the token contains no address for ${token.value.sponsor}; pass the URL of its tunnel ` +
+      `the token contains no address for ${token.sponsor}; pass the URL of its tunnel ` +
         'with --via, or set network.announce at that site and create a new invitation',
     )
   }
-  if (token.value.expires <= clock.now()) {
+  if (token.expires <= clock.now()) {
     throw new Problem(
       'token',
-      `the token expired at ${isoTime(token.value.expires)}; ask ` +
-        `${token.value.sponsor} for a new one (gridnode admin invite)`,
+      `the token expired at ${isoTime(token.expires)}; ask ` +
+        `${token.sponsor} for a new one (gridnode admin invite)`,
     )
   }
-  return token.value
 }
 
-async function joinLocked(options: JoinOptions, joining: Joining, held: HeldSite): Promise<Joined> {
+async function joinLocked(options: JoinOptions, joining: Joining, store: Store): Promise<Joined> {
   const { directory } = options
-  const store = await openDatabase(held)
-  try {
-    await requireNonMember(store, directory)
-    const genesis = genesisOf(directory, joining)
-    const response = await requestAdmission(options, joining, genesis)
-    const self = joining.config.site.name
-    const { view, joined } = verifyJoinResponse(response, { token: joining.token, self, genesis })
-    // The sponsor's offers keep the URL up to date from now on.
-    const sponsor = view.get('members', joined.sponsor)!
-    if (options.via !== undefined)
-      view.put('members', sponsor.site, { ...sponsor, url: options.via })
-    // After this commit the site is a member.
-    await store.commit(view.writes())
-    rmSync(joinPath(directory, pendingName), { force: true })
-    return joined
-  } finally {
-    await store.close()
-  }
+  const genesis = genesisOf(directory, joining)
+  const response = await requestAdmission(options, joining, genesis)
+  const self = joining.config.site.name
+  const { view, joined } = verifyJoinResponse(response, { token: joining.token, self, genesis })
+  // The sponsor's offers keep the URL up to date from now on.
+  const sponsor = view.get('members', joined.sponsor)!
+  if (options.via !== undefined) view.put('members', sponsor.site, { ...sponsor, url: options.via })
+  // After this commit the site is a member.
+  await store.commit(view.writes())
+  recordMembership(directory, ledgerHead(view)!)
+  rmSync(joinPath(directory, pendingName), { force: true })
+  return joined
 }
 
 async function openDatabase(held: HeldSite): Promise<Store> {
@@ -301,16 +341,25 @@ async function openDatabase(held: HeldSite): Promise<Store> {
   }
 }
 
-async function requireNonMember(store: Store, directory: string): Promise<void> {
-  const tables = await store.loadAll()
-  const head = ledgerHead(draft<CoreTables>(tables))
-  if (!head) return
-  const command = `gridnode start --dir ${shellWord(directory)}`
-  throw new Problem(
-    'exists',
-    `${head.site} is already a member of ${head.federationName} ` +
-      `(${head.federation.slice(0, 16)}); start it with \`${command}\``,
-  )
+/** Holds the site while `enroll` opens its ledger. */
+async function asNonMember<T>(
+  directory: string,
+  config: Config,
+  enroll: (store: Store) => Promise<T>,
+): Promise<T> {
+  const held = await holdStoppedSite(directory, config.site.name)
+  try {
+    const store = await openDatabase(held)
+    try {
+      const head = ledgerHead(draft<CoreTables>(await store.loadAll()))
+      if (head) throw otherFederation(head, 'another command has just enrolled it')
+      return await enroll(store)
+    } finally {
+      await store.close()
+    }
+  } finally {
+    held.release()
+  }
 }
 
 /** Returns the site's genesis for this federation, reusing the one sent earlier if there is one. */

@@ -1,8 +1,9 @@
 // Fills a new or empty directory with the files of a site, for `init` and `backup`. The files are
 // built in a subdirectory, because the directory may be a mount point or have a read-only parent.
 //
-// Invariants: the configuration file is moved into place last, so a directory that has it is
-// complete. A failure leaves nothing behind. After a kill, the next attempt removes the leftovers.
+// Invariants: the configuration file is moved into place last, or the keys if it was deployed first,
+// so a directory that has both is complete. A failure leaves nothing behind. After a kill, the next
+// attempt removes the leftovers.
 
 import {
   chmodSync,
@@ -38,14 +39,16 @@ export const fileSystemEntries: readonly string[] = [
  * Fills `directory` and sets its mode to 0700.
  * @param occupied creates the error for a directory that contains these entries
  * @param build creates the files, including the configuration, in the directory passed to it
+ * @param deployed the entries of a configuration that is already in the directory
  */
 export async function fillDirectory<T>(
   directory: string,
   occupied: (names: readonly string[]) => Problem,
   build: (building: string) => Promise<T>,
+  deployed: readonly string[] = [],
 ): Promise<T> {
   const requireEmpty = (): void => {
-    const names = foreignEntries(directory)
+    const names = foreignEntries(directory).filter((name) => !deployed.includes(name))
     if (names.length > 0) throw occupied(names)
   }
   const isNew = createDirectory(directory)
@@ -53,23 +56,28 @@ export async function fillDirectory<T>(
   takeOwnership(directory)
   const work = join(directory, workName)
   const lock = lockWork(work)
+  const last = deployed.length > 0 ? 'keys' : configFileName
+  let moved: readonly string[] = []
   try {
     requireEmpty()
     const building = join(work, 'site')
     for (const name of unfinishedEntries(directory)) remove(join(directory, name))
+    remove(join(work, movingName))
     remove(building)
     mkdirSync(building, { mode: 0o700 })
     const result = await build(building)
-    const names = readdirSync(building).filter((name) => name !== configFileName)
+    const names = readdirSync(building).filter((name) => name !== last)
     replaceFile(join(work, movingName), names.join('\n'), 0o600)
+    moved = names
     for (const name of names) renameSync(join(building, name), join(directory, name))
     syncDirectory(directory)
-    renameSync(join(building, configFileName), join(directory, configFileName))
+    renameSync(join(building, last), join(directory, last))
+    moved = []
     syncDirectory(directory)
     syncDirectory(dirname(directory))
     return result
   } catch (error) {
-    for (const name of unfinishedEntries(directory)) remove(join(directory, name))
+    for (const name of moved) remove(join(directory, name))
     throw error
   } finally {
     lock.release()
@@ -129,9 +137,11 @@ function foreignEntries(directory: string): string[] {
 }
 
 /** Returns the entries that an attempt moved into place before it was interrupted. */
-function unfinishedEntries(directory: string): string[] {
+export function unfinishedEntries(directory: string): string[] {
   const list = join(directory, workName, movingName)
-  if (!existsSync(list) || existsSync(join(directory, configFileName))) return []
+  const building = join(directory, workName, 'site')
+  // An attempt that has moved everything is complete, even if its list remains.
+  if (!existsSync(list) || !existsSync(building) || readdirSync(building).length === 0) return []
   return readFileSync(list, 'utf8')
     .split('\n')
     .filter((name) => /^[\w][\w.-]*$/.test(name))

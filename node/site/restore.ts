@@ -4,6 +4,7 @@
 // Invariants: no key is removed or overwritten, and the new epoch follows every epoch that the
 // directory has keys for. The database is moved into place last: until then the site does not
 // start, and the command can be repeated. Replaced files are preserved. The root key is not stored.
+// A link to a config outside the directory stays, because the administrator manages that file.
 
 import {
   chmodSync,
@@ -11,6 +12,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   renameSync,
   rmSync,
   statSync,
@@ -22,6 +24,7 @@ import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { ledgerHead, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { configFileName } from '../config/config.ts'
+import { hasEntry, includeName, isLink } from '../config/files/sources.ts'
 import { commitCountPath, parseCommitCount } from '../store/commit-count.ts'
 import { markName } from '../store/high-water-mark.ts'
 import { openStore, type Store } from '../store/level.ts'
@@ -63,6 +66,8 @@ interface RestoreOptions {
 export interface Restored extends Recovered {
   /** The directory with the files that were replaced, if there were any. */
   readonly replaced?: string
+  /** The linked config that remains in use instead of the backup's. */
+  readonly keptConfig?: string
 }
 
 const workName = '.restoring'
@@ -97,7 +102,13 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     const replaced = await moveIntoPlace(work, directory, held)
     await held.adopt(commits)
     const keys = join(directory, 'keys', `e${recovered.epoch}`)
-    return { ...recovered, keys, ...(replaced === undefined ? {} : { replaced }) }
+    const keptConfig = linkedConfig(directory)
+    return {
+      ...recovered,
+      keys,
+      ...(keptConfig !== undefined && { keptConfig }),
+      ...(replaced === undefined ? {} : { replaced }),
+    }
   } finally {
     rmSync(work, { recursive: true, force: true })
     held.release()
@@ -156,7 +167,15 @@ function requireOwnSite(directory: string, backup: string): void {
         'Choose another --dir',
     )
   }
-  const allowed = new Set([...fileSystemEntries, workName, lockName, 'spool', 'keys'])
+  const allowed = new Set([
+    ...fileSystemEntries,
+    workName,
+    lockName,
+    'spool',
+    'keys',
+    configFileName,
+    includeName,
+  ])
   const names = readdirSync(directory).filter((name) => !allowed.has(name))
   if (names.length === 0) return
   throw new Problem(
@@ -218,7 +237,9 @@ async function moveIntoPlace(
   addKeys(join(work, 'keys'), join(directory, 'keys'))
   await protectAndSync(join(directory, 'keys'))
   const replaced = join(directory, `replaced-${isoTime(clock.now()).replaceAll(':', '')}`)
-  const names = [...backedUpFiles.filter((name) => name !== 'keys'), markName]
+  const kept =
+    linkedConfig(directory) === undefined ? ['keys'] : ['keys', configFileName, includeName]
+  const names = [...backedUpFiles.filter((name) => !kept.includes(name)), markName]
   const old = held.leadership
     ? [held.database]
     : [
@@ -230,7 +251,7 @@ async function moveIntoPlace(
       ]
   // The old database is moved first, along with the copy that an interrupted open would restore.
   for (const name of [...old, lastBackupName, ...names]) {
-    if (!existsSync(join(directory, name))) continue
+    if (!hasEntry(join(directory, name))) continue
     mkdirSync(replaced, { recursive: true, mode: 0o700 })
     renameSync(join(directory, name), join(replaced, name))
   }
@@ -244,6 +265,12 @@ async function moveIntoPlace(
     syncDirectory(directory)
   }
   return existsSync(replaced) ? replaced : undefined
+}
+
+/** Returns the target of the config's link, unless the link is broken. */
+function linkedConfig(directory: string): string | undefined {
+  const path = join(directory, configFileName)
+  return isLink(path) && existsSync(path) ? realpathSync(path) : undefined
 }
 
 /** Moves the missing files. A ring's keys are moved before the note that makes them valid. */

@@ -149,6 +149,7 @@ t(
     const directory = await newSite(ctx, 'site-b.example')
     const joined = await join_(directory, ` ${sponsor.invite()}\n`)
     assert.equal(joined, {
+      changed: true,
       site: 'site-b.example',
       federation: sponsor.federation,
       federationName: 'test',
@@ -162,12 +163,9 @@ t(
     assert.equal(view.get('members', 'site-a.example')?.addresses, sponsor.addresses)
     assert.equal(ledgerHead(view)?.federation, sponsor.federation)
     assert.ok(!existsSync(join(directory, 'join.pending')))
-    await assert.rejects(
-      join_(directory, sponsor.invite()),
-      /site-b.example is already a member of test .*gridnode start --dir/,
-    )
+    assert.equal((await join_(directory, sponsor.invite())).changed, false)
     const third = await newSite(ctx, 'site-0.example')
-    assert.equal((await join_(third, sponsor.invite())).members.length, 3)
+    assert.equal((await join_(third, sponsor.invite())).members?.length, 3)
   },
 )
 
@@ -181,7 +179,7 @@ t(
     await assert.rejects(join_(directory, token), /cannot parse the response from/)
     await assert.rejects(join_(directory, token), /cannot parse the response from/)
     sponsor.meddle = undefined
-    assert.equal((await join_(directory, token)).members.length, 2)
+    assert.equal((await join_(directory, token)).members?.length, 2)
     assert.equal(new Set(sponsor.requests).size, 1, 'the same request each time')
   },
 )
@@ -225,7 +223,7 @@ t("join reports the inviting site's reason for a refusal, and changes nothing", 
     /site named site-b.example is already a member/,
   )
   assert.equal(ledgerHead(await tablesOf(second)), undefined)
-  assert.equal((await join_(second, sponsor.invite())).members.length, 3)
+  assert.equal((await join_(second, sponsor.invite())).members?.length, 3)
 })
 
 t("join lists the inviting site's addresses if that site does not respond", async (ctx) => {

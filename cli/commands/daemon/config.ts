@@ -1,0 +1,63 @@
+// `gridnode config`: checks a configuration file without applying it, or prints a site's merged one.
+
+import { join, resolve } from 'node:path'
+import { printResult, type Command, type Context } from '../../base/command.ts'
+import { usageFailure } from '../../base/failure.ts'
+
+export const config: Command = {
+  usage: ['check [options] [FILE]', 'show [options]'],
+  about:
+    "'check' validates FILE together with the files in gridnode.d beside it, and exits with " +
+    'status 1 if they have errors. It needs no site or daemon, and changes nothing. FILE defaults ' +
+    "to the site's configuration. 'show' prints the site's configuration files, merged into one.",
+  options: {
+    as: {
+      kind: 'value',
+      value: 'PATH',
+      help: 'check FILE as if it were installed at PATH, as the main file or in gridnode.d',
+    },
+  },
+  examples: [
+    ['gridnode config check /etc/gridnode/gridnode.toml', 'check the installed files'],
+    [
+      'gridnode config check --as /etc/gridnode/gridnode.d/prices.toml new.toml',
+      'check a file before you install it',
+    ],
+  ],
+  notes:
+    'Programs that the configuration names must be installed first. If the site in the data ' +
+    "directory uses the configuration, 'check' also rejects a new site name and a missing " +
+    'sign-on secret. It does not contact the scheduler or test ports.\n\n' +
+    "'gridnode help config' describes the keys.",
+  run: runConfig,
+}
+
+async function runConfig(context: Context): Promise<number> {
+  const { args, directory, terminal } = context
+  const [action, file, ...more] = args.words
+  const as = args.value('as')
+  const isShow = action === 'show' && file === undefined
+  if ((action !== 'check' && !isShow) || more.length > 0) {
+    throw usageFailure("expected 'gridnode config check [FILE]' or 'gridnode config show'")
+  }
+  if (as !== undefined && file === undefined) throw usageFailure('--as requires a FILE to check')
+  const { configFileName, loadConfig } = await import('../../../node/config/config.ts')
+  const own = join(directory, configFileName)
+  if (isShow) {
+    const { text } = loadConfig(own)
+    return printResult(context, { text }, () => text)
+  }
+  const { checkConfig } = await import('../../../node/config/files/check.ts')
+  const checked = await checkConfig({
+    file: resolve(terminal.cwd, file ?? own),
+    as: as === undefined ? undefined : resolve(terminal.cwd, as),
+    directory,
+  })
+  const lines = [
+    `the configuration of ${checked.site} is valid`,
+    ...checked.files.map((path) => `  read     ${path}`),
+    ...checked.ignored.map((path) => `  ignored  ${path}`),
+    ...checked.warnings.map((warning) => `warning: ${warning}`),
+  ]
+  return printResult(context, checked, () => `${lines.join('\n')}\n`)
+}

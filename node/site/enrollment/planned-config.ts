@@ -1,0 +1,150 @@
+// Determines the config of a new site: a file that init generates from its options, or one that the
+// administrator deployed first, which init never changes.
+
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { parseSiteName } from '../../../protocol/base/ids.ts'
+import {
+  configFileName,
+  localMachine,
+  parseConfig,
+  parseSources,
+  type Config,
+  type LoadedConfig,
+} from '../../config/config.ts'
+import { valuesByKey } from '../../config/files/merge.ts'
+import { requireProtected } from '../../config/files/permissions.ts'
+import {
+  configFiles,
+  hasEntry,
+  includeName,
+  initDefaultsName,
+  isSameFile,
+  readSources,
+  siteConfigFiles,
+  type ConfigSource,
+} from '../../config/files/sources.ts'
+import { whyUnusable } from '../../config/files/usable.ts'
+import { chosenText, configText, initDefaults, type InitialConfig } from '../../config/text.ts'
+import { Problem } from '../../system/failure.ts'
+import { createFile } from '../../system/files.ts'
+import { advice, survey } from '../host-environment.ts'
+import { differingKeys } from './existing-site.ts'
+
+/** `scheduler` defaults to the detected one if `look` is set, and otherwise to the embedded executor. */
+export interface ConfigChoices extends Partial<InitialConfig> {
+  readonly directory: string
+  /** The absolute path of a deployed config file. */
+  readonly config?: string
+  /** Detects a scheduler and software on this machine. */
+  readonly look?: boolean
+}
+
+interface PlannedConfig {
+  readonly config: Config
+  readonly notes: readonly string[]
+  /** The entries of the data directory that belong to a deployed config. */
+  readonly deployed: readonly string[]
+  /** Creates the config's other entries in a directory. */
+  write(building: string): void
+}
+
+/** A machine without IPv6 uses only the IPv4 address. */
+const defaultListen = ['/ip4/0.0.0.0/tcp/7700', '/ip6/::/tcp/7700']
+
+/** @throws Problem */
+export function planConfig(choices: ConfigChoices): Promise<PlannedConfig> {
+  const own = join(choices.directory, configFileName)
+  const file = choices.config ?? (hasEntry(own) ? own : undefined)
+  return file === undefined ? planGenerated(choices) : planDeployed(choices, file)
+}
+
+async function planGenerated(choices: ConfigChoices): Promise<PlannedConfig> {
+  const { site = '', listen = defaultListen } = choices
+  if (!parseSiteName(site)) {
+    throw new Problem(
+      'config',
+      'expected a site name of lowercase letters, digits, - and ., such as site-a.example, got ' +
+        `${JSON.stringify(site)}`,
+    )
+  }
+  const detected = choices.look ? await survey(choices.scheduler, choices.set) : undefined
+  const scheduler = detected?.scheduler ?? choices.scheduler ?? 'embedded'
+  const set = { ...detected?.set, ...choices.set }
+  const machine = localMachine()
+  const text = configText({ ...choices, site, listen, scheduler, set }, machine)
+  const config = parseConfig(text, configFileName, machine)
+  return {
+    config,
+    notes: detected?.notes ?? (await advice(config, machine)),
+    deployed: [],
+    write: (building) => createFile(join(building, configFileName), text, 0o600),
+  }
+}
+
+async function planDeployed(choices: ConfigChoices, file: string): Promise<PlannedConfig> {
+  const { directory } = choices
+  const own = join(directory, configFileName)
+  const isInPlace = isSameFile(own, file)
+  if (isInPlace) siteConfigFiles(own)
+  const defaults = initDefaults()
+  const loaded = loadDeployed({ file, directory }, defaults)
+  requireChoices(choices, loaded)
+  const defaultsPath = join(directory, initDefaultsName)
+  return {
+    config: loaded.config,
+    notes: [
+      ...(await advice(loaded.config, localMachine())),
+      ...(choices.look ? await detectionNotes(loaded) : []),
+      `The defaults of a new site, in ${defaultsPath}, apply to keys that the configuration omits.`,
+    ],
+    deployed: isInPlace ? [configFileName, includeName] : [],
+    write(building) {
+      createFile(join(building, initDefaultsName), defaults.text, 0o600)
+      if (!isInPlace) symlinkSync(file, join(building, configFileName))
+    },
+  }
+}
+
+/** Reads a config that the site in `directory` does not use yet. @throws Problem */
+export function loadDeployed(
+  { file, directory }: { readonly file: string; readonly directory: string },
+  defaults: ConfigSource | undefined,
+): LoadedConfig {
+  const files = configFiles(file)
+  const loaded = parseSources(readSources(files), localMachine(), defaults)
+  requireProtected(files, { uid: process.getuid?.(), directory })
+  const why = whyUnusable(loaded.config)
+  if (why !== undefined) throw new Problem('config', why)
+  return loaded
+}
+
+/** Rejects options that a config which init may not change contradicts. @throws Problem */
+export function requireChoices(choices: ConfigChoices, { file, text }: LoadedConfig): void {
+  const keys = differingKeys({ expected: chosenText(choices), actual: text })
+  if (keys === undefined) return
+  throw new Problem(
+    'exists',
+    `the command line and ${file} differ in ${keys}; nothing was changed. init does not edit a ` +
+      'configuration: change the file, or omit these arguments.',
+  )
+}
+
+/** Reports the keys that init would have set for this machine. */
+async function detectionNotes({ config, file, text }: LoadedConfig): Promise<string[]> {
+  const values = valuesByKey(text)
+  const kind = values.has('scheduler.kind') ? config.scheduler.kind : undefined
+  const { scheduler, set } = await survey(kind, Object.fromEntries(values))
+  if (kind === undefined && scheduler !== 'embedded') {
+    throw new Problem(
+      'config',
+      `${file} names no scheduler, so jobs would run on this machine, although ${scheduler} is ` +
+        `available. Add kind = "${scheduler}" or kind = "embedded" to [scheduler].`,
+    )
+  }
+  const lines = Object.entries(set)
+    .filter(([key]) => !values.has(key))
+    .map(([key, value]) => `  ${key} = ${value}`)
+  if (lines.length === 0) return []
+  return [`These keys were detected, but apply only if you add them:\n${lines.join('\n')}`]
+}
