@@ -24,6 +24,7 @@ import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { taskTokenIssuer } from './home/task-tokens.ts'
 import { openTicketService, type TicketService } from './home/ticket-service.ts'
+import { explainDenial, openOwnershipCheck } from './host/accounts/ownership-check.ts'
 import { PoolKeeper } from './host/accounts/pool-keeper.ts'
 import { withHistory } from './host/accounts/recording-driver.ts'
 import { openBidder } from './host/bidder.ts'
@@ -125,14 +126,16 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const { site } = parts.self
   const watchers = openWatchers()
   const jobsDirectory = resolve(directory, config.staging.jobsDirectory)
-  const jobsSpace = openJobsSpace(jobsDirectory)
+  const jobsSpace = openJobsSpace(jobsDirectory, {
+    checkAccess: openOwnershipCheck(jobsDirectory, () => current.config.accounts),
+  })
   const workspace = opened.add(
     withJobAccounts(
       await openWorkspace({
         spool: jobsDirectory,
         store: chunks,
         logger,
-      }),
+      }).catch((error: unknown) => explainDenial(jobsDirectory, error)),
     ),
     (one) => one.close(),
   )

@@ -25,11 +25,17 @@ export interface JobsSpace {
   checkWriting(): Promise<JobsSpaceState>
 }
 
+/** Returns why job accounts cannot use the directory. Unless forced, it may reuse a success. */
+export type AccessCheck = (isForced: boolean) => Promise<string | undefined>
+
 const timeoutSeconds = 20
 /** Larger than what file systems store in the inode. */
 const probeBytes = 64 * 1024
 
-export function openJobsSpace(directory: string, freeBytesMin?: number): JobsSpace {
+export function openJobsSpace(
+  directory: string,
+  { freeBytesMin, checkAccess }: { freeBytesMin?: number; checkAccess?: AccessCheck } = {},
+): JobsSpace {
   const faulty = (why: string): JobsSpaceState => ({
     bytesFree: 0,
     fault: `the job directory ${directory} (staging.jobs) ${why}`,
@@ -47,6 +53,8 @@ export function openJobsSpace(directory: string, freeBytesMin?: number): JobsSpa
     const reserveBytes = freeBytesMin ?? diskBudgetOf(disk).reserveBytes
     const bytesFree = disk.bavail * disk.bsize - reserveBytes
     if (bytesFree <= 0) return faulty(`has less than ${formatBytes(reserveBytes)} of free space`)
+    const denial = await checkAccess?.(isWriteDue)
+    if (denial !== undefined) return faulty(denial)
     if (isWriteDue) {
       await writeProbe(probe)
       isWriteDue = false

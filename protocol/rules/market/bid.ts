@@ -220,7 +220,7 @@ export function checkCall(call: Announcement, host: HostState): Outcome<undefine
   const full =
     host.bidsOpen >= limits.bidsOpenPerHost || host.bidsOpenToHome >= limits.bidsOpenPerHome
   if (full) return no('too_many_bids', `too many open bids (${host.bidsOpen}); try again later`)
-  if (host.spoolBytesFree === 0) return no('spool', 'the site has no disk space for jobs')
+  if (host.spoolBytesFree === 0) return no('spool', 'the site has no usable disk space for jobs')
   if (call.inputs_bytes >= host.spoolBytesFree) {
     const [requested, left] = [call.inputs_bytes, host.spoolBytesFree].map(formatBytes)
     return no('spool', `the inputs require ${requested}, but the spool has ${left} available`)

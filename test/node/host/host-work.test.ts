@@ -198,8 +198,8 @@ t(
       await stageTranche(parts, id, ctx.signal)
       return happened
     }
-    assert.equal(await refusalWith(openJobsSpace(spool, freeBytesMin)), ['refresh', 'later'])
-    const jobsSpace = openJobsSpace(spool, 0)
+    assert.equal(await refusalWith(openJobsSpace(spool, { freeBytesMin })), ['refresh', 'later'])
+    const jobsSpace = openJobsSpace(spool, { freeBytesMin: 0 })
     assert.equal([await refusalWith(jobsSpace), readdirSync(spool)], [[undefined], []])
 
     // Like an exhausted quota, this fails the write but does not show in the free space.
