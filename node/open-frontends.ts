@@ -103,6 +103,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
         )
   const health = openSiteHealth({
     standby,
+    logger,
     pool: core.pool,
     jobsSpace: core.jobsSpace,
     directory,
@@ -117,6 +118,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     restartKeys: () => current.restartKeys,
     configRefusal: (next) => checkConfigUsable(next, driver, directory),
   })
+  void health.names.current()
+  current.reloaded.add(() => void health.names.current())
   const logins = openLogins({
     ...config.console,
     loop,

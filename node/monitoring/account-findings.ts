@@ -2,7 +2,7 @@
 
 import type { Finding } from '../../protocol/api/health.ts'
 import { poolOf } from '../../protocol/machine/host/accounts.ts'
-import { poolShares } from '../../protocol/rules/jobs/users/account-pool.ts'
+import { isHeld, poolShares, type Pool } from '../../protocol/rules/jobs/users/account-pool.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { HealthFacts } from './health-facts.ts'
 
@@ -21,6 +21,23 @@ export function checkPool(facts: HealthFacts): Found | undefined {
   return text === undefined ? undefined : { text, todo: 'add accounts to accounts.pool' }
 }
 
+/** Returns no counts for a site without a pool. */
+export function poolCounts({
+  tables,
+  self,
+  now,
+}: Pick<HealthFacts, 'tables' | 'self' | 'now'>): Record<string, number> {
+  const rules = self.accounts
+  if (!rules?.map.some(({ account }) => account === 'pool')) return {}
+  const pool = poolOf({ view: viewOf(tables), self, now }, rules)
+  const [used, held] = [pool.uses.size, heldAccounts(pool).length]
+  return { used, held, free: new Set(rules.pool).size - used - held }
+}
+
+function heldAccounts(pool: Pool): string[] {
+  return [...new Set(pool.rules.pool)].filter((name) => !pool.uses.has(name) && isHeld(pool, name))
+}
+
 function whyFull({ tables, self, now }: HealthFacts): string | undefined {
   const rules = self.accounts
   if (!rules?.map.some(({ account }) => account === 'pool')) return undefined
@@ -28,11 +45,17 @@ function whyFull({ tables, self, now }: HealthFacts): string | undefined {
   const [uses, shares] = [[...pool.uses.values()], poolShares(pool)]
   const size = new Set(rules.pool).size
   if (uses.length >= size) return `all ${size} pool accounts are in use; further users must wait`
+  const held = heldAccounts(pool)
+  if (uses.length + held.length >= size) {
+    return `all ${size} pool accounts were used within accounts.reassign_after; further users must wait`
+  }
   const booked = uses.filter(({ isBooked }) => isBooked).length
   if (booked >= shares.booked) {
     return `bookings occupy ${booked} of ${size} pool accounts; further users cannot book`
   }
-  const shared = uses.filter(({ isBooked, holder }) => isBooked || holder.home !== self.site).length
+  const shared =
+    uses.filter(({ isBooked, holder }) => isBooked || holder.home !== self.site).length +
+    held.filter((name) => pool.assignments.get(name)!.holder.home !== self.site).length
   return shared > 0 && shared >= shares.shared
     ? `guests and bookings occupy ${shared} of ${size} pool accounts; further guests must wait`
     : undefined

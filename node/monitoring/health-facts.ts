@@ -1,7 +1,7 @@
 // The inputs of the health checks, which site-health.ts collects.
 
 import type { StrayJobRow } from '../../protocol/api/guests.ts'
-import type { Finding } from '../../protocol/api/health.ts'
+import type { Finding, UnknownName } from '../../protocol/api/health.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -12,6 +12,7 @@ type HealthSelf =
   | 'site'
   | 'linkedToAll'
   | 'signer'
+  | 'scheduler'
   | 'draining'
   | 'keepResultsSeconds'
   | 'billing'
@@ -49,6 +50,7 @@ export interface HealthFacts {
   readonly restartKeys: readonly string[]
   /** Why the daemon would not start with the config file as it is on disk. */
   readonly configError?: string | undefined
+  readonly unknownNames?: readonly UnknownName[] | undefined
   /** Commands that would give users the access that they lack. */
   readonly accessFixes?: readonly string[]
   /** Backup status. Absent if the check is off. */

@@ -20,7 +20,7 @@ import { policyOf } from '../../protocol/rules/ledger/tables.ts'
 import { get, sorted, viewOf } from '../loop/tables.ts'
 import { isLoopback } from '../net/addresses.ts'
 import type { DriverCheck, DriverFinding as Found } from '../scheduler/driver.ts'
-import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
+import { manualDrain } from '../views/site/admission-status.ts'
 import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
@@ -28,9 +28,11 @@ import { checkJobAccounts, checkPool, checkStrayJobs } from './account-findings.
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
+import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
 import { checkRoutes } from './route-findings.ts'
 import { checkStandby } from './standby-watch.ts'
+import { checkLeases, checkPartitions, checkSubmissions } from './work-findings.ts'
 
 interface CheckInput extends HealthFacts {
   readonly peers: readonly PeerRow[]
@@ -104,16 +106,9 @@ const checks: Readonly<Checks> = {
     }
   },
 
-  submissions({ tables, now }) {
-    const found = refusedWork(tables, now)
-    if (!found) return undefined
-    return {
-      text: `the site accepts no work: ${found.reason}`,
-      todo: 'fix the error that the scheduler reports, then run: gridnode admin reload',
-      sinceEpochMs: found.sinceEpochMs,
-    }
-  },
-
+  submissions: checkSubmissions,
+  partitions: checkPartitions,
+  leases: checkLeases,
   job_accounts: checkJobAccounts,
   account_pool: checkPool,
   stray_jobs: checkStrayJobs,
@@ -139,6 +134,8 @@ const checks: Readonly<Checks> = {
 
   data: checkData,
   images: checkImages,
+  config_names: checkWrongNames,
+  pending_names: checkPendingNames,
 
   config_file({ configError }) {
     return configError === undefined

@@ -13,6 +13,7 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Histogram, Measurements } from '../system/measurements.ts'
 import { activeStates, type Overview } from '../views/jobs/overview.ts'
 import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
+import { poolCounts } from './account-findings.ts'
 import { creditFamilies, type CreditFacts } from './credit-metrics.ts'
 import { by, counter, gauge, type Family, type HistogramFamily } from './exposition.ts'
 
@@ -34,6 +35,7 @@ export interface MetricsFacts extends CreditFacts {
     | { readonly bytes: number; readonly bytesInUse: number; readonly bytesMax: number }
     | undefined
   readonly diskBytesFree: number | undefined
+  readonly jobsBytesFree?: number
   readonly lastBackupEpochMs?: number | undefined
   readonly process: {
     readonly cpuSeconds: number
@@ -91,6 +93,7 @@ function siteFamilies(facts: MetricsFacts): AnyFamily[] {
     ),
     gauge('ready', '1 if the daemon is ready to serve requests.', { value: Number(facts.isReady) }),
     gauge('drained', '1 if the site accepts no new work.', { value: Number(isDrained) }),
+    gauge('pool_accounts', 'Number of pool accounts, by state.', ...by('state', poolCounts(facts))),
     gauge(
       'problems',
       'Number of problems found by gridnode health, by check.',
@@ -265,6 +268,11 @@ function daemonFamilies(facts: MetricsFacts): AnyFamily[] {
       'disk_free_bytes',
       'Free disk space in the data directory.',
       ...(diskBytesFree === undefined ? [] : [{ value: diskBytesFree }]),
+    ),
+    gauge(
+      'jobs_disk_free_bytes',
+      'Disk space available for new tasks in staging.jobs; 0 if the directory is unusable.',
+      ...(facts.jobsBytesFree === undefined ? [] : [{ value: facts.jobsBytesFree }]),
     ),
     timed('commit_duration_seconds', 'Duration of synchronous database commits.', {
       all: measures.commit,

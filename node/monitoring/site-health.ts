@@ -20,11 +20,15 @@ import { readLastBackup } from '../site/last-backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { JobsSpace } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'
+import type { Logger } from '../system/logger.ts'
 import type { Measurements } from '../system/measurements.ts'
+import { orTimeout } from '../system/waiting.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
 import { checkConfigFile } from './config-check.ts'
+import type { HealthFacts } from './health-facts.ts'
 import { healthOf } from './health.ts'
 import { openIsolationFacts } from './isolation-facts.ts'
+import { openNameCheck, type NameCheck } from './names/name-check.ts'
 import { openPreemptionCheck } from './preemption-facts.ts'
 import type { StandbyWatch } from './standby-watch.ts'
 
@@ -32,6 +36,7 @@ interface SiteHealthParts {
   readonly directory: string
   readonly self: Self
   readonly loop: Loop
+  readonly logger: Logger
   readonly chunks: ChunkStore
   readonly jobsSpace: JobsSpace
   readonly driver: MeasuredDriver
@@ -54,6 +59,9 @@ export interface SiteHealth {
   /** Returns whether the daemon can still write: no commit has been pending for half a minute. */
   isAlive(): boolean
   diskBytesFree(): Promise<number | undefined>
+  /** Free space in `staging.jobs` beyond the reserve; 0 if the directory is unusable. */
+  jobsBytesFree(): Promise<number>
+  readonly names: NameCheck
   lastBackupEpochMs(): number | undefined
 }
 
@@ -68,6 +76,8 @@ interface CachedHealth {
 
 const relayedMax = 20
 const cacheMs = 5_000
+/** A slow directory service must not delay the other checks. */
+const namesWaitMs = 3_000
 const commitSecondsMax = 30
 
 export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
@@ -84,6 +94,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     )
 
   const configPath = join(directory, configFileName)
+  const names = openNameCheck({ ...parts, path: configPath, tables: loop.tables })
+  let unknownNames: HealthFacts['unknownNames']
   const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
 
   const runChecks = async (): Promise<HealthResponse> => {
@@ -103,6 +115,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     const { keepResultsSeconds, spoolBytesMax } = staging
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
+    unknownNames = (await orTimeout(names.current(), namesWaitMs)) ?? unknownNames
     return healthOf({
       tables: loop.tables,
       self: { ...self, draining, keepResultsSeconds, billing, accounts },
@@ -123,6 +136,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       standby: parts.standby?.facts(),
       restartKeys: parts.restartKeys(),
       configError: checkConfigFile(configPath, self.site, parts.configRefusal),
+      unknownNames,
       accessFixes: accessFixes(directory, {
         mode: api.socketMode | parts.config().console.socketMode,
         gid: process.getegid!(),
@@ -154,6 +168,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     },
     isAlive: () => measures.commit.pending() < commitSecondsMax,
     diskBytesFree,
+    jobsBytesFree: async () => (await parts.jobsSpace.check()).bytesFree,
+    names,
     lastBackupEpochMs,
   }
 }

@@ -55,9 +55,10 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
 
   const collect = async (): Promise<Families> => {
     const config = parts.config()
-    const [healthResponse, diskBytesFree, openFiles] = await Promise.all([
+    const [healthResponse, diskBytesFree, jobsBytesFree, openFiles] = await Promise.all([
       health.check(),
       health.diskBytesFree(),
+      health.jobsBytesFree(),
       readdir('/proc/self/fd').then(
         (all) => all.length,
         () => undefined,
@@ -78,6 +79,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       spool: { bytes: chunks.usage().bytes, bytesMax: config.staging.spoolBytesMax },
       cache: parts.dataCache.usage(),
       diskBytesFree,
+      jobsBytesFree,
       lastBackupEpochMs: health.lastBackupEpochMs(),
       process: {
         cpuSeconds: (user + system) / 1e6,

@@ -10,6 +10,7 @@ export const healthChecks = {
   job_accounts: 'critical',
   kubernetes: 'critical',
   submissions: 'warning',
+  partitions: 'warning',
   federation: 'warning',
   preemption: 'warning',
   isolation: 'warning',
@@ -18,12 +19,14 @@ export const healthChecks = {
   account_pool: 'warning',
   data: 'warning',
   config_file: 'warning',
+  config_names: 'warning',
   permissions: 'warning',
   bidder: 'warning',
   alone: 'warning',
   standby: 'warning',
   unreachable: 'warning',
   peer_down: 'warning',
+  leases: 'warning',
   address: 'warning',
   clock: 'warning',
   spool: 'warning',
@@ -40,6 +43,7 @@ export const healthChecks = {
   drained: 'info',
   snapshot: 'info',
   config: 'info',
+  pending_names: 'info',
   images: 'info',
   federation_costs: 'info',
   test_pod: 'info',
@@ -60,6 +64,19 @@ export interface Finding {
   readonly todo: string
   /** Start time of the condition. Absent if unknown. */
   readonly sinceEpochMs?: number
+}
+
+/** A name in the config that refers to nothing. */
+export interface UnknownName {
+  readonly key: string
+  readonly name: string
+  /**
+   * `misspelled`: one typo away from an existing name. `missing`: a group, account or partition.
+   * `pending`: a site or user, which may appear later. `unchecked`: the lookup failed.
+   */
+  readonly verdict: 'misspelled' | 'missing' | 'pending' | 'unchecked'
+  /** A complete line, with the key and a suggestion. */
+  readonly text: string
 }
 
 /** The machines of a site with failover. */

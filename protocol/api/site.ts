@@ -1,5 +1,7 @@
 // Response types of the local API for site administration.
 
+import type { UnknownName } from './health.ts'
+
 /** The config keys that changed. */
 export interface ReloadResponse {
   /** Keys that are now in effect. */
@@ -8,6 +10,8 @@ export interface ReloadResponse {
   readonly restart: readonly string[]
   /** Site-provided programs that were restarted. Absent if there are none. */
   readonly programs?: readonly string[]
+  /** The first 20 names in the config that refer to nothing. Absent if there are none. */
+  readonly unknown?: readonly UnknownName[]
 }
 
 export interface InviteResponse {

@@ -24,6 +24,23 @@ export function nearestFew(word: string, known: readonly string[], count: number
     .map(({ name }) => name)
 }
 
+/** Returns whether two words differ only in case and by at most one edit. Takes linear time. */
+export function isTypoOf(word: string, name: string): boolean {
+  if (Math.abs(word.length - name.length) > 1) return false
+  const [left, right] = [word.toLowerCase(), name.toLowerCase()]
+  let at = 0
+  while (at < left.length && left[at] === right[at]) at++
+  const isRestEqual = (i: number, j: number): boolean => left.slice(at + i) === right.slice(at + j)
+  const isSwapped = left[at] === right[at + 1] && left[at + 1] === right[at] && isRestEqual(2, 2)
+  return isSwapped || isRestEqual(1, 1) || isRestEqual(0, 1) || isRestEqual(1, 0)
+}
+
+/** Returns ` (did you mean NAME?)`, or '' if no known word is near. */
+export function nearestHint(word: string, known: readonly string[]): string {
+  const name = nearest(word, known)
+  return name === undefined ? '' : ` (did you mean ${name}?)`
+}
+
 function sharesPrefix(word: string, name: string): boolean {
   return word.length >= 3 && (name.startsWith(word) || word.startsWith(name))
 }

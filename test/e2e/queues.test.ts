@@ -108,7 +108,8 @@ t('an invalid config is rejected with the line number, and nothing changes', asy
   writeFileSync(path, good.replace(/^listen = .*$/m, 'listen = ["/ip4/127.0.0.1/tcp/1"]'))
   assert.equal((await reload(home())).restart, ['network.listen'])
   writeFileSync(path, good)
-  assert.equal(await reload(home()), { live: [], restart: [] })
+  const { live, restart } = await reload(home())
+  assert.equal([live, restart], [[], []])
 })
 
 t(

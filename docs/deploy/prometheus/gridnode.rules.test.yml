@@ -78,3 +78,21 @@ tests:
           - { labels: '{alertname="GridnodeBackupOld"}', value: 1 }
           - { labels: '{alertname="GridnodeDebtOverdue"}', value: 1 }
           - { labels: '{alertname="GridnodeDrained"}', value: 1 }
+  - name: lost capacity, lapsed leases and unknown names raise alerts
+    interval: 1m
+    input_series:
+      - { series: 'gridnode_jobs_disk_free_bytes{instance="filling"}', values: '100000000000-100000000x60' }
+      - { series: 'gridnode_jobs_disk_free_bytes{instance="steady"}', values: '100000000000x60' }
+      - { series: 'gridnode_problems{check="partitions",severity="warning",instance="a"}', values: '1x60' }
+      - { series: 'gridnode_problems{check="account_pool",severity="warning",instance="a"}', values: '1x60' }
+      - { series: 'gridnode_problems{check="leases",severity="warning",instance="a"}', values: '1x60' }
+      - { series: 'gridnode_problems{check="config_names",severity="warning",instance="a"}', values: '1x60' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - { labels: '{alertname="GridnodeJobDirectoryFull"}', value: 1 }
+          - { labels: '{alertname="GridnodePartitionDown"}', value: 1 }
+          - { labels: '{alertname="GridnodeAccountPool"}', value: 1 }
+          - { labels: '{alertname="GridnodeLeaseLapsed"}', value: 1 }
+          - { labels: '{alertname="GridnodeUnknownNames"}', value: 1 }

@@ -34,7 +34,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "the scheduler at {{ $labels.instance }} rejects all submissions"
+          summary: "the scheduler at {{ $labels.instance }} rejects all submissions, or has no usable nodes"
           do: "gridnode health shows the scheduler's error; fix it, then run gridnode admin reload"
       - alert: GridnodeDiskFull
         expr: gridnode_disk_free_bytes < 1e9 or predict_linear(gridnode_disk_free_bytes[6h], 86400) < 0
@@ -43,6 +43,27 @@ groups:
         annotations:
           summary: "the disk at {{ $labels.instance }} is full or will fill up within a day"
           do: "free up space in the data directory, or lower staging.spool_max"
+      - alert: GridnodeJobDirectoryFull
+        expr: gridnode_jobs_disk_free_bytes < 1e9 or predict_linear(gridnode_jobs_disk_free_bytes[6h], 86400) < 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "the job directory at {{ $labels.instance }} is full or will fill up within a day"
+          do: "free up space in staging.jobs, or lower data.cache_max"
+      - alert: GridnodePartitionDown
+        expr: gridnode_problems{check="partitions"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "a partition or queue at {{ $labels.instance }} has no usable nodes"
+          do: "gridnode health names it and the state of its nodes"
+      - alert: GridnodeAccountPool
+        expr: gridnode_problems{check="account_pool"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "the account pool at {{ $labels.instance }} is exhausted or cannot be cleaned"
+          do: "gridnode health"
       - alert: GridnodeSpoolFull
         expr: gridnode_spool_bytes{part="used"} / ignoring(part) gridnode_spool_bytes{part="limit"} > 0.9
         for: 15m
@@ -84,6 +105,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lost tasks because their hosts stopped responding"
           do: "gridnode sites peers"
+      - alert: GridnodeLeaseLapsed
+        expr: gridnode_problems{check="leases"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "leases between {{ $labels.instance }} and another site have lapsed"
+          do: "gridnode health"
       - alert: GridnodeCritical
         expr: gridnode_problems{check!~"quarantine|scheduler|evidence_own",severity="critical"} > 0
         labels: { severity: critical }
@@ -97,6 +125,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has an invalid configuration file and cannot restart"
           do: "gridnode health shows the invalid line; fix it, then run gridnode admin reload"
+      - alert: GridnodeUnknownNames
+        expr: gridnode_problems{check="config_names"} > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "the configuration of {{ $labels.instance }} has misspelled or missing names"
+          do: "gridnode admin reload lists them"
       - alert: GridnodePeerDown
         expr: gridnode_problems{check="peer_down"} > 0
         for: 10m

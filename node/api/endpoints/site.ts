@@ -24,6 +24,7 @@ import { count, json, noParams, oneOf, optional, query, stringParam } from '../.
 import { refused } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
+import { misspelledText, namesShownMax } from '../../monitoring/names/name-check.ts'
 import { backUp } from '../../site/backup.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
@@ -209,13 +210,17 @@ export const siteEndpoints = [
       socket: 'admin',
       browser: 'admin',
       remote: 'admin',
-      log: () => ['reload'],
+      log: ({ allow_unknown }) => ['reload', ...(allow_unknown === 1 ? ['--allow-unknown'] : [])],
     },
-    json(record({})),
-    async ({ reload, users, logins }) => {
+    json(record({ allow_unknown: optionalField(integer({ min: 0, max: 1 })) })),
+    async ({ reload, users, logins, health }, { allow_unknown }) => {
+      const misspelled = allow_unknown === 1 ? [] : await health.names.introduced()
+      if (misspelled.length > 0) return refused('malformed', misspelledText(misspelled))
       const done = reload()
-      if (done.ok) await Promise.all([logins.endLapsed(), users.recheckMembers()])
-      return done.ok ? done : refused('malformed', done.refusal.detail)
+      if (!done.ok) return refused('malformed', done.refusal.detail)
+      await Promise.all([logins.endLapsed(), users.recheckMembers()])
+      const unknown = (await health.names.current()).slice(0, namesShownMax)
+      return ok({ ...done.value, ...(unknown.length > 0 && { unknown }) })
     },
   ),
 

@@ -1,5 +1,6 @@
 // Tests that each health check detects its fault, and that a healthy site has no findings.
 
+import { poolCounts } from '../../../node/monitoring/account-findings.ts'
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
 import { gatewayFindings } from '../../../node/scheduler/federation/findings.ts'
@@ -61,6 +62,8 @@ function lateOffers({ home }: Scene, byMs: number, sites = 2): void {
   }
 }
 
+const unknownUser = { key: 'user', name: 'rooot', text: 'user rooot is not known at this site' }
+
 const proof = {
   epoch: 1,
   proof: 'fork',
@@ -110,6 +113,17 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const site = { outage: undefined, charged: () => 0n }
     return { driverFindings: gatewayFindings(account, site, nowMs) }
   },
+  partitions({ home }) {
+    const reasons = ['no node in Slurm partition long is available: n2 is drained']
+    home.tables.get('capacity')!.set('own', { ...view(home).get('capacity', 'own'), reasons })
+    return { self: { ...home.self, scheduler: 'slurm' } }
+  },
+  leases({ home, host }) {
+    const tranche = { host: host.name, hold: '', trouble: '', state: { kind: 'lapsed' } }
+    home.tables.set('homeTranches', new Map([['ab', tranche]]))
+  },
+  config_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'misspelled' }] }),
+  pending_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'unchecked' }] }),
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
   account_pool: () => ({ poolFaults: [{ text: 'cannot clean pool account g1', todo: 'fix it' }] }),
   stray_jobs: ({ world: { nowMs: epochMs }, host }) => ({
@@ -271,6 +285,33 @@ for (const [check, severity] of Object.entries(healthChecks)) {
     assert.equal(state, severity === 'info' ? 'ok' : severity)
   })
 }
+
+t('a host reports the work that it lost with a lease for one day', () => {
+  const at = scene()
+  const lossAt = (epochMs: number): string[] => {
+    const loss = { tasks: 2, coreSeconds: 60, site: 'a.example', reason: 'replaced', epochMs }
+    at.home.tables.set('guestLosses', new Map([['own', [loss]]]))
+    return healthOf(factsOf(at)).findings.map(({ text }) => text)
+  }
+  assert.match(lossAt(at.world.nowMs).join(), 'discarded 2 runs with 1m of core time for a.example')
+  assert.equal(lossAt(at.world.nowMs - 24 * hourMs), [])
+})
+
+t('idle accounts exhaust the pool while accounts.reassign_after holds them', () => {
+  const at = scene()
+  const holder = { home: at.host.name, user: 'bob' }
+  const assignment = { holder, usedEpochMs: at.world.nowMs - hourMs, isClean: true }
+  at.home.tables.set('poolAccounts', new Map([['g1', assignment]]))
+  const factsWith = (pool: string[], reassignAfterSeconds: number): HealthFacts => {
+    const map = [{ home: '*', user: '*', project: '*', account: 'pool' }]
+    const accounts = { map, pool, export: [], reassignAfterSeconds }
+    return factsOf(at, { self: { ...at.home.self, accounts } })
+  }
+  assert.match(healthOf(factsWith(['g1'], 7_200)).findings[0]!.text, 'further users must wait')
+  assert.match(healthOf(factsWith(['g1', 'g2'], 7_200)).findings[0]!.text, 'further guests')
+  assert.equal(poolCounts(factsWith(['g1', 'g2'], 7_200)), { used: 0, held: 1, free: 1 })
+  assert.equal(healthOf(factsWith(['g1'], 3_600)).findings, [])
+})
 
 t('a clock skew warning names the one peer that differs, or states that most peers differ', () => {
   const [one, most] = [scene(), scene()]

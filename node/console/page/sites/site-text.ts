@@ -82,14 +82,15 @@ export function describeDrain({
   ]
 }
 
-export function describeReload({ live, restart }: ReloadResponse): string {
+export function describeReload({ live, restart, unknown = [] }: ReloadResponse): string {
   const parts = [
     ...(live.length > 0 ? [`Applied: ${live.map(standardKey).join(', ')}.`] : []),
     ...(restart.length > 0
       ? [`Takes effect after a restart: ${restart.map(standardKey).join(', ')}.`]
       : []),
   ]
-  return parts.length === 0 ? 'The configuration is unchanged.' : parts.join(' ')
+  if (parts.length === 0) parts.push('The configuration is unchanged.')
+  return [...parts, ...unknown.map(({ text }) => text.replace(/[^.?]$/, '$&.'))].join(' ')
 }
 
 /** @param where an expression; '' for all sites */

@@ -84,16 +84,16 @@ export function poolAccountFor(pool: Pool, wanted: PoolUse): Outcome<string, NoA
   // Otherwise a succession of guests would take the idle accounts of all local users.
   const isConfined = holder.home !== site && ofGuests.size >= poolShares(pool).shared
   const { reassignAfterSeconds = 0 } = rules
-  const next = idle.find((name) => {
-    const isHeld =
-      reassignAfterSeconds > 0 &&
-      assignments.get(name)?.isClean === true &&
-      pool.nowEpochMs < usedAt(name) + reassignAfterSeconds * 1_000
-    return !isHeld && (!isConfined || ofGuests.has(name))
-  })
+  const next = idle.find((name) => !isHeld(pool, name) && (!isConfined || ofGuests.has(name)))
   if (next !== undefined) return ok(next)
   const detail = `all pool accounts were in use within the last ${formatDuration(reassignAfterSeconds)}`
   return refuse({ reason: 'account', detail })
+}
+
+/** Returns whether `accounts.reassign_after` still keeps an idle account for its last holder. */
+export function isHeld({ rules, assignments, nowEpochMs }: Pool, name: string): boolean {
+  const [last, heldMs] = [assignments.get(name), (rules.reassignAfterSeconds ?? 0) * 1_000]
+  return heldMs > 0 && last?.isClean === true && nowEpochMs < last.usedEpochMs + heldMs
 }
 
 function whyOverShare(

@@ -1,0 +1,86 @@
+// Checks the names in the config of a running site: at startup, around a reload, and for `health`.
+
+import type { UnknownName } from '../../../protocol/api/health.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { readConfig, type Config } from '../../config/config.ts'
+import { viewOf } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
+import type { Logger } from '../../system/logger.ts'
+import type { KnownNames } from './lookups.ts'
+import { referencesOf } from './references.ts'
+import { unknownNames } from './unknown-names.ts'
+
+export interface NameCheck {
+  /** Returns the unknown names of the config in effect, and logs them once for each config. */
+  current(): Promise<readonly UnknownName[]>
+  /** Returns the misspelled names that a reload would introduce; none if the file is invalid. */
+  introduced(): Promise<readonly UnknownName[]>
+}
+
+interface Checked {
+  readonly config: Config
+  readonly members: number
+  readonly names: Promise<readonly UnknownName[]>
+  untilMs: number
+}
+
+const cacheMs = { usual: 600_000, faulty: 30_000 }
+export const namesShownMax = 20
+
+export function isWrong({ verdict }: UnknownName): boolean {
+  return verdict === 'misspelled' || verdict === 'missing'
+}
+
+export function misspelledText(names: readonly UnknownName[]): string {
+  return [
+    'the config was not applied, because names in it appear to be misspelled:',
+    ...names.slice(0, namesShownMax).map(({ text }) => `  ${text}`),
+    "If they are correct, run 'gridnode admin reload --allow-unknown'.",
+  ].join('\n')
+}
+
+export function openNameCheck(parts: {
+  readonly path: string
+  readonly tables: Tables
+  readonly logger: Logger
+  config(): Config
+}): NameCheck {
+  const { tables, logger } = parts
+  let last: Checked | undefined
+  return {
+    async current() {
+      const [config, members] = [parts.config(), tables.get('members')?.size ?? 0]
+      const [isNew, nowMs] = [last?.config !== config, clock.monotonicMs()]
+      if (!isNew && last?.members === members && nowMs < last.untilMs) return await last.names
+      const names = unknownNames(config, knownNames(tables))
+      const checked = (last = { config, members, names, untilMs: nowMs + cacheMs.usual })
+      const found = await names
+      if (found.some(isWrong)) checked.untilMs = nowMs + cacheMs.faulty
+      for (const one of isNew ? found.slice(0, namesShownMax) : []) {
+        logger[isWrong(one) ? 'warn' : 'info']('unknown name in the config', { detail: one.text })
+      }
+      return found
+    },
+    async introduced() {
+      let next: Config
+      try {
+        next = readConfig(parts.path)
+      } catch {
+        // The reload reports the error.
+        return []
+      }
+      const before = new Set(referencesOf(parts.config()).map(({ name }) => name))
+      if (referencesOf(next).every(({ name }) => before.has(name))) return []
+      const found = await unknownNames(next, knownNames(tables))
+      return found.filter(({ name, verdict }) => verdict === 'misspelled' && !before.has(name))
+    },
+  }
+}
+
+function knownNames(tables: Tables): KnownNames {
+  const view = viewOf(tables)
+  return {
+    sites: Array.from(view.entries('members'), ([site]) => site),
+    users: Array.from(view.entries('keys'), ([, { user }]) => user),
+  }
+}
