@@ -10,6 +10,7 @@ import { printResult, type Command, type Context } from '../../base/command.ts'
 import { hasCode, usageFailure } from '../../base/failure.ts'
 import { inLocalTime } from '../../base/output.ts'
 import { futureTime } from '../../submit/constraints.ts'
+import { printNote } from '../../submit/notes.ts'
 
 export const reload: Command = {
   usage: ['[options]'],
@@ -18,7 +19,9 @@ export const reload: Command = {
     'changes nothing. Changes to prices, the market, credit, attributes, accounts, queues and ' +
     'draining take effect immediately. Other changed keys are listed and take effect after a ' +
     'restart.',
-  options: {},
+  options: {
+    'allow-unknown': { kind: 'flag', help: 'accept new names that resemble existing ones' },
+  },
   examples: [['gridnode admin reload', 'apply changes to the configuration']],
   run: runReload,
 }
@@ -26,14 +29,20 @@ export const reload: Command = {
 async function runReload(context: Context): Promise<number> {
   const { args } = context
   rejectWords(args)
-  const response = await context.client().call('POST /v1/reload', { body: {} })
-  const { live, restart, programs = [] } = response
+  const body = args.flag('allow-unknown') ? { allow_unknown: 1 } : {}
+  const response = await context.client().call('POST /v1/reload', { body })
+  const { live, restart, programs = [], unknown } = response
+  for (const { text } of unknown ?? []) await printNote(context.terminal, `note: ${text}`)
   let text = ''
   if (live.length > 0) text += `applied: ${live.map(standardKey).join(', ')}\n`
   if (restart.length > 0)
     text += `requires a restart of the daemon: ${restart.map(standardKey).join(', ')}\n`
   if (programs.length > 0) text += `restarted: ${programs.join(', ')}\n`
-  return printResult(context, { live, restart, programs }, () => text || 'no changes\n')
+  return printResult(
+    context,
+    { live, restart, programs, ...(unknown && { unknown }) },
+    () => text || 'no changes\n',
+  )
 }
 
 export const backup: Command = {
