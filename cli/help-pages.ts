@@ -15,7 +15,7 @@ interface HelpPage {
 const directives = `Script directives
 
 A job script starts with #! and an interpreter. Before its first command, lines that start with
-#GRID in the first column set options, with the same syntax as 'gridnode submit':
+#GRID set options, with the same syntax as 'gridnode submit':
 
   #!/bin/sh
   #GRID --name count --cores 2 --memory 512MiB --walltime 10m
@@ -28,6 +28,9 @@ ${directiveRows()}
 Quotes and backslashes work as in a shell, and # starts a comment. In a directive, a relative path
 in --in, --each or --image is resolved against the script's directory; on the command line, against
 the current one. Sites that run the job can read its script, so keep secret URLs out of directives.
+
+To disable a directive, start it with ##. A misplaced or misspelled one, such as '# GRID', is
+ignored with a note, or is an error if it is a #GRID line that limits the sites, files or cost.
 
 Scripts for Slurm (#SBATCH), PBS and Torque (#PBS), LSF (#BSUB) and Grid Engine (#$) run
 unchanged. Each is parsed by its scheduler's rules and receives that scheduler's environment

@@ -6,6 +6,7 @@ import type { Dialect } from '../rules/jobs/job.ts'
 import { encodingError, withoutInvisibles } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
+import { misplacedDirectives } from './misplaced-directives.ts'
 import { isPerNode, overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import {
   directiveNamed,
@@ -30,7 +31,7 @@ import {
   type SubmitSwitches,
 } from './options/parser-state.ts'
 import { isPromptLine, readPromptLine } from './options/prompts.ts'
-import { firstCommandLine, otherDashes, splitWords } from './options/script-lines.ts'
+import { firstCommandLine, gridDirective, otherDashes, splitWords } from './options/script-lines.ts'
 import { pbsFlavor, readPbs } from './pbs/script.ts'
 import { readSlurm } from './slurm/script.ts'
 
@@ -93,11 +94,9 @@ export function readDirectives(
   const input = { ...readOptions, script }
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
   if (dialect) ignoreForeignDirectives(reading, script, familyOf[dialect])
-  return finishReading(reading, {
-    grid: readGrid(script),
-    dialect,
-    overrides: readOptions.overrides ?? {},
-  })
+  const context = { grid: readGrid(script), dialect, overrides: readOptions.overrides ?? {} }
+  reportMisplaced(reading, script, context)
+  return finishReading(reading, context)
 }
 
 /** Parses only a command line, to find the script that it refers to. */
@@ -281,19 +280,56 @@ function ignoreForeignDirectives(reading: Reading, script: string, own: Family):
   }
 }
 
+/**
+ * The options that limit where a job or its files may go, or what it may cost, each with the fields
+ * that replace it.
+ */
+const restrictions: Readonly<Record<string, readonly (keyof JobOptions)[]>> = {
+  place: ['place'],
+  sites: ['sites'],
+  'sites-max': ['sitesMax'],
+  require: ['requirements'],
+  'no-share': [],
+  budget: ['budget'],
+  'at-most': ['atMost'],
+}
+
+/** [SCRIPT-2] A note would come too late for a restriction, because the job has left by then. */
+function reportMisplaced(
+  reading: Reading,
+  script: string,
+  { grid, overrides }: FinishContext,
+): void {
+  const { settings, ignored, faults } = reading
+  const handled = new Set([...settings, ...ignored, ...faults].map(({ line }) => line))
+  const given = overrideJobOptions(joinJobOptions(grid.options), overrides)
+  const isLost = ([, typed = '']: RegExpExecArray): boolean => {
+    const name = directiveNamed(typed.toLowerCase())
+    return (
+      name !== undefined && name in restrictions && !restrictions[name]?.some((key) => key in given)
+    )
+  }
+  for (const { line, option, why, rest, isEmbedded } of misplacedDirectives(script)) {
+    if (handled.has(line)) continue
+    const words = option === '#GRID' && !isEmbedded ? [...rest.matchAll(/--([a-z-]+)/gi)] : []
+    const lost = words.find(isLost)?.[0]
+    if (lost === undefined) ignored.push({ line, option, why })
+    else {
+      const detail =
+        `this restriction would not apply, because ${why}; write #GRID before the first ` +
+        'command, or ##GRID to disable the line'
+      addError(reading, { line, written: `#GRID ${lost}` }, 'unsupported', detail)
+    }
+  }
+}
+
 /** [SCRIPT-2] Parses the `#GRID` lines. */
 function readGrid(script: string): Reading {
   const reading = newReading()
   const stop = firstCommandLine(script)
-  script.split('\n').forEach((text, index) => {
-    const line = index + 1
-    // `#GRID` must be a complete word: `#GRIDLOCK` is a comment.
-    if (!/^#GRID(?![A-Za-z0-9_])/.test(text)) return
-    if (stop > 0 && line > stop) {
-      const why = `it follows the first command (line ${stop}), where directives end`
-      reading.ignored.push({ line, option: '#GRID', why })
-      return
-    }
+  script.split('\n', stop === 0 ? undefined : stop).forEach((written, index) => {
+    const [line, text] = [index + 1, gridDirective(written)]
+    if (text === undefined) return
     if (isPromptLine(text)) return readPrompt(reading, text, line)
     const words = splitWords(text.slice('#GRID'.length))
     if (words) readGridWords(reading, words, line)

@@ -3,13 +3,14 @@
 
 import { clip } from '../base/clip.ts'
 import { compareBytes } from '../base/ids.ts'
+import { withoutInvisibles } from './encoding-check.ts'
 import {
   checkPromptValue,
   isPromptLine,
   readPromptLine,
   type PromptLine,
 } from './options/prompts.ts'
-import { firstCommandLine } from './options/script-lines.ts'
+import { firstCommandLine, gridDirective } from './options/script-lines.ts'
 
 export const templatesDirectory = 'templates'
 /** Directory for the templates that users have saved. */
@@ -45,6 +46,7 @@ export function promptsOf(script: string): readonly PromptLine[] {
   const stop = firstCommandLine(script)
   return script
     .split('\n', stop === 0 ? undefined : stop)
+    .flatMap((text) => gridDirective(withoutInvisibles(text)) ?? [])
     .filter(isPromptLine)
     .map(readPromptLine)
     .flatMap((read) => (read.ok ? [read.value] : []))

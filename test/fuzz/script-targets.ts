@@ -35,6 +35,7 @@ export const scriptTargets: readonly Target[] = [
       '#!/bin/sh\n',
       '#!/bin/bash\n#SBATCH -Hv\n#GRID --array=1,3,5-9\nls\n',
       '#!/bin/sh\n#GRID --in=a --in=b --env=C=1 --env=D\n#SBATCH --export=A,B=2\n',
+      '#!/bin/sh\n #grid --place home\n# GRID --cores 2\n #SBATCH -c 2\ncat <<E\n#GRID --budget 1\nE\n',
       '#!/bin/sh\n#SBATCH -N 2-4 -n 9 --gres=gpu:v100:2\n#SBATCH hetjob\n#SBATCH -B 2:10\n',
       '#!/bin/sh\n#SBATCH -N 2 --exclusive --mem=0\n#SBATCH hetjob\n#SBATCH --mem-per-cpu=2G\n',
       '#PBS -l select=2:mpiprocs=4 -l place=scatter:excl\n#PBS -l nodes=2#excl,mem=8gb\n',

@@ -16,6 +16,21 @@ export function firstCommandLine(script: string): number {
   return script.split('\n').findIndex((text) => /^\s*[^\s#]/.test(text)) + 1
 }
 
+const gridStart = new RegExp(
+  `^\\s*#GRID(-ASK(?=\\s)|(?=\\s*(--[a-z]|[${otherDashes}]-?[a-z])))`,
+  'i',
+)
+
+/**
+ * [SCRIPT-2] Returns a `#GRID` or `#GRID-ASK` line with the standard prefix, or undefined for any
+ * other line. An indented or lowercase prefix must be followed by an option, as it may be prose.
+ */
+export function gridDirective(text: string): string | undefined {
+  const standard = text.replace(gridStart, (start) => start.trimStart().toUpperCase())
+  // `#GRID` must be a complete word: `#GRIDLOCK` is a comment.
+  return /^#GRID(?!\w)/.test(standard) ? standard : undefined
+}
+
 /** Like `firstCommandLine`, but also skips lines that start with a colon, as PBS does. */
 export function firstPbsCommandLine(script: string): number {
   return script.split('\n').findIndex(isPbsCommand) + 1
