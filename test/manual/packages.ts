@@ -24,6 +24,8 @@ export async function buildPackages<F extends Format>(
 /** Removes the real machine's repositories, its ban on starting services, and slow triggers. */
 export const isolatePackageManager = `rm -rf /etc/apt/sources.list* /etc/apt/apt.conf.d/* \\
   /usr/sbin/policy-rc.d /etc/dpkg/dpkg.cfg.d/* /var/lib/man-db/auto-update
+: >/etc/apt/sources.list
+echo 'Dpkg::Use-Pty false;' >/etc/apt/apt.conf.d/test
 echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/test`
 
 /** Gives a campus machine test/manual/systemctl, and copies the files to root's home directory. */

@@ -1,6 +1,6 @@
 // A virtual machine (User Mode Linux) with systemd as its first process. It has this machine's
-// /usr read-only, a copy of /etc in memory, and no network except loopback. Commands and their
-// results pass through files in a shared directory.
+// /usr, /etc and package database, with changes in memory, and no network except loopback. Commands
+// and their results pass through files in a shared directory.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { join } from 'node:path'
 import { eventually, exitOf, type Context } from '../harness.ts'
 import { checkout } from '../released/versions.ts'
+import { isolatePackageManager } from './packages.ts'
 import type { RootShell } from './terminal.ts'
 
 export interface VirtualMachine {
@@ -22,7 +23,14 @@ export PATH=/usr/sbin:/usr/bin
 mount -t tmpfs -o mode=755,size=75% none /mnt && cd /mnt
 mkdir -p dev proc sys run home opt srv mnt root usr var/{lib,log,mail,spool} admin/{shared,checkout}
 chmod 700 root admin && mkdir -m 1777 tmp var/tmp && ln -s /run var/run
-mount --bind /usr usr && cp -a /etc etc
+cp -a /etc etc
+insmod "/usr/lib/uml/modules/$(uname -r)/kernel/fs/overlayfs/overlay.ko"
+for path in usr var/lib/dpkg; do
+  layer=/mnt/admin/layers/$path
+  mkdir -p $path $layer/{upper,work}
+  mount -t overlay -o lowerdir=/$path,upperdir=$layer/upper,workdir=$layer/work none $path
+done
+mkdir -p var/{cache/apt/archives,lib/apt/lists}/partial var/{cache/debconf,log/apt}
 for top in bin sbin lib lib64; do ln -s usr/$top $top; done
 mount -t hostfs -o '${shared}' none admin/shared
 mount --bind '${checkout}' admin/checkout
@@ -30,14 +38,17 @@ mount -t tmpfs -o mode=755 none usr/local && mkdir usr/local/bin
 mount -t devtmpfs none dev && mount -t proc none proc
 pivot_root . mnt && cd /
 
+${isolatePackageManager}
+
 # No unit of this machine is started there.
+mount -t tmpfs -o mode=755 none /usr/lib/systemd/system
 rm -rf /etc/systemd/system && mkdir /etc/systemd/system && cd /etc/systemd/system
 for name in sysinit basic multi-user network-online; do echo '[Unit]' >$name.target; done
 printf '[Service]\\nExecStart=/admin/shared/serve\\n' >commands.service
 mkdir service.d
 printf '[Service]\\nStandardOutput=append:/var/log/gridnode.log\\n' >service.d/log.conf
 echo b >/etc/hostname && printf '127.0.0.1 localhost\\n127.0.0.1 b\\n' >/etc/hosts
-export SYSTEMD_UNIT_PATH=/etc/systemd/system SYSTEMD_GENERATOR_PATH=/run/none
+export SYSTEMD_UNIT_PATH=/etc/systemd/system:/usr/lib/systemd/system SYSTEMD_GENERATOR_PATH=/run/none
 exec /lib/systemd/systemd --unit=commands.service
 `
 
