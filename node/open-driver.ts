@@ -3,9 +3,13 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { assert } from '../protocol/base/assert.ts'
-import type { Config } from './config/config.ts'
+import { whyMisplaced } from './config/cluster.ts'
+import { configFileName, type Config } from './config/config.ts'
 import { driverFor, type DriverSite } from './config/driver.ts'
-import { whyProgramUnusable, whyUnusable, whyUnusableIn } from './config/files/usable.ts'
+import { privatePaths } from './config/files/permissions.ts'
+import { whyUnusable } from './config/files/usable.ts'
+import { checkSignOnUsable } from './console/sign-on/secret.ts'
+import { checkProgram } from './host/bidder.ts'
 import type { Driver } from './scheduler/driver.ts'
 import { keyPath } from './site/identity.ts'
 import { readLastBackup } from './site/last-backup.ts'
@@ -13,8 +17,12 @@ import { readLastBackup } from './site/last-backup.ts'
 /** Each backup is a mount in every sandbox, and bubblewrap limits the number of its arguments. */
 const backupsMax = 1_000
 
-export function openDriver(config: Config, site: Omit<DriverSite, 'backups'>): Driver {
-  const driver = driverFor(config, { ...site, backups: () => knownBackups(site.directory) })
+export function openDriver(config: Config, site: Omit<DriverSite, 'hidden'>): Driver {
+  const hidden = (): string[] => [
+    ...knownBackups(site.directory),
+    ...privatePaths(join(site.directory, configFileName)),
+  ]
+  const driver = driverFor(config, { ...site, hidden })
   // Traits are looked up by either kind.
   assert(driver.kind === config.scheduler.kind, 'a driver must have the configured kind')
   return driver
@@ -33,6 +41,20 @@ export function checkConfigUsable(
   return (
     whyProgramUnusable(config) ?? whyUnusableIn(config, directory) ?? whyUnusable(config, executor)
   )
+}
+
+/** Returns why a program that the config names cannot run on this machine. */
+export function whyProgramUnusable({ bidder, notify }: Config): string | undefined {
+  return (
+    checkProgram(bidder, 'market.bidder') ??
+    checkProgram(notify.run, 'notify.program') ??
+    checkProgram(notify.mail, 'notify.mail')
+  )
+}
+
+/** Returns why the config cannot be used with this data directory. */
+export function whyUnusableIn(config: Config, directory: string): string | undefined {
+  return checkSignOnUsable(directory, config.signOn) ?? whyMisplaced(config, directory)
 }
 
 /** Returns the last backup and any other copies of a data directory next to it. */

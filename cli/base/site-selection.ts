@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path'
 import { packagedDirectory } from '../../node/system/packaged-directory.ts'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { failure, usageFailure } from './failure.ts'
+import { hasConfig } from './site-config.ts'
 import type { Terminal } from './terminal.ts'
 
 /** The user at a remote site. The key is a token's seed, or the path of a login's key file. */
@@ -142,5 +143,5 @@ function isSite(directory: string): boolean {
 }
 
 function hasDaemon(directory: string): boolean {
-  return ['gridnode.toml', 'node.sock'].some((name) => existsSync(join(directory, name)))
+  return hasConfig(directory) || existsSync(join(directory, 'node.sock'))
 }

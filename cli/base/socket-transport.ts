@@ -6,7 +6,6 @@
 // end when the daemon closes the socket.
 
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
 import type { Agent } from 'node:http'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
@@ -21,6 +20,7 @@ import {
 } from './exchange.ts'
 import { CommandFailure, failure, isUnreachable, unreachable } from './failure.ts'
 import { identification, type SignRequest } from './identify.ts'
+import { hasConfig } from './site-config.ts'
 
 interface SocketUser {
   /** Proves the user's login if the site requires it. */
@@ -133,7 +133,7 @@ async function translateError(cause: unknown, directory: string, socket: string)
   if (cause instanceof CommandFailure) return cause
   const { code } = cause as NodeJS.ErrnoException
   if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR') {
-    if (!existsSync(join(directory, 'gridnode.toml'))) {
+    if (!hasConfig(directory)) {
       return unreachable(
         `no site found in ${directory}. Create one with 'gridnode init', or specify the data ` +
           "directory with --dir DIR or GRIDNODE_DIR. For a site on another machine, use 'gridnode " +

@@ -1,7 +1,7 @@
 // `gridnode health`, `metrics` and `version`: report the state of a site and its daemon to users,
 // cron and monitoring systems.
 
-import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
+import { accessSync, constants, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FailoverStatus, Finding, HealthResponse } from '../../protocol/api/health.ts'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
@@ -17,6 +17,7 @@ import {
   usageFailure,
 } from '../base/failure.ts'
 import { age, jsonText, printable } from '../base/output.ts'
+import { hasConfig } from '../base/site-config.ts'
 import type { Terminal } from '../base/terminal.ts'
 
 export const health: Command = {
@@ -100,7 +101,7 @@ async function requestHealth(
 
 /** False if the directory is wrong or the caller lacks permission: the daemon may be running. */
 function isAccessibleSite(directory: string): boolean {
-  if (!existsSync(join(directory, 'gridnode.toml'))) return false
+  if (!hasConfig(directory)) return false
   try {
     accessSync(join(directory, 'node.sock'), constants.W_OK)
     return true

@@ -1,7 +1,7 @@
 // `gridnode init`: creates the data directory of a new site, with its keys and configuration.
 
-import { existsSync, lstatSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { parseBytes } from '../../protocol/base/units.ts'
 import {
   hasOwnNodes,
@@ -13,6 +13,7 @@ import { slurmAliases } from '../../protocol/scripts/options/table/resources.ts'
 import type { Arguments } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { hasConfig } from '../base/site-config.ts'
 import { admissionText, readToken, redeem, tunnelUrl, type JoinResult } from './join.ts'
 
 type Initialized = import('../../node/site/enroll.ts').Initialized
@@ -93,9 +94,7 @@ async function runInit(context: Context): Promise<number> {
   const { args, directory, terminal } = context
   const [site, ...more] = args.words
   const config = args.value('config')
-  const isNamed =
-    (site ?? config ?? lstatSync(join(directory, 'gridnode.toml'), { throwIfNoEntry: false })) !==
-    undefined
+  const isNamed = (site ?? config) !== undefined || hasConfig(directory)
   if (!isNamed || more.length > 0) {
     throw usageFailure(
       "expected one site name, such as cluster.department.example, or --config FILE. Use 'gridnode " +

@@ -24,8 +24,8 @@ export interface DriverSite {
   readonly directory: string
   readonly federation: string
   readonly rentals: RentalConfig
-  /** Returns the copies of the data directory, which a sandbox hides. */
-  readonly backups: () => string[]
+  /** Returns the copies of the data directory and the config outside it, which a sandbox hides. */
+  readonly hidden: () => string[]
 }
 
 export function driverFor(config: Config, site: DriverSite): Driver {
@@ -46,7 +46,7 @@ export function driverFor(config: Config, site: DriverSite): Driver {
           show: scheduler.sandboxShow,
           network: scheduler.sandboxNetwork,
           view: scheduler.sandboxView,
-          hideNow: site.backups,
+          hideNow: site.hidden,
         },
       }),
     })

@@ -108,7 +108,13 @@ export function configHelp(isFull = false): string {
           .join(''),
       ]
     : ["'gridnode help config --all' adds advanced keys, such as contract terms.\n"]
-  return ['Keys of gridnode.toml\n', wrapped(configFormat, ''), ...common, ...rest].join('\n')
+  return [
+    'Keys of gridnode.toml\n',
+    wrapped(configFormat, ''),
+    ...aboutFiles.map((text) => wrapped(text, '')),
+    ...common,
+    ...rest,
+  ].join('\n')
 }
 
 function sectionTexts(all: readonly ConfigKey[]): string[] {
@@ -150,6 +156,19 @@ export const aboutAdvanced =
 export const aboutAliases =
   'These former names remain valid. Using both names of one key or section is an error. ' +
   "'gridnode admin reload --json' reports keys under their former names."
+
+export const aboutFiles: readonly string[] = [
+  "gridnode.toml is in the data directory, or is a link that 'gridnode init --config' creates. " +
+    'The files NAME.toml in the directory gridnode.d beside the real file are read after it, in ' +
+    'the byte order of their names. Their sections are merged. A key, including a list, may be set ' +
+    'in only one file. Relative paths refer to the data directory.',
+  'In gridnode.d, hidden files, README, and the leftovers of editors and package managers are ' +
+    'ignored, as are names that end in .disabled. Any other entry is an error. The limits are ' +
+    '1,000 files and 1 MiB in total. The files and their directories must belong to root or the ' +
+    "daemon's account, and be writable only by their owner.",
+  "A value that 'gridnode init' sets also applies to a site that was created from a deployed " +
+    'file that omits the key. init-defaults.toml in the data directory records these values.',
+]
 
 export const configFormat =
   'Durations ("90s", "1h30m", "200ms"), sizes ("4GiB") and amounts ("12.5 cr") require a unit.'

@@ -173,7 +173,7 @@ const batch = {
       '(--may-submit). The embedded executor does not need it.',
     fields.text('an absolute path', /^(\/[^\u0000\n]{1,4000})?$/),
     '',
-    { example: '"/opt/gridnode/bin/gridnode"' },
+    { example: '"/usr/bin/gridnode"' },
   ),
   bubblewrap: key(
     'Whether bubblewrap is installed and usable by jobs on every compute node. Required to run ' +

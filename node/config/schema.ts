@@ -269,7 +269,7 @@ export const sections = {
       { example: '"site-b.example" = "500 cr"' },
     ),
     allocations: key(
-      'Maximum unpaid work at this site for the allocations and shared projects of each ' +
+      'Maximum unpaid work at this site for the site allocations and shared projects of each ' +
         'authority; "0 cr" rejects them. "*" applies to all other authorities. Without an entry, ' +
         "the limit equals the authority's credit limit but is tracked separately.",
       fields.tableOf(
@@ -297,7 +297,7 @@ export const sections = {
       '3650d',
     ),
     usage_records: key(
-      'Whether to write OGF usage records for guest work to usage/ in the data directory. Each ' +
+      'Whether to write usage records for guest work to usage/ in the data directory. Each ' +
         'record is written once; the consumer must delete it after reading.',
       fields.flag(),
       false,

@@ -98,11 +98,7 @@ async function createBackup(
     const count = openCommitCount(database)
     count.set(commits + 1)
     count.close()
-    await copyFragments({ from: directory, to: building })
-    await copyEntries(
-      backedUpFiles.filter((name) => name !== includeName),
-      { from: directory, to: building },
-    )
+    await copyBackedUpFiles({ from: directory, to: building })
     await protectAndSync(building)
     return records
   }).catch((error: unknown) => {
@@ -118,14 +114,18 @@ async function createBackup(
   return copied
 }
 
-/** The include directory is beside the target of a link, and its leftovers may be unreadable. */
-async function copyFragments({
+export async function copyBackedUpFiles({
   from,
   to,
 }: {
   readonly from: string
   readonly to: string
 }): Promise<void> {
+  await copyEntries(
+    backedUpFiles.filter((name) => name !== includeName),
+    { from, to },
+  )
+  // The include directory is beside the target of a link, and its leftovers may be unreadable.
   for (const file of configFiles(join(from, configFileName)).fragments) {
     await mkdir(join(to, includeName), { recursive: true, mode: 0o700 })
     await copyFile(file, join(to, includeName, basename(file)))

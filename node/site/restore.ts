@@ -31,7 +31,7 @@ import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 import { syncDirectory } from '../system/files.ts'
-import { backedUpFiles, copyEntries, protectAndSync } from './backup.ts'
+import { backedUpFiles, copyBackedUpFiles, copyEntries, protectAndSync } from './backup.ts'
 import { readLeader } from './failover/status-files.ts'
 import {
   databaseOf,
@@ -87,7 +87,8 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
   try {
     rmSync(work, { recursive: true, force: true })
     mkdirSync(work, { mode: 0o700 })
-    await copyEntries([...backedUpFiles, source], { from: backup, to: work })
+    await copyBackedUpFiles({ from: backup, to: work })
+    await copyEntries([source], { from: backup, to: work })
     renameSync(join(work, source), join(work, databaseName))
     await protectAndSync(work)
     const head = await headOf(

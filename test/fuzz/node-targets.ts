@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { endpoints } from '../../node/api/endpoints/table.ts'
 import { decodeAttachment, encodeAttachment } from '../../node/attachments/format.ts'
-import { ConfigProblem, parseConfig } from '../../node/config/config.ts'
+import { ConfigProblem, parseConfig, parseSources } from '../../node/config/config.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
 import { readUsageReport, usagePrefix } from '../../node/home/usage-reports.ts'
 import { parseBidderResponse } from '../../node/host/bidder-protocol.ts'
@@ -378,6 +378,11 @@ const texts: readonly Target[] = [
       const isProblem = (error: unknown): boolean =>
         error instanceof ConfigProblem && error.faults.every(({ line }) => line >= 1)
       onlyThrows(() => parseConfig(input, 'config.toml', machine), isProblem)
+      const sources = input.split(/^(?=\[)/m).map((text, at) => ({ file: `${at}.toml`, text }))
+      onlyThrows(
+        () => parseSources(sources, machine, { file: 'defaults.toml', text: input }),
+        isProblem,
+      )
       tomlLines(input).lineOf(['site', 'name'])
     },
   },

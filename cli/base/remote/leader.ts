@@ -78,11 +78,11 @@ function isRecent(path: string, nowEpochMs: number): boolean {
   return stats !== undefined && nowEpochMs - stats.mtimeMs < standbyAgeMsMax
 }
 
-/** Only the daemon's account can read the configuration. */
+/** The configuration may be unreadable, or name the site in an included file. */
 function siteOf(directory: string): string {
   try {
     const text = readFileSync(join(directory, 'gridnode.toml'), 'utf8')
-    const name = /^\[site\][^]*?^name *= *["']([^"']+)/m.exec(text)?.[1]
+    const name = /^\[site\](?:(?!^\[)[^])*?^name *= *["']([^"']+)/m.exec(text)?.[1]
     if (name !== undefined) return printable(name)
   } catch {
     // The directory identifies the site as well.

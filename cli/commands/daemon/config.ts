@@ -16,6 +16,7 @@ export const config: Command = {
       value: 'PATH',
       help: 'check FILE as if it were installed at PATH, as the main file or in gridnode.d',
     },
+    'allow-unknown': { kind: 'flag', help: 'accept names that appear to be misspelled' },
   },
   examples: [
     ['gridnode config check /etc/gridnode/gridnode.toml', 'check the installed files'],
@@ -26,8 +27,8 @@ export const config: Command = {
   ],
   notes:
     'Programs that the configuration names must be installed first. If the site in the data ' +
-    "directory uses the configuration, 'check' also rejects a new site name and a missing " +
-    'sign-on secret. It does not contact the scheduler or test ports.\n\n' +
+    "directory uses the configuration, 'check' also rejects a new site name, a missing sign-on " +
+    'secret and files that the daemon cannot read. It does not test whether ports are free.\n\n' +
     "'gridnode help config' describes the keys.",
   run: runConfig,
 }
@@ -41,17 +42,20 @@ async function runConfig(context: Context): Promise<number> {
     throw usageFailure("expected 'gridnode config check [FILE]' or 'gridnode config show'")
   }
   if (as !== undefined && file === undefined) throw usageFailure('--as requires a FILE to check')
+  if (isShow && args.flag('allow-unknown')) throw usageFailure("--allow-unknown applies to 'check'")
   const { configFileName, loadConfig } = await import('../../../node/config/config.ts')
   const own = join(directory, configFileName)
   if (isShow) {
     const { text } = loadConfig(own)
     return printResult(context, { text }, () => text)
   }
-  const { checkConfig } = await import('../../../node/config/files/check.ts')
+  const { checkConfig } = await import('../../../node/check-config.ts')
   const checked = await checkConfig({
     file: resolve(terminal.cwd, file ?? own),
     as: as === undefined ? undefined : resolve(terminal.cwd, as),
     directory,
+    allowUnknown: args.flag('allow-unknown'),
+    knownNames: () => knownNames(context),
   })
   const lines = [
     `the configuration of ${checked.site} is valid`,
@@ -60,4 +64,20 @@ async function runConfig(context: Context): Promise<number> {
     ...checked.warnings.map((warning) => `warning: ${warning}`),
   ]
   return printResult(context, checked, () => `${lines.join('\n')}\n`)
+}
+
+const daemonTimeoutMs = 5_000
+
+async function knownNames({
+  client,
+}: Context): Promise<{ readonly sites?: string[]; readonly users?: string[] }> {
+  const signal = AbortSignal.timeout(daemonTimeoutMs)
+  try {
+    const peers = await client().call('GET /v1/peers', { signal })
+    const users = await client().call('GET /v1/people', { query: {}, signal })
+    return { sites: peers.map(({ site }) => site), users: users.map(({ user }) => user) }
+  } catch {
+    // The result reports the names that could not be checked.
+    return {}
+  }
 }

@@ -16,9 +16,8 @@ export const reload: Command = {
   usage: ['[options]'],
   about:
     'Makes the running daemon reload gridnode.toml. An invalid configuration is rejected and ' +
-    'changes nothing. Changes to prices, the market, credit, attributes, accounts, queues and ' +
-    'draining take effect immediately. Other changed keys are listed and take effect after a ' +
-    'restart.',
+    'changes nothing. Changed keys take effect immediately, except those that are listed as ' +
+    'requiring a restart.',
   options: {
     'allow-unknown': { kind: 'flag', help: 'accept new names that resemble existing ones' },
   },

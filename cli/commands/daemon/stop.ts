@@ -1,7 +1,7 @@
 // `gridnode stop`: shuts down the daemons of a data directory on this machine. It sends a signal
 // instead of a request, because a standby and a daemon that is still starting have no socket.
 
-import { statSync } from 'node:fs'
+import { lstatSync } from 'node:fs'
 import { join } from 'node:path'
 import { formatDuration, parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
@@ -51,7 +51,7 @@ async function runStop(context: Context): Promise<number> {
   if (!timeoutSeconds)
     throw usageFailure(`--timeout: expected a duration such as 30s or 5m, got '${timeout}'`)
   try {
-    if (!statSync(join(directory, 'gridnode.toml'), { throwIfNoEntry: false })) {
+    if (!lstatSync(join(directory, 'gridnode.toml'), { throwIfNoEntry: false })) {
       throw failure('not_found', `no site found in ${directory}. Select one with --dir DIR.`)
     }
     return await stopDaemons(context, timeoutSeconds)

@@ -60,11 +60,12 @@ async function runRestore(context: Context): Promise<number> {
     rootKey: rootKeyOf(context),
     replace: args.flag('replace'),
   })
-  return await printRecovered(
-    context,
-    done,
-    done.replaced === undefined ? [] : [`the replaced files are in ${done.replaced}`],
-  )
+  return await printRecovered(context, done, [
+    ...(done.replaced === undefined ? [] : [`the replaced files are in ${done.replaced}`]),
+    ...(done.keptConfig === undefined
+      ? []
+      : [`the site still uses ${done.keptConfig}, not the backup's configuration`]),
+  ])
 }
 
 function rootKeyOf({

@@ -2,10 +2,8 @@
 // running scheduler. Startup, reload, `init` and `config check` share these checks.
 
 import { hasOwnNodes, traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
-import { checkSignOnUsable } from '../../console/sign-on/secret.ts'
-import { checkProgram } from '../../host/bidder.ts'
-import { whyMisplaced } from '../cluster.ts'
 import type { Config } from '../config.ts'
+import type { ListenAddress } from '../fields.ts'
 import { whyFailoverUnsafe } from '../isolation.ts'
 
 /** What the running driver can do. */
@@ -17,7 +15,7 @@ interface Executor {
 /** Returns why the keys cannot work together. Without `executor`, assumes the best machine. */
 export function whyUnusable(config: Config, executor?: Executor): string | undefined {
   const { scheduler, accounts } = config
-  const unsafe = whyFailoverUnsafe(config, executor?.isSandboxed ?? true)
+  const unsafe = portConflict(config) ?? whyFailoverUnsafe(config, executor?.isSandboxed ?? true)
   if (unsafe !== undefined || accounts.map.length === 0) return unsafe
   const { title, sandbox } = traitsOf(scheduler.kind)
   if (sandbox === 'pod') return 'pods do not run under job accounts; remove accounts.map'
@@ -29,16 +27,27 @@ export function whyUnusable(config: Config, executor?: Executor): string | undef
         'bubblewrap sandbox; provide both, or remove accounts.map'
 }
 
-/** Returns why a program that the config names cannot run on this machine. */
-export function whyProgramUnusable({ bidder, notify }: Config): string | undefined {
-  return (
-    checkProgram(bidder, 'market.bidder') ??
-    checkProgram(notify.run, 'notify.program') ??
-    checkProgram(notify.mail, 'notify.mail')
-  )
+interface Listener extends ListenAddress {
+  readonly key: string
 }
 
-/** Returns why the config cannot be used with this data directory. */
-export function whyUnusableIn(config: Config, directory: string): string | undefined {
-  return checkSignOnUsable(directory, config.signOn) ?? whyMisplaced(config, directory)
+function portConflict(config: Config): string | undefined {
+  const listeners = config.network.listen.map((address): Listener => {
+    const [, , host = '', , port] = address.split('/')
+    return { key: 'network.listen', host, port: Number(port) }
+  })
+  for (const section of ['console', 'ledger', 'metrics'] as const) {
+    const { listen } = config[section]
+    if (listen === 'off' || listen.port === 0) continue
+    const key = `${section}.listen`
+    const other = listeners.find((one) => overlaps(one, listen))
+    if (other) return `${key} and ${other.key} both use port ${listen.port}; change one`
+    listeners.push({ key, ...listen })
+  }
+  return undefined
+}
+
+function overlaps(a: ListenAddress, b: ListenAddress): boolean {
+  if (a.port !== b.port || a.host.includes(':') !== b.host.includes(':')) return false
+  return a.host === b.host || [a, b].some(({ host }) => host === '0.0.0.0' || host === '::')
 }

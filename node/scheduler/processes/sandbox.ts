@@ -46,7 +46,7 @@ export interface SandboxOptions {
   readonly show: readonly string[]
   /** `system` exposes only the operating system, installed software and `show`. Default: `all`. */
   readonly view?: 'system' | 'all'
-  /** Additional directories to hide, which may change while the daemon runs. */
+  /** Additional directories and files to hide, which may change while the daemon runs. */
   readonly hideNow?: () => readonly string[]
   readonly network: boolean
   /** Command prefix, for example to set limits that apply only inside the sandbox. */
@@ -347,7 +347,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     // These must precede the hidden paths, which they would otherwise expose.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path, leavesIn(path))]),
     ...blank.filter((path) => !leaves.includes(path)).flatMap((path) => ['--dir', path]),
-    ...hidden.filter((path) => !leadsInto(path, blank)).flatMap((path) => ['--tmpfs', path]),
+    ...hidden.filter((path) => !leadsInto(path, blank)).flatMap(hiding),
     ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
     ...shown
@@ -358,7 +358,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       : ['--bind', join(directory, temporaryName), '/tmp']),
     // These must follow the task's own /tmp, which would otherwise cover them.
     ...readable(options.show.filter(inTmp)),
-    ...covered.flatMap((path) => ['--tmpfs', path]),
+    ...covered.flatMap(hiding),
     ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
     ...inputs(readOnly.filter((path) => !isNested(path))),
     ...(directory === undefined
@@ -388,6 +388,11 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     'TMPDIR',
     '/tmp',
   ]
+}
+
+function hiding(path: string): string[] {
+  const isFile = lstatSync(path, { throwIfNoEntry: false })?.isFile()
+  return isFile ? ['--ro-bind', '/dev/null', path] : ['--tmpfs', path]
 }
 
 function readable(paths: readonly string[]): string[] {

@@ -116,7 +116,9 @@ help('has a page for each command and topic, within 80 columns', async (ctx) => 
       assert.equal([name, page.code, page.err], [name, 0, ''])
       assert.match(page.out, `Usage: gridnode ${title}`)
       assert.match(page.out, 'Examples:')
-      assert.equal((await run(ctx, ['help', ...title.split(' '), ...flags])).out, page.out)
+      const { out } = await run(ctx, ['help', ...title.split(' '), ...flags])
+      const [command, keys] = out.split('\nKeys of gridnode.toml\n')
+      assert.equal([command, keys !== undefined], [page.out, name === 'config'])
       assert.equal([name, page.out.split('\n').filter((line) => line.length > 80)], [name, []])
     }
   }

@@ -1,6 +1,6 @@
 // Generates docs/reference/config.md from the schemas of gridnode.toml.
 
-import { aboutAdvanced, aboutAliases, aliasRows, configFormat, configKeys, defaultText, kindsText, reloadText, valuesText, type ConfigKey } from '../../../node/config/reference.ts'
+import { aboutAdvanced, aboutAliases, aboutFiles, aliasRows, configFormat, configKeys, defaultText, kindsText, reloadText, valuesText, type ConfigKey } from '../../../node/config/reference.ts'
 import { code, page, plain, table } from './markdown.ts'
 
 export function configPage(): string {
@@ -10,6 +10,7 @@ export function configPage(): string {
     'The keys of `gridnode.toml`, as printed by `gridnode help config --all`. ' +
       '`npm run docs` generates this page from the source code.',
     plain(configFormat),
+    ...aboutFiles.map((text) => plain(text)),
     ...sections('##', keys.filter(({ advanced }) => !advanced)),
     '## Advanced keys',
     plain(aboutAdvanced),
