@@ -70,7 +70,7 @@ compares them exactly. A site that does not publish a required attribute does no
 os, arch, kernel and cpu_model describe the daemon's machine unless the administrator overrides
 them, as do libc, distribution, cpu_features and programs. os_version and interconnect are
 published only if configured. software has the newest version of up to 40 modules; the modules that
-a script loads need no expression. GPU models are detected from Slurm.
+a script loads need no expression. GPU models are detected on Slurm and Kubernetes.
 gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", matches any
 of a site's models, ignoring case; in other expressions, gpu_model is defined only for sites with
 a single model. The embedded executor
@@ -154,7 +154,10 @@ Anyone who has your user key can cancel your jobs. Keep it private, and back it 
 
 The data directory contains the following. Some entries exist only when they are needed.
 
-  gridnode.toml              the configuration
+  gridnode.toml              the configuration, or a link to it
+  gridnode.d/                further configuration files, unless gridnode.toml is a link
+  init-defaults.toml         the defaults of a site that was created from a deployed configuration
+  membership.json            the site's name and federation, for a repeated init or join
   job-defaults               default options for all jobs, written by the administrator
   templates/                 job templates for all users (NAME.sh), written by the administrator
   keys/                      Ed25519 seeds: root, statement, log, witness and network. A key file

@@ -21,7 +21,8 @@ export const orders: Readonly<Record<string, string>> = {
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
     'option-layers | job-times | work-directory | data-names → options',
   node:
-    'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
+    'start | service-manager | check-config → ' +
+    'open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → remote-api → api → notify | monitoring | users → ' +
     'views | serving → home | host | site → attachments | config | ledger → ' +
     'loop → data → http | net | scheduler | staging → web → store → system',
@@ -120,7 +121,7 @@ const lazyForCli = [
   'node/site/enrollment/directory-owner.ts',
   'node/site/enrollment/existing-site.ts',
   'node/config/config.ts',
-  'node/config/files/check.ts',
+  'node/check-config.ts',
   'node/site/repair.ts',
   'node/site/lock.ts',
   'node/site/local-daemons.ts',

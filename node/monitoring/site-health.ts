@@ -1,12 +1,12 @@
 // Collects facts about the machine for the checks in health.ts, and caches the result for a few
 // seconds. A config change, drain or backup invalidates the cache, so a fix shows immediately.
 
-import { statSync } from 'node:fs'
 import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { HealthResponse, NetworkStatus } from '../../protocol/api/health.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { configFileName, type Config } from '../config/config.ts'
+import { configStamp } from '../config/files/sources.ts'
 import { settingsOf } from '../config/settings.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -154,7 +154,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     check() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
-      const stamp = `${fileStamp(configPath)} ${lastBackupEpochMs()}`
+      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()}`
       const isSame =
         cached?.config === config &&
         cached.drainedEpochMs === drainedEpochMs &&
@@ -199,14 +199,5 @@ function networkStatus(
       .relayed()
       .toSorted((a, b) => b.connections - a.connections)
       .slice(0, relayedMax),
-  }
-}
-
-function fileStamp(path: string): string {
-  try {
-    const { ctimeMs, size } = statSync(path)
-    return `${ctimeMs} ${size}`
-  } catch {
-    return ''
   }
 }
