@@ -58,7 +58,7 @@ function* userReferences({ site, people, queues, signOn }: Config): Iterable<Ref
       const [, user = '', home = site.name] = /^-?([\w.-]+)(?:@(.*))?$/.exec(entry) ?? []
       return home === site.name ? named('user', key, [user]) : named('site', key, [home])
     })
-  yield* named('user', 'user', people?.people.keys())
+  yield* named('user', 'user.NAME', people?.people.keys())
   for (const [name, project] of people?.projects ?? []) {
     yield* named('site', `project.${name}.authority`, [project.of ?? ''])
     yield* entries(`project.${name}.members`, project.people)
