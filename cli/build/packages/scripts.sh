@@ -66,7 +66,7 @@ resume_service() {
 # A command that waits for a job loads modules of its own version after the upgrade. Their names
 # contain a hash of their content, so they can stay in lib/ until the next upgrade.
 save_modules() {
-  delete_generated_files
+  delete_retained_modules
   set -- $program/lib/*-????????.js
   [ -e "$1" ] || return 0
   mkdir $program/.saved
@@ -85,8 +85,8 @@ retain_modules() {
   rm -rf $program/.saved
 }
 
-delete_generated_files() {
-  set -- $program/.saved $program/lib/.retained $program/node_modules/.cache
+delete_retained_modules() {
+  set -- $program/.saved $program/lib/.retained
   if [ -e $program/lib/.retained ]; then
     while read -r name; do set -- "$@" "$program/lib/${name:?}"; done <$program/lib/.retained
   fi
@@ -156,7 +156,9 @@ before_removal() {
   stop_service
   rm -f $was_running
   if command -v systemctl >/dev/null; then systemctl disable $unit || true; fi
-  delete_generated_files
+  delete_retained_modules
+  # Commands that root runs write their compile cache here.
+  rm -rf $program/node_modules/.cache
 }
 
 after_removal() {
