@@ -2,6 +2,7 @@
 // a failure as a message and an exit code. Only the invoked command is loaded, so libp2p is loaded
 // only by commands that start the daemon.
 
+import { packagedDirectory } from '../node/system/packaged-directory.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
 import { parseArguments, type Arguments, type OptionTable } from './base/arguments.ts'
 import { siteClient, type SiteClient } from './base/client.ts'
@@ -102,7 +103,10 @@ async function runLoaded(
       json: parsed.flag('json'),
       directory: site.directory,
       style: styleFor(terminal.out.colors),
-      suggest: (verb, ...words) => suggestion(verb, words, chosen),
+      suggest: (verb, ...words) =>
+        verb === 'start' && site.directory === packagedDirectory()
+          ? 'systemctl enable --now gridnode'
+          : suggestion(verb, words, chosen),
       client: () => (opened ??= siteClient(site, { retries })),
       commands: commandTable,
     })

@@ -66,7 +66,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'cli/compat/batch/copy-back-helper.ts',
       'cli/submit/share/pack-layer.ts',
       'cli/compat/drmaa/library.ts',
-      'cli/build/archive.ts',
+      'cli/build/run-tool.ts',
       'cli/commands/daemon/start.ts',
       'cli/commands/daemon/systemd-unit.ts',
       'cli/submit/data/local-image.ts',
@@ -164,6 +164,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/parallel.ts',
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
+    'node/system/packaged-directory.ts',
   ],
 }
 

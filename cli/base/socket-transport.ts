@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import type { Agent } from 'node:http'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
+import { packagedDirectory } from '../../node/system/packaged-directory.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import {
   ConnectionLost,
@@ -138,6 +139,11 @@ async function translateError(cause: unknown, directory: string, socket: string)
         `no site found in ${directory}. Create one with 'gridnode init', or specify the data ` +
           "directory with --dir DIR or GRIDNODE_DIR. For a site on another machine, use 'gridnode " +
           "login HOST'.",
+      )
+    }
+    if (directory === packagedDirectory()) {
+      return unreachable(
+        `the daemon of ${directory} is not running. Start it with 'systemctl start gridnode'.`,
       )
     }
     return unreachable(
