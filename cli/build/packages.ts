@@ -6,15 +6,14 @@
 //   dist/gridnode-VERSION-linux-x64.tar.gz
 //   dist/SHA256SUMS
 
-import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { packArchive, readManifest, stageProgram } from './archive.ts'
-import { runTool } from './run-tool.ts'
 import { stageTree } from './packages/contents.ts'
 import { writeDeb } from './packages/deb.ts'
 import { writeRpm } from './packages/rpm.ts'
+import { hasTool, runTool } from './run-tool.ts'
 
 const tools = { deb: 'dpkg-deb', rpm: 'rpmbuild', archive: 'tar' }
 
@@ -31,7 +30,7 @@ export interface PackageOptions<F extends Format> {
 
 /** Returns the programs that these formats require and that are not installed. */
 export function missingTools(formats: readonly Format[]): string[] {
-  return formats.map((one) => tools[one]).filter((tool) => spawnSync(tool, ['--version']).error)
+  return formats.map((one) => tools[one]).filter((tool) => !hasTool(tool))
 }
 
 /**

@@ -12,3 +12,7 @@ export function runTool(program: string, args: readonly string[], cwd?: string):
   if (status !== 0) throw new Error(`${program} failed: ${error?.message ?? stderr}`)
   return stdout
 }
+
+export function hasTool(program: string): boolean {
+  return spawnSync(program, ['--version']).error === undefined
+}

@@ -1,15 +1,14 @@
-// Runs the commands of docs/OPERATING.md verbatim on two machines. b.example has Slurm and the
-// current archive. a.example runs the last release, and is upgraded. test/manual/systemctl applies
-// the shipped unit.
+// Runs the commands of docs/OPERATING.md verbatim on three machines. b.example has Slurm and the
+// current DEB. a.example runs the archive of the last release, and is upgraded to the DEB. c.example
+// uses the current archive. test/manual/systemctl applies the shipped unit.
 // full suite only
 // takes 80 s
 
-import { copyFileSync, realpathSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
-import { writeArchive } from '../../cli/build/archive.ts'
-import { read } from '../docs/pages.ts'
+import { realpathSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { requireNamespaces, openStar } from '../e2e/namespaces.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { buildReleases, download, preparePackageHost } from '../manual/packages.ts'
 import { openTerminal, untypedSteps, type Terminal } from '../manual/terminal.ts'
 import {
   followTheRest,
@@ -28,6 +27,7 @@ const t = suite('commands in docs/OPERATING.md')
 
 let a: Terminal
 let b: Terminal
+let c: Terminal
 const member: Member = {
   async invite() {
     return (await a.quietly('gridnode', 'gridnode invite')).trim()
@@ -39,11 +39,13 @@ t.before(async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
   requireNamespaces(ctx)
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
-  const network = openStar(ctx, ['a', 'b'])
+  const network = openStar(ctx, ['a', 'b', 'c'])
   const release = dirname(dirname(programOf(ctx, latest)))
-  const archive = await writeArchive(checkout, ctx.tmp(), 1)
+  const packages = ctx.tmp()
+  await buildReleases(ctx, packages, ['archive'])
   const mounts = {
     [checkoutMount]: checkout,
+    '/admin/shared': packages,
     '/admin/release': release,
     '/opt/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
   }
@@ -56,12 +58,13 @@ t.before(async (ctx) => {
         mounts,
       })
     ).account('root')
-    root.write('/usr/local/bin/systemctl', read('test/manual/systemctl'))
-    copyFileSync(archive, root.path(basename(archive)))
+    await preparePackageHost(root, [])
+    await root.run(download(1))
     return openTerminal(name, (script) => root.attempt(script))
   }
   a = await boot('a')
   b = await boot('b')
+  c = await boot('c')
   const started = [
     b.quietly('root', `cd ${checkoutMount} && node_modules/.bin/node test/manual/start-slurm.ts`),
     installRelease(),
@@ -83,7 +86,7 @@ async function installRelease(): Promise<void> {
     runuser -u gridnode -- gridnode init --dir /srv/gridnode --found physics --cores 1 \\
       --memory 2GiB --set api.socket_mode=0660 --set market.window=15s a.example
     cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/
-    systemctl start gridnode`,
+    systemctl enable --now gridnode`,
   )
 }
 
@@ -107,6 +110,13 @@ t(
     ).trim()
     await eventually(() => a.quietly('root', 'grep -rl ^began /srv/gridnode/spool'))
     await a.follow('Upgrade')
+    assert.equal(
+      await a.quietly(
+        'root',
+        'readlink -e /etc/systemd/system/*.wants/gridnode.service /usr/local/bin/gridnode',
+      ),
+      '/usr/lib/systemd/system/gridnode.service\n/opt/gridnode/cli/gridnode\n',
+    )
     await a.follow('Get an invitation')
     assert.match(await a.quietly('gridnode', 'cat token'), /^\S{40,}\n$/)
     await a.quietly('root', 'for task in /srv/gridnode/spool/*/*/; do touch $task/go; done')
@@ -118,6 +128,14 @@ t(
   "in a site set up as documented, users cannot access its keys, sockets, backups or others' files",
   () => upgradeAndProbe(b, member),
 )
+
+t('the archive is installed and upgraded without a package manager', async () => {
+  await c.follow('Without a package')
+  await c.run('root', 'gridnode init --found biology --scheduler none c.example')
+  await c.run('root', 'systemctl enable --now gridnode')
+  await c.follow('Upgrade the archive')
+  assert.match(await c.run('gridnode', 'gridnode version'), 'c.example')
+})
 
 t('every command and config example that the preceding tests do not cover works', async () => {
   await followTheRest(b)

@@ -2,7 +2,7 @@
 // them only in a machine of the campus or a virtual machine.
 
 import { copyFileSync } from 'node:fs'
-import { basename } from 'node:path'
+import { basename, join } from 'node:path'
 import { stageProgram } from '../../cli/build/archive.ts'
 import { missingTools, writePackages, type Format } from '../../cli/build/packages.ts'
 import type { Account } from '../campus/machine.ts'
@@ -19,6 +19,33 @@ export async function buildPackages<F extends Format>(
   if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}`)
   const program = await stageProgram(checkout, ctx.tmp())
   return writePackages(program, { directory, formats, isCompressed: false })
+}
+
+/**
+ * Builds two releases of the DEB, and the other formats with the first. The machine must see the
+ * directory as /admin/shared.
+ */
+export async function buildReleases(
+  ctx: Context,
+  directory: string,
+  others: readonly Format[] = [],
+): Promise<void> {
+  if (missingTools(['deb']).length > 0) ctx.skip('needs dpkg-deb')
+  const program = await stageProgram(checkout, ctx.tmp())
+  for (const release of [1, 2]) {
+    const formats = ['deb' as const, ...(release === 1 ? others : [])]
+    writePackages(program, {
+      directory: join(directory, `release-${release}`),
+      formats,
+      release,
+      isCompressed: false,
+    })
+  }
+}
+
+/** Returns the command that puts a release of `buildReleases` in the current directory. */
+export function download(release: 1 | 2): string {
+  return `rm -f gridnode_*.deb && ln -sf /admin/shared/release-${release}/gridnode* .`
 }
 
 /** Removes the real machine's repositories, its ban on starting services, and slow triggers. */

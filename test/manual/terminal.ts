@@ -32,7 +32,7 @@ interface Step {
   readonly text: string
 }
 
-const configPath = '/srv/gridnode/gridnode.toml'
+const configPath = '/etc/gridnode/gridnode.toml'
 const outputLinesMax = 14
 const steps = readSteps()
 const typed = new Set<Step>()
@@ -46,9 +46,17 @@ export const kubernetesHeading = 'Kubernetes'
 /** This needs two federations, so test/e2e/remote/gateway-sites.test.ts follows it. */
 const gatewayHeading = 'Another federation'
 
+/** test/outside/downgrade.ts follows this. */
+const downgradeHeading = 'Downgrade'
+
 /** The commands and config examples of the other sections that no terminal has typed. */
 export function untypedSteps(): string[] {
-  const elsewhere: readonly string[] = [...failoverHeadings, kubernetesHeading, gatewayHeading]
+  const elsewhere: readonly string[] = [
+    ...failoverHeadings,
+    kubernetesHeading,
+    gatewayHeading,
+    downgradeHeading,
+  ]
   return steps
     .filter((step) => !typed.has(step) && !elsewhere.includes(step.heading))
     .map(({ heading, text }) => `${heading}: ${text}`)
@@ -75,8 +83,8 @@ export function openTerminal(host: string, shell: RootShell): Terminal {
   const [run, quietly] = [succeeding(attempt), succeeding(execute)]
   const edit = async (keys: string): Promise<string> => {
     transcribe(`(edits ${configPath})\n${keys.replaceAll(/^(?=.)/gm, '    ')}`)
-    const text = withKeys(await quietly('gridnode', `cat ${configPath}`), keys)
-    return await quietly('gridnode', `printf %s ${shellWord(text)} >${configPath}`)
+    const text = withKeys(await quietly('root', `cat ${configPath}`), keys)
+    return await quietly('root', `printf %s ${shellWord(text)} >${configPath}`)
   }
   return {
     attempt,

@@ -6,6 +6,7 @@ import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { assert, eventually } from '../harness.ts'
+import { download } from './packages.ts'
 import { transcribe, type Terminal } from './terminal.ts'
 
 /** The running site `a.example`. */
@@ -19,39 +20,42 @@ const mountDisk =
   'mkdir -p /srv/gridnode && mount -t tmpfs -o mode=755 disk /srv/gridnode && ' +
   'mkdir -m 700 /srv/gridnode/lost+found'
 
-/** The machine has Slurm, and the archive in root's home directory. */
+/** The machine has Slurm, and the packages of `buildReleases`. */
 export async function setUp(site: Terminal, member: Member): Promise<void> {
   await site.quietly(
     'root',
     'for name in ada bob eve; do useradd -m -s /bin/bash $name; done; ' +
       'install -d -m 700 /media/usb',
   )
-  await site.run('root', mountDisk)
+  await site.quietly('root', `${mountDisk} && ${download(1)}`)
   await site.follow('Install')
   await site.follow('Job accounts')
-  const printed = await site.follow('Create the site')
+  await site.follow('Create the site')
+  await site.quietly('root', `echo ${shellWord(await member.invite())} >token`)
+  const printed = await site.follow('Join the federation')
   for (const line of (await site.quietly('root', 'cat /etc/sudoers.d/gridnode')).split('\n')) {
     assert.ok(printed.includes(line), `init prints the manual's sudo rule: ${line}`)
   }
-  await site.quietly('gridnode', `echo ${shellWord(await member.invite())} >token`)
-  await site.follow('Join the federation')
   await site.follow('Remove the root key')
   await site.follow('Start the service')
+  await linked(site)
+  transcribe('\n## The first guest job\n')
+  assert.match(await member.asUser(asJob('id -un')), /^gridjob\d$/m)
   await site.follow('Give users access')
   await site.run('root', 'usermod -aG gridnode bob')
   await site.follow('Backups')
-  await linked(site)
   const checked = await site.follow('Check the site')
   assert.match(checked, /^[^\n]*\bOK\b[^]*^gridjob\d$/m)
 }
 
 /** Loses the data directory after a guest has paid for work that no backup has. */
 export async function loseAndRestore(site: Terminal, member: Member): Promise<void> {
+  const earlier = Number((await pairOf(site))?.balance)
   assert.match(await member.asUser(asJob('sleep 1; id -un')), /^gridjob\d$/m)
   const owed = await eventually(
     async () => {
       const pair = await pairOf(site)
-      return Number(pair?.balance) > 0 && Number(pair?.heldByThem) === 0 && pair?.balance
+      return Number(pair?.balance) > earlier && Number(pair?.heldByThem) === 0 && pair?.balance
     },
     { what: 'the guest has paid' },
   )
@@ -82,7 +86,8 @@ export async function upgradeAndProbe(site: Terminal, member: Member): Promise<v
       /^\/shared\/.*/m.exec(await site.quietly('ada', `gridnode logs ${job} || true`))?.[0],
     { what: "ada's job runs" },
   )
-  await site.follow('Upgrade')
+  await site.quietly('root', download(2))
+  assert.match(await site.follow('Upgrade'), /Unpacking gridnode \(\S+-2\) over/)
   await linked(site)
   await checkAccess(site, member, `${directory}/result`)
   await site.quietly('root', `touch ${directory}/go`)

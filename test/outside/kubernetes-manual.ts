@@ -2,16 +2,13 @@
 // The daemon does not run as root. The test then breaks the setup, and checks what health reports.
 
 import { execFileSync } from 'node:child_process'
-import { cpSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { HealthResponse } from '../../protocol/api/health.ts'
-import { installProgram } from '../campus/campus.ts'
 import { bootMachine } from '../campus/machine.ts'
-import { read } from '../docs/pages.ts'
 import { openFederation } from '../e2e/federation.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { buildPackages, preparePackageHost } from '../manual/packages.ts'
 import { kubernetesHeading, openTerminal, type Terminal } from '../manual/terminal.ts'
-import { readableTree } from '../readable-tree.ts'
 import { freePort } from '../real/free-ports.ts'
 import {
   kubernetesBin,
@@ -19,7 +16,6 @@ import {
   type KubernetesCluster,
 } from '../real/kubernetes/cluster.ts'
 import { images } from '../real/kubernetes/images.ts'
-import { checkout } from '../released/versions.ts'
 
 const t = suite('Kubernetes section of OPERATING.md')
 const configPath = '/srv/gridnode/gridnode.toml'
@@ -33,23 +29,16 @@ t.before(async (ctx) => {
   execFileSync(join(cluster.directory, 'enter'), ['ctr', '--namespace=k8s.io', ...tag], {
     env: { PATH: `${kubernetesBin}/../debian/usr/bin:/usr/bin:/bin` },
   })
-  const [program, archive] = [await installProgram(ctx), 'gridnode-0-linux-any.tar.gz']
-  rmSync(join(program, 'node_modules'), { recursive: true })
-  symlinkSync('/opt/node_modules', join(program, 'node_modules'))
-  cpSync(join(checkout, 'docs/deploy'), join(program, 'docs/deploy'), { recursive: true })
+  const { deb } = await buildPackages(ctx, ['deb'])
   const machine = await bootMachine(ctx, {
     hostname: 'head',
     accounts: [],
     network: [],
-    mounts: {
-      '/opt/node_modules': readableTree(ctx, join(checkout, 'node_modules')),
-      '/opt/kubernetes': kubernetesBin,
-    },
+    mounts: { '/opt/kubernetes': kubernetesBin },
     shared: { '/shared/gridnode': cluster.volumeDirectory },
   })
   const root = machine.account('root')
-  execFileSync('tar', ['-czf', root.path(archive), '-C', join(program, '..'), 'program'])
-  root.write('/usr/local/bin/systemctl', read('test/manual/systemctl'))
+  await preparePackageHost(root, [deb])
   root.write('.kube/config', await cluster.kubectl(['config', 'view', '--flatten', '--raw']))
   site = openTerminal('head', (script) => root.attempt(script))
   await site.quietly('root', 'ln -s /opt/kubernetes/kubectl /usr/local/bin/')
@@ -65,7 +54,7 @@ t.before(async (ctx) => {
     valid_seconds: 600,
   })
   await site.quietly('gridnode', `echo ${token} >token`)
-  await site.follow('Join the federation')
+  await site.run('gridnode', 'gridnode join - <token')
   await site.follow('Start the service')
 })
 
@@ -124,7 +113,10 @@ t(
   'the health check reports a job directory that pods cannot see, and an unusable image',
   async () => {
     await site.quietly('gridnode', 'mkdir local')
-    assert.match(await findingsWith('jobs', '"/home/gridnode/local"'), /wrote nothing to .*local/)
+    assert.match(
+      await findingsWith('jobs', '"/var/lib/gridnode/local"'),
+      /wrote nothing to .*local/,
+    )
     assert.match(await findingsWith('image', '"images.example/absent:1"'), /absent:1/)
     assert.match(await findingsWith('image', `"${images.busybox}"`), /has no \/bin\/bash/)
   },

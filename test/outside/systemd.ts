@@ -1,13 +1,13 @@
-// Tests the unit of docs/deploy and the steps of docs/OPERATING.md under a real systemd, which is
+// Tests the DEB, its unit and the steps of docs/OPERATING.md under a real systemd, which is
 // the first process of a virtual machine (User Mode Linux, a kernel that runs as a process).
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { writeArchive } from '../../cli/build/archive.ts'
 import { bundleProgram } from '../../cli/build/bundle.ts'
 import { read, root } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
+import { buildReleases, download } from '../manual/packages.ts'
 import { openTerminal, type Terminal } from '../manual/terminal.ts'
 import { bootVirtualMachine } from '../manual/virtual-machine.ts'
 import {
@@ -152,12 +152,12 @@ manual.before(async (ctx) => {
   if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}`)
   const { shell, shared } = bootVirtualMachine(ctx)
-  await writeArchive(root, shared)
+  await buildReleases(ctx, shared, ['archive'])
   site = openTerminal('b', shell)
   await site.quietly(
     'root',
     `set -e
-    cp /admin/shared/gridnode-*.tar.gz .
+    ${download(1)}
     mkdir /opt/other && tar -xzf gridnode-*.tar.gz -C /opt/other --strip-components=1
     useradd --create-home other
     cd /admin/checkout && /opt/other/node_modules/node-*/bin/node test/manual/start-slurm.ts`,
@@ -183,3 +183,68 @@ manual('a job survives an upgrade, and other users cannot access its files or sc
   upgradeAndProbe(site, member),
 )
 manual("the manual's remaining commands and config examples work", () => followTheRest(site))
+
+const install = 'apt-get install -y --reinstall ./gridnode_*.deb 2>&1'
+
+async function unitProperty(name: string): Promise<string> {
+  return (await site.quietly('root', `systemctl show --value -p ${name} gridnode`)).trim()
+}
+
+manual('the package leaves the daemon alone if policy-rc.d forbids a restart', async () => {
+  const [pid, policy] = [await unitProperty('MainPID'), '/usr/sbin/policy-rc.d']
+  await site.quietly('root', `printf '#!/bin/sh\\nexit 101' >${policy} && chmod +x ${policy}`)
+  assert.match(await site.run('root', `${install}; rm ${policy}`), 'policy-rc.d forbids')
+  assert.equal(await unitProperty('MainPID'), pid)
+})
+
+manual('an upgrade fails if the service cannot start, here without its job directory', async () => {
+  await site.run('root', 'mv /shared /unmounted')
+  const { code, out } = await site.attempt('root', install)
+  await site.run('root', 'mv /unmounted /shared && dpkg --configure -a')
+  await site.run('root', 'systemctl reset-failed gridnode && systemctl start gridnode')
+  assert.equal(code, 100)
+  assert.match(out, 'the daemon did not start again')
+})
+
+manual(
+  'remove and purge keep keys and ledgers, and a reinstallation resumes the site',
+  async () => {
+    const checksums = (paths: string): Promise<string> =>
+      site.quietly('root', `find ${paths} -type f -exec sha256sum {} + | sort`)
+    const balance = async (): Promise<number> =>
+      Number(await site.quietly('root', 'gridnode billing ledger --json | jq -r .pairs[0].balance'))
+    const [keys, owed] = [await checksums('/srv/gridnode/keys /etc/gridnode'), await balance()]
+    assert.ok(owed > 0)
+    await site.run('root', 'apt-get remove -y gridnode && test ! -e /opt/gridnode')
+    assert.equal(
+      [await unitProperty('ActiveState'), await unitProperty('LoadState')],
+      ['inactive', 'not-found'],
+    )
+    const data = await checksums('/srv/gridnode /backup')
+    await site.run('root', 'apt-get purge -y gridnode && id gridnode')
+    assert.equal(await checksums('/srv/gridnode /backup'), data)
+    assert.equal(await checksums('/srv/gridnode/keys /etc/gridnode'), keys)
+    await site.run('root', `${install} && systemctl enable --now gridnode`)
+    assert.match(await unitProperty('DropInPaths'), /batch\.conf.*setuid\.conf/)
+    assert.equal(await balance(), owed)
+  },
+)
+
+manual('the package adopts a running installation from the archive', async () => {
+  await site.quietly(
+    'root',
+    `set -e
+    dpkg --purge gridnode
+    cp -a /opt/other /opt/gridnode && touch /opt/gridnode/cli/stale
+    ln -s /opt/gridnode/cli/gridnode /usr/local/bin/
+    cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/
+    systemctl enable --now gridnode`,
+  )
+  const pid = await unitProperty('MainPID')
+  assert.match(await site.run('root', install), 'moved the previous installation')
+  assert.ok(![pid, '0'].includes(await unitProperty('MainPID')), 'a new daemon runs')
+  assert.match(await unitProperty('FragmentPath'), '/lib/systemd/system/gridnode.service')
+  await site.run('root', 'test -e /etc/systemd/system/multi-user.target.wants/gridnode.service')
+  await site.run('root', 'test ! -e /opt/gridnode/cli/stale')
+  assert.match(await site.run('ada', '/usr/local/bin/gridnode version'), 'b.example')
+})

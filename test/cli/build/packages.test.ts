@@ -103,7 +103,9 @@ for (const format of formats) {
 
     await root.run('usermod -aG gridnode ada')
     const init = 'gridnode init --found physics --scheduler none --set api.socket_mode=0660'
-    await root.run(`cd / && sudo -u gridnode ${init} b.example && systemctl enable --now gridnode`)
+    const start = 'systemctl enable --now gridnode'
+    assert.match(await root.run(`cd / && sudo -u gridnode ${init} b.example`), start)
+    await root.run(start)
     assert.match(await ada.run('env -i /usr/bin/gridnode version'), 'b.example')
     const job = (await ada.run('gridnode submit --quiet --hold -- true')).trim()
 
@@ -114,6 +116,7 @@ for (const format of formats) {
     assert.equal(await modules(), 'only-RELEASE1.js only-RELEASE2.js\n')
 
     await root.run('gridnode stop')
+    assert.match((await ada.attempt('gridnode sites')).err, /systemctl\sstart\sgridnode/)
     const checksums = 'find /srv/gridnode /etc/gridnode -type f -exec sha256sum {} + | sort'
     root.write('/etc/gridnode/gridnode.d/local.toml', '')
     const before = await root.run(checksums)

@@ -1,18 +1,12 @@
 // Runs the section "Failover" of docs/OPERATING.md verbatim, on two machines that share the data
 // directory. test/manual/systemctl applies the shipped unit.
 // full suite only
-// takes 15 s
+// takes 30 s
 
-import { execFileSync } from 'node:child_process'
-import { copyFileSync, cpSync, rmSync, symlinkSync } from 'node:fs'
-import { join } from 'node:path'
-import { installProgram } from '../../campus/campus.ts'
 import { bootMachine } from '../../campus/machine.ts'
-import { read } from '../../docs/pages.ts'
 import { assert, eventually, suite } from '../../harness.ts'
+import { buildReleases, download, preparePackageHost } from '../../manual/packages.ts'
 import { failoverHeadings, openTerminal, type Terminal } from '../../manual/terminal.ts'
-import { readableTree } from '../../readable-tree.ts'
-import { checkout } from '../../released/versions.ts'
 import { requireNamespaces, openStar } from '../namespaces.ts'
 
 const t = suite('failover procedure in OPERATING.md')
@@ -22,30 +16,26 @@ t(
   async (ctx) => {
     if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
     requireNamespaces(ctx)
-    // Without its dependencies, the archive is much quicker to build and to unpack.
-    const [program, archive] = [await installProgram(ctx), 'gridnode-0-linux-any.tar.gz']
-    rmSync(join(program, 'node_modules'), { recursive: true })
-    symlinkSync('/opt/node_modules', join(program, 'node_modules'))
-    cpSync(join(checkout, 'docs/deploy'), join(program, 'docs/deploy'), { recursive: true })
-    const folder = ctx.tmp()
-    execFileSync('tar', ['-czf', join(folder, archive), '-C', join(program, '..'), 'program'])
-
+    const mounts = { '/admin/shared': ctx.tmp() }
+    await buildReleases(ctx, mounts['/admin/shared'])
     const network = openStar(ctx, ['head1', 'head2'])
-    const mounts = { '/opt/node_modules': readableTree(ctx, join(checkout, 'node_modules')) }
-    const shared = { '/srv/gridnode': ctx.tmp() }
+    // Sharing /etc/gridnode keeps it identical on both machines.
+    const shared = { '/srv/gridnode': ctx.tmp(), '/etc/gridnode': ctx.tmp() }
     const boot = async (hostname: string): Promise<Terminal> => {
       const plan = { hostname, accounts: [], network: network.within(hostname), mounts, shared }
       const root = (await bootMachine(ctx, plan)).account('root')
-      root.write('/usr/local/bin/systemctl', read('test/manual/systemctl'))
-      copyFileSync(join(folder, archive), root.path(archive))
+      await preparePackageHost(root, [])
+      await root.run(`chmod 755 /etc/gridnode && ${download(1)}`)
       const terminal = openTerminal(hostname, (script) => root.attempt(script))
       await terminal.follow('Install')
-      await root.run('cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/')
+      await root.run(download(2))
       return terminal
     }
     const heads = { head1: await boot('head1'), head2: await boot('head2') }
     const { head1, head2 } = heads
-    await head1.run('gridnode', 'gridnode init --found physics --scheduler none b.example')
+    const config = '[site]\nname = "b.example"\n[scheduler]\nkind = "none"\n[network]\nlisten = []'
+    await head1.run('root', `echo '${config}' >/etc/gridnode/gridnode.toml`)
+    await head1.run('root', 'gridnode init --found physics --config /etc/gridnode/gridnode.toml')
 
     const [setUp, upgrade] = failoverHeadings
     assert.match(await head1.follow(setUp, heads), /^leader head1, standby head2 /m)

@@ -50,7 +50,7 @@ t.before(async (ctx) => {
   ;[a, b] = await Promise.all([addGateway(ctx, first, second), addGateway(ctx, second, first)])
 })
 
-/** Runs the commands of OPERATING. Only the port and the timeouts are the test's own. */
+/** Runs the commands of OPERATING. Only the directory, the port and the timeouts are the test's own. */
 async function addGateway(ctx: Context, cluster: Site, other: Site): Promise<Side> {
   const manual = readFileSync(join(import.meta.dirname, '../../../docs/OPERATING.md'), 'utf8')
   const section = manual.split(/^#+ /m).find((text) => text.startsWith('Another federation\n'))
@@ -67,7 +67,8 @@ async function addGateway(ctx: Context, cluster: Site, other: Site): Promise<Sid
       GRIDNODE_DIR: isOther ? other.directory : directory,
       GRIDNODE_USER_KEY: join(cwd, 'key'),
     }
-    const ran = await run('sh', ['-c', command.replace(' init ', ` init ${own} `)], { env, cwd })
+    const script = command.replace(' init ', ` init ${own} `).replace('/srv/gridnode', directory)
+    const ran = await run('sh', ['-c', script], { env, cwd })
     assert.equal(ran.code, 0, `${command}: ${ran.err}`)
   }
   const gateway = siteAt(ctx, 'gw.example', directory)
