@@ -21,7 +21,7 @@ export const orders: Readonly<Record<string, string>> = {
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
     'option-layers | job-times | work-directory | data-names → options',
   node:
-    'start | service-manager | check-config → ' +
+    'start | service-manager | check-config | downgrade → ' +
     'open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → remote-api → api → notify | monitoring | users → ' +
     'views | serving → home | host | site → attachments | config | ledger → ' +
@@ -130,6 +130,7 @@ const lazyForCli = [
   'node/config/reference.ts',
   'node/console/offline.ts',
   'node/site/restore.ts',
+  'node/downgrade/downgrade.ts',
   'node/console/page-build.ts',
   'node/data/client.ts',
   'node/data/s3.ts',

@@ -6,6 +6,7 @@ import { dirname, join } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { templatesDirectory } from '../../protocol/scripts/site-templates.ts'
+import { Problem } from '../system/failure.ts'
 import { leaderDirectory } from './failover/token-name.ts'
 
 export interface SocketAccess {
@@ -43,6 +44,17 @@ export function accessFixes(directory: string, access: SocketAccess): string[] {
       `${gid === undefined ? '' : `chgrp ${gid} ${shellWord(path)} && `}chmod ${change} ${shellWord(
         path,
       )}`,
+  )
+}
+
+/** The daemon could not read the files that another account creates. @throws Problem */
+export function requireOwner(directory: string): void {
+  const { uid } = statSync(directory)
+  if (uid === process.getuid?.()) return
+  throw new Problem(
+    'system',
+    `${directory} belongs to user ${uid}. Run this command as the ` +
+      "daemon's account, which must own that directory",
   )
 }
 

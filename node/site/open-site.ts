@@ -156,8 +156,7 @@ export function heldByLock(directory: string, lock: Lock): HeldSite {
     leadership: undefined,
     database: databaseName,
     ownDatabase: databaseName,
-    openStore: ({ acceptLostCommits = false } = {}) =>
-      openStore(join(directory, databaseName), { acceptLostCommits }),
+    openStore: (options) => openStore(join(directory, databaseName), options),
     adopt: () => Promise.resolve(),
     markRecovered() {},
     release: () => lock.release(),

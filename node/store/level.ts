@@ -14,7 +14,6 @@ import { Level } from 'level'
 import { attachArchive } from '../../protocol/base/archive.ts'
 import { integer, record, shaped } from '../../protocol/base/shape.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
-import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
 import { syncDirectory } from '../system/files.ts'
 import { attachRanges, type ReadRange } from './archive-range.ts'
 import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
@@ -31,6 +30,7 @@ import {
   ownNamespace,
   storedKey,
 } from './keyspace.ts'
+import { checkLayout, layoutAfter, layoutKey, layoutTable, type Layout } from './layout.ts'
 import { pointReads, type PointReads } from './point-reads.ts'
 import { checksumOf, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
@@ -58,13 +58,6 @@ export interface Copied {
   readonly records: number
 }
 
-const [firstLayout, archiveLayout] = [1, 2]
-/**
- * A database has version 2 from its first write to one of these tables. Version 1 would not find
- * archived records, and would collect chunks whose owners it cannot see.
- */
-const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTables])
-const versionKey = storedKey(ownNamespace, 'version')
 const pageSize = 1_000
 
 export interface OpenOptions {
@@ -72,6 +65,8 @@ export interface OpenOptions {
   readonly acceptLostCommits?: boolean
   /** The files are a disposable copy, so they need not be preserved while the database opens. */
   readonly isCopy?: boolean
+  /** Accepts a partly converted database, and holds nothing in memory for each hot record. */
+  readonly isDowngrade?: boolean
 }
 
 export interface OpenedDatabase {
@@ -108,8 +103,8 @@ export async function openDatabase(
       ...(disk && { writeBufferSize: diskBudgetOf(disk).writeBufferBytes }),
     })
     await database.open()
-    const layout = await checkVersion(database)
-    const found = { ...(await survey(database, directory)), layout }
+    const layout = await checkLayout(database, options)
+    const found = { ...(await survey(database, directory, options)), layout }
     commits = openCommitCount(directory)
     if (!options.acceptLostCommits) requireCommits(directory, found.mark.sequence, commits.last)
     syncDirectory(directory)
@@ -140,9 +135,9 @@ function requireCommits(directory: string, found: number, counted: number): void
 function storeOn(
   database: Level,
   directory: string,
-  { found, commits }: { found: Survey & { layout: number }; commits: CommitCount },
+  { found, commits }: { found: Survey & { layout: Layout }; commits: CommitCount },
 ): Store {
-  const { checks } = found
+  const checks = found.checks ?? new Map<string, number>()
   const scanError = Promise.withResolvers<StoreError>()
   const reads = pointReads(database, (error) =>
     scanError.resolve(storeError(error, `scanning the database ${directory}`)),
@@ -159,8 +154,11 @@ function storeOn(
   }
   const write = async (writes: readonly Write[]): Promise<void> => {
     const batch: Operation[] = []
+    const before = layout
+    if (!found.checks) await loadChecks(database, writes, checks)
     for (const { table, key, value } of writes) {
-      if (!isStored(table)) continue
+      layout = layoutAfter(layout, table, value)
+      if (table === layoutTable || !isStored(table)) continue
       const stored = storedKey(namespaceOf(table), key)
       const sealed = value === undefined ? undefined : sealRecord(stored, value)
       batch.push(
@@ -169,9 +167,9 @@ function storeOn(
           : { type: 'put', key: stored, value: sealed },
       )
       if (isHot(table)) note(stored, sealed === undefined ? undefined : checksumOf(sealed))
-      if (layout === archiveLayout || !archiveLayoutTables.has(table)) continue
-      layout = archiveLayout
-      batch.push({ type: 'put', key: versionKey, value: sealRecord(versionKey, layout) })
+    }
+    if (layout !== before) {
+      batch.push({ type: 'put', key: layoutKey, value: sealRecord(layoutKey, layout) })
     }
     sequence += 1
     const key = markKey(sequence)
@@ -226,6 +224,21 @@ function storeOn(
       commits.close()
       await database.close()
     },
+  }
+}
+
+/** Replaces `checks` with the checksums of the hot records that `writes` overwrite. */
+async function loadChecks(
+  database: Level,
+  writes: readonly Write[],
+  checks: Map<string, number>,
+): Promise<void> {
+  const keys = writes
+    .filter(({ table }) => table !== layoutTable && isStored(table) && isHot(table))
+    .map(({ table, key }) => storedKey(namespaceOf(table), key))
+  checks.clear()
+  for (const [at, value] of (await database.getMany(keys)).entries()) {
+    if (value !== undefined) checks.set(keys[at]!, checksumOf(value))
   }
 }
 
@@ -332,30 +345,6 @@ async function readPages(
   }
 }
 
-async function checkVersion(database: Level): Promise<number> {
-  const stored = await database.get(versionKey)
-  if (stored === undefined) {
-    for await (const key of database.keys({ limit: 1 })) {
-      throw new StoreError(
-        'CORRUPT',
-        `it has records (${key.slice(0, 40)}) but no version: it is damaged or not a gridnode ` +
-          'database',
-      )
-    }
-    await database.put(versionKey, sealRecord(versionKey, firstLayout), { sync: true })
-    return firstLayout
-  }
-  const version = openRecord(versionKey, stored)
-  if (version !== firstLayout && version !== archiveLayout) {
-    throw new StoreError(
-      'VERSION',
-      `its layout version is ${String(version)}, but this gridnode supports versions ` +
-        `${firstLayout} and ${archiveLayout}; use the gridnode version that wrote it`,
-    )
-  }
-  return version
-}
-
 interface Mark {
   readonly sequence: number
   /** Number of hot records. `sum` is the sum of their checksums. */
@@ -367,8 +356,8 @@ interface Survey {
   readonly mark: Mark
   /** The sequence number of the oldest mark. Released versions retain thousands. */
   readonly oldestMark: number
-  /** The checksum of each hot record, by stored key. */
-  readonly checks: Map<string, number>
+  /** The checksum of each hot record, by stored key. Undefined during a downgrade. */
+  readonly checks: Map<string, number> | undefined
 }
 
 const whole = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
@@ -377,19 +366,20 @@ const markShape = record({ sequence: whole, count: whole, sum: whole })
 const sumModulus = 2 ** 52
 
 /** Checks every mark and every hot record. Throws CORRUPT if any is missing. */
-async function survey(database: Level, directory: string): Promise<Survey> {
+async function survey(database: Level, directory: string, options: OpenOptions): Promise<Survey> {
   const { mark, oldestMark } = await readMarks(database, directory)
-  const checks = new Map<string, number>()
-  let sum = 0
+  const checks = options.isDowngrade ? undefined : new Map<string, number>()
+  let [count, sum] = [0, 0]
   await readHot(database, (_, key, value) => {
     const check = checksumOf(value)
-    checks.set(key, check)
+    checks?.set(key, check)
+    count += 1
     sum = (sum + check) % sumModulus
   })
-  if (checks.size !== mark.count || sum !== mark.sum) {
+  if (count !== mark.count || sum !== mark.sum) {
     throw lost(
       directory,
-      `commit ${mark.sequence} left ${mark.count} records, but ${checks.size} were found`,
+      `commit ${mark.sequence} left ${mark.count} records, but ${count} were found`,
     )
   }
   return { mark, oldestMark, checks }

@@ -1,5 +1,5 @@
 // The latest release leaves a long history. The current daemon archives it although it is killed
-// during the conversion, and the commands show the same jobs and results.
+// during the conversion, and the commands show the same jobs and results, also after a downgrade.
 // full suite only
 // takes 25 s
 
@@ -109,6 +109,12 @@ for (const version of available(latest)) {
       await today.stop()
       const refused = await run(old, ['start', '--dir', directory])
       assert.match(refused.err, /layout version is 2/)
+
+      const converted = await ada(today, 'admin', 'downgrade')
+      assert.equal(converted.code, 0, converted.out + converted.err)
+      await earlier.start()
+      const after = await allJobs(earlier)
+      assert.equal([after.slice(0, -1), after.at(-1)?.job], [before.slice(0, -1), job])
     },
   )
 }

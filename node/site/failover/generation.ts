@@ -6,14 +6,14 @@
 
 import { confirmedStore } from '../../store/confirmed-store.ts'
 import { copyDatabase } from '../../store/database-copy.ts'
-import type { OpenedDatabase, Store } from '../../store/level.ts'
+import type { OpenedDatabase, OpenOptions, Store } from '../../store/level.ts'
 import { StoreError } from '../../store/store-error.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { LeaderToken } from './leader-token.ts'
 import type { FailoverPorts } from './ports.ts'
 import { databaseOf, generationOf } from './token-name.ts'
 
-export interface GenerationOptions {
+export interface GenerationOptions extends Pick<OpenOptions, 'isDowngrade'> {
   /**
    * Accepts a copy with fewer commits than were confirmed. It is adopted only by its first commit,
    * the new epoch, so that a failed recovery leaves the site closed.
@@ -79,7 +79,7 @@ export async function adoptDatabase(
 async function openCopy(
   ports: FailoverPorts,
   token: LeaderToken,
-  { acceptLostCommits = false, signal }: GenerationOptions,
+  { acceptLostCommits = false, isDowngrade = false, signal }: GenerationOptions,
 ): Promise<OpenedDatabase> {
   const { generation, database, commit } = token.current()
   const [source, target] = [databaseOf(database), databaseOf(generation)]
@@ -89,7 +89,7 @@ async function openCopy(
   await ports.writeCount(target, required)
   await ports.sync('.')
   // The count is compared here, so that the error names the source and not the discarded copy.
-  const opened = await ports.open(target, { acceptLostCommits: true, isCopy: true })
+  const opened = await ports.open(target, { acceptLostCommits: true, isCopy: true, isDowngrade })
   if (opened.commits >= required || acceptLostCommits) return opened
   await opened.store.close()
   throw new StoreError(

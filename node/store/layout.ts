@@ -1,0 +1,66 @@
+// Tracks the layout version of the database, which keeps a version of gridnode from opening records
+// that it would misread. Versions up to 0.3.0 accept only layout 1.
+
+import type { Write } from '../../protocol/base/tables.ts'
+import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
+import { ownNamespace, storedKey } from './keyspace.ts'
+import { openRecord, sealRecord } from './sealed-record.ts'
+import { StoreError } from './store-error.ts'
+
+/** Released versions print the value of `downgrading` when they reject it. */
+export const layouts = { first: 1, archive: 2, downgrading: 'an unfinished downgrade' } as const
+export type Layout = (typeof layouts)[keyof typeof layouts]
+
+interface Database {
+  get(key: string): Promise<string | undefined>
+  put(key: string, value: string, options: { sync: boolean }): Promise<void>
+  keys(options: { limit: number }): AsyncIterable<string>
+}
+
+export const layoutKey = storedKey(ownNamespace, 'version')
+export const layoutTable = 'layout'
+/**
+ * A database has version 2 from its first write to one of these tables. Version 1 would not find
+ * archived records, and would collect chunks whose owners it cannot see.
+ */
+const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTables])
+
+/** Returns a write that sets the layout atomically with the rest of its commit. */
+export function setLayout(value: Layout): Write {
+  return { table: layoutTable, key: '', value }
+}
+
+export function layoutAfter(layout: Layout, table: string, value: unknown): Layout {
+  if (table === layoutTable) return value as Layout
+  return layout === layouts.first && archiveLayoutTables.has(table) ? layouts.archive : layout
+}
+
+/** Returns the layout, and sets that of an empty database. @throws StoreError CORRUPT, VERSION */
+export async function checkLayout(
+  database: Database,
+  { isDowngrade }: { readonly isDowngrade?: boolean },
+): Promise<Layout> {
+  const stored = await database.get(layoutKey)
+  if (stored === undefined) {
+    for await (const key of database.keys({ limit: 1 })) {
+      throw new StoreError(
+        'CORRUPT',
+        `it has records (${key.slice(0, 40)}) but no version: it is damaged or not a gridnode ` +
+          'database',
+      )
+    }
+    await database.put(layoutKey, sealRecord(layoutKey, layouts.first), { sync: true })
+    return layouts.first
+  }
+  const layout = openRecord(layoutKey, stored)
+  if (layout === layouts.first || layout === layouts.archive) return layout
+  if (layout === layouts.downgrading && isDowngrade) return layout
+  throw new StoreError(
+    'VERSION',
+    layout === layouts.downgrading
+      ? "a downgrade was interrupted; run 'gridnode admin downgrade' again, and then start " +
+          'either version'
+      : `its layout version is ${String(layout)}, but this gridnode supports versions ` +
+          `${layouts.first} and ${layouts.archive}; use the gridnode version that wrote it`,
+  )
+}
