@@ -346,6 +346,7 @@ export const commandTable: CommandTable = {
       'undrain',
       'backup',
       'restore',
+      'downgrade',
       'metrics',
       'guests',
     ),
@@ -381,6 +382,12 @@ export const commandTable: CommandTable = {
     isLocal: true,
     summary: 'restore a site from a backup',
     load: async () => (await import('./commands/ledger/repair.ts')).restore,
+  },
+  downgrade: {
+    role: 'administrator',
+    isLocal: true,
+    summary: 'convert the data directory for the previous version',
+    load: async () => (await import('./commands/daemon/downgrade.ts')).downgrade,
   },
   metrics: {
     role: 'administrator',

@@ -9,6 +9,7 @@ import type { SiteName } from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
 import { configFileName, loadConfig, type Config } from './config/config.ts'
 import { CurrentConfig } from './config/current-config.ts'
+import { restoreConfig } from './config/downgrade/saved-config.ts'
 import { get } from './loop/tables.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { openCore, type CoreOptions } from './open-core.ts'
@@ -118,6 +119,7 @@ function configure(
   directory: string,
   options: StartOptions,
 ): { readonly configText: string; readonly config: Config; readonly logger: Logger } {
+  restoreConfig(directory)
   const { config, text: configText } = loadConfig(join(directory, configFileName))
   return { configText, config, logger: options.logger ?? stderrLogger(config.log) }
 }

@@ -32,6 +32,7 @@ import { clock } from '../system/clock.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 import { syncDirectory } from '../system/files.ts'
 import { backedUpFiles, copyBackedUpFiles, copyEntries, protectAndSync } from './backup.ts'
+import { requireOwner } from './directory-access.ts'
 import { readLeader } from './failover/status-files.ts'
 import {
   databaseOf,
@@ -151,14 +152,7 @@ async function requireBackup(backup: string, directory: string): Promise<string>
 
 /** The directory must be empty, or belong to the site of the backup. */
 function requireOwnSite(directory: string, backup: string): void {
-  const { uid } = statSync(directory)
-  if (uid !== process.getuid?.()) {
-    throw new Problem(
-      'system',
-      `${directory} belongs to user ${uid}. Run this command as the ` +
-        "daemon's account, which must own that directory",
-    )
-  }
+  requireOwner(directory)
   const key = keyPath(directory, 'network')
   if (existsSync(key)) {
     if (readFileSync(key).equals(readFileSync(keyPath(backup, 'network')))) return
