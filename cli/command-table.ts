@@ -243,7 +243,16 @@ export const commandTable: CommandTable = {
   billing: {
     role: 'user',
     summary: 'show usage reports, projects, balances and invoices',
-    subcommands: members('balance', 'invoice', 'report', 'project', 'refund', 'topup', 'ledger'),
+    subcommands: members(
+      'balance',
+      'invoice',
+      'report',
+      'project',
+      'allocation',
+      'refund',
+      'topup',
+      'ledger',
+    ),
     load: async () => (await import('./commands/groups.ts')).billing,
   },
   balance: {
@@ -265,6 +274,11 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'show the allocation and spending of projects',
     load: async () => (await import('./commands/project.ts')).project,
+  },
+  allocation: {
+    role: 'administrator',
+    summary: 'grant a project or user a total between two dates',
+    load: async () => (await import('./commands/ledger/allocation.ts')).allocation,
   },
   refund: {
     role: 'administrator',

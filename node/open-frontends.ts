@@ -36,6 +36,7 @@ import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Opened, type Phase } from './system/opened.ts'
 import { version } from './system/version.ts'
+import { allocationConflict } from './users/dated-allocations.ts'
 import { gatewayInfo } from './users/gateway-info.ts'
 import { openLoginLinks } from './users/login-links.ts'
 import { openLogins } from './users/logins.ts'
@@ -76,7 +77,17 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   const { directory, config, current, logger, keys, store, chunks, self } = parts
   const { loop, driver, network, serving, watchers, measures, overview, tally } = core
   const startedEpochMs = clock.now()
-  const users = openUsers({ self: () => current.self, directory, loop, watchers, chunks })
+  const users = openUsers({
+    self: () => current.self,
+    claims: () => current.config.signOn.groups,
+    directory,
+    loop,
+    watchers,
+    chunks,
+  })
+  const conflict = allocationConflict(loop.tables, config.people)
+  if (conflict !== undefined)
+    logger.error('the config overrides an allocation', { error: conflict })
   const uploads = openUploads({ tables: loop.tables, chunks })
   const requests = jobRequests({
     self,
@@ -116,7 +127,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     network,
     config: () => current.config,
     restartKeys: () => current.restartKeys,
-    configRefusal: (next) => checkConfigUsable(next, driver, directory),
+    configRefusal: (next) =>
+      checkConfigUsable(next, driver, directory) ?? allocationConflict(loop.tables, next.people),
   })
   void health.names.current()
   current.reloaded.add(() => void health.names.current())
@@ -179,7 +191,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       self,
       loop,
       logger,
-      refusal: (next) => checkConfigUsable(next, driver, directory),
+      refusal: (next) =>
+        checkConfigUsable(next, driver, directory) ?? allocationConflict(loop.tables, next.people),
       apply: (...reloaded) => current.update(...reloaded),
     },
     parts.configText,

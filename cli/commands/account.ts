@@ -1,7 +1,7 @@
 // `gridnode account`: shows the user's name and allowance at a site, and manages their keys.
 
 import { resolve } from 'node:path'
-import type { AccountResponse, KeyRow } from '../../protocol/api/users.ts'
+import { needsAttention, type AccountResponse, type KeyRow } from '../../protocol/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
@@ -14,7 +14,7 @@ import { signWithSsh } from '../base/sign-ssh.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { requestAccount } from '../jobs/account-query.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
-import { allowanceText } from '../jobs/allowance-text.ts'
+import { allowanceWarning } from '../jobs/allowance-text.ts'
 import { requestValue } from '../jobs/job-home.ts'
 import { addLogin } from '../jobs/key-requests.ts'
 
@@ -128,8 +128,8 @@ function accountText(context: Context, response: AccountResponse, isAboutKeys: b
   }
   if (!isAboutKeys && allowances.length > 0) {
     const nearly = allowances
-      .filter((row) => row.nearlySpent)
-      .map((row) => `nearly exhausted: ${printable(allowanceText(row, user))}\n`)
+      .filter(needsAttention)
+      .map((row) => `${printable(allowanceWarning(row, user))}\n`)
     return text + allowanceTable(context, allowances) + nearly.join('')
   }
   return keys.length > 0 ? text + keyTable(context, keys) : text

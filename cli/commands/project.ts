@@ -7,12 +7,13 @@ import {
   spendersOf,
   type ProjectHomesResponse,
 } from '../../protocol/api/relations.ts'
-import type { ProjectRow } from '../../protocol/api/users.ts'
+import { needsAttention, type ProjectRow } from '../../protocol/api/users.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { itemTable, table } from '../base/output.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
+import { allowanceWarning } from '../jobs/allowance-text.ts'
 
 export const project: Command = {
   usage: ['[options] [NAME]'],
@@ -47,7 +48,7 @@ async function runProject(context: Context): Promise<number> {
   if (month !== undefined && name === undefined) throw usageFailure('--month requires a NAME')
   const rows = await context.client().call('GET /v1/projects', { query: { name } })
   if (name !== undefined && rows.length === 0) {
-    throw failure('not_found', `the configuration has no section [project.${name}]`)
+    throw failure('not_found', `this site has no project ${name}`)
   }
   const spending =
     name === undefined
@@ -72,7 +73,10 @@ function allocationsText(context: Context, rows: readonly ProjectRow[]): string 
   const free = rows
     .filter(({ allowance }) => !allowance)
     .map(({ project: name }) => `${name} has no limit\n`)
-  return (limited.length > 0 ? allowanceTable(context, limited) : '') + free.join('')
+  const warnings = limited.filter(needsAttention).map((row) => `${allowanceWarning(row, '')}\n`)
+  return (
+    (limited.length > 0 ? allowanceTable(context, limited) : '') + [...warnings, ...free].join('')
+  )
 }
 
 function spendingSections(

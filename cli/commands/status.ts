@@ -203,12 +203,10 @@ async function allowanceWarnings(
 ): Promise<string> {
   if (!jobs.some(({ allowance }) => allowance)) return ''
   const { userName } = await import('../base/user-key.ts')
-  const { allowanceText } = await import('../jobs/allowance-text.ts')
+  const { allowanceWarning } = await import('../jobs/allowance-text.ts')
   const own = userName(terminal)
   const lines = jobs.flatMap(({ allowance, user }) =>
-    allowance && user === own
-      ? [`nearly exhausted: ${printable(allowanceText(allowance, user))}`]
-      : [],
+    allowance && user === own ? [printable(allowanceWarning(allowance, user))] : [],
   )
   return [...new Set(lines)]
     .map((line) => `${wrap(line, terminal.out.columns()).join('\n')}\n`)

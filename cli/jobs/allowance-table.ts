@@ -1,10 +1,10 @@
 // Formats a table of allowances with their limit, spending and remaining credits.
 
-import type { AllowanceRow } from '../../protocol/api/users.ts'
+import { lastDay, type AllowanceRow } from '../../protocol/api/users.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import type { Context } from '../base/command.ts'
 import { itemTable } from '../base/output.ts'
-import { exhaustedText, lastDay } from './allowance-text.ts'
+import { exhaustedText } from './allowance-text.ts'
 
 export function allowanceTable(context: Context, allowances: readonly AllowanceRow[]): string {
   const isShared = allowances.some(({ granted }) => granted !== undefined)
@@ -37,6 +37,7 @@ export function allowanceTable(context: Context, allowances: readonly AllowanceR
 
 function limitText({ of, gets, period }: AllowanceRow): string {
   if (of !== undefined && gets === '0') return `on request from ${of}`
+  if (period === 'total') return `${roundedCredits(gets)} total`
   return of === undefined
     ? `${roundedCredits(gets)}/${period}`
     : `${roundedCredits(gets)} from ${of}`

@@ -1,8 +1,8 @@
 // Describes the remaining allowance of a user or a project.
 
-import type { AllowanceRow } from '../../protocol/api/users.ts'
+import { lastDay, type AllowanceRow } from '../../protocol/api/users.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
-import { day } from '../base/output.ts'
+import { termText } from '../../protocol/rules/jobs/users/term.ts'
 
 /** The effect on jobs when an allowance is exhausted. */
 export const exhaustedText = {
@@ -11,16 +11,20 @@ export const exhaustedText = {
   warn: 'warn only',
 } as const satisfies Record<AllowanceRow['beyond'], string>
 
-/** Returns the last day of the allowance period, in UTC. */
-export function lastDay({ untilEpochMs }: AllowanceRow): string {
-  return day(untilEpochMs - 1)
+/** Describes an allowance that needs attention. */
+export function allowanceWarning(row: AllowanceRow, user: string): string {
+  return `${row.nearlySpent ? 'nearly exhausted: ' : ''}${allowanceText(row, user)}`
 }
 
 /**
  * Formats a line such as `physics has 410.00 cr left until 2026-12-31`, plus spending from 90% on.
  */
 export function allowanceText(row: AllowanceRow, user: string): string {
-  const { project, left, held, gets, beyond, of, nearlySpent: nearly } = row
+  const { project, left, held, gets, beyond, of, nearlySpent: nearly, term } = row
+  if (term && term.state !== 'active') {
+    const effect = term.state === 'pending' ? '; its jobs wait until then' : ''
+    return `the allocation of ${project ?? user} ${termText(term, term.state)}${effect}`
+  }
   const spent = String(BigInt(row.spent) + BigInt(row.granted ?? 0))
   const more =
     nearly && left !== undefined

@@ -26,6 +26,8 @@ export function adminLogger({
   readonly store: Store
 }): (who: string, args: readonly unknown[], response: unknown) => void {
   return (who, args, response) => {
+    // An idempotent request that has changed nothing has no command.
+    if (args.length === 0) return
     const { sid, sids = [] } = { ...(response as object) } as {
       sid?: string
       sids?: readonly string[]

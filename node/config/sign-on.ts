@@ -77,6 +77,17 @@ export const signOnSchema = v.object({
     fields.text('the name of a claim', /^[!-~]{1,255}$/),
     'preferred_username',
   ),
+  groups_claim: key(
+    'OpenID Connect claim that lists the groups of a user, such as "groups". A project names ' +
+      'such a group as the member "claim:NAME". Users must not be able to choose its values.',
+    fields.text('the name of a claim', /^[!-~]{0,255}$/),
+    '',
+  ),
+  groups_lifetime: key(
+    "How long the groups of a sign-in remain valid, also for the user's commands and tokens.",
+    fields.seconds({ min: 1, max: 366 * 86_400 }),
+    '7d',
+  ),
   scopes: key(
     'OpenID Connect scopes to request in addition to "openid".',
     listOf('scopes', (entry) => /^[!#-[\]-~]{1,255}$/.test(entry)),
@@ -87,20 +98,33 @@ export const signOnSchema = v.object({
 type SignOnRead = v.InferOutput<typeof signOnSchema>
 
 export type SignOnConfig = Readonly<
-  Omit<SignOnRead, 'require_account' | 'logout_url' | 'client_id'>
+  Omit<
+    SignOnRead,
+    'require_account' | 'logout_url' | 'client_id' | 'groups_claim' | 'groups_lifetime'
+  >
 > & {
   readonly requiresAccount: boolean
   readonly logoutUrl: string
   readonly clientId: string
+  /** Absent unless the provider reports groups. `source` changes if their meaning does. */
+  readonly groups?: {
+    readonly claim: string
+    readonly source: string
+    readonly lifetimeSeconds: number
+  }
 }
 
 export function buildSignOn({
   require_account: requiresAccount,
   logout_url: logoutUrl,
   client_id: clientId,
+  groups_claim: claim,
+  groups_lifetime: lifetimeSeconds,
   ...read
 }: SignOnRead): SignOnConfig {
-  return { ...read, requiresAccount, logoutUrl, clientId }
+  const groups = { claim, source: `${read.issuer} ${claim}`, lifetimeSeconds }
+  const hasGroups = read.method === 'oidc' && claim !== ''
+  return { ...read, requiresAccount, logoutUrl, clientId, ...(hasGroups && { groups }) }
 }
 
 export function* signOnIssues({
@@ -123,6 +147,9 @@ export function* signOnIssues({
   if (method === 'oidc' && read.issuer.includes('/.well-known/')) {
     // The library would not compare such a URL with the issuer in the provider's metadata.
     yield [['sign_on', 'issuer'], 'expected the issuer identifier, without /.well-known/...']
+  }
+  if (method === 'proxy' && read.groups_claim !== '') {
+    yield [['sign_on', 'groups_claim'], 'groups require sign_on.method = "oidc"']
   }
   for (const name of auditors.filter((one) => admins.includes(one))) {
     yield [['sign_on', 'auditors'], `${name} is also in sign_on.admins; a user has one role`]

@@ -4,11 +4,13 @@
 // with the allocations that it has.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
+import { zeroMicrocredits } from '../../protocol/base/units.ts'
 import { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
+import { projectName, projectOf } from '../../protocol/machine/model/payers.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Period } from '../../protocol/rules/jobs/users/allowance.ts'
-import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import { periodLimitOf, usersAt } from '../../protocol/rules/jobs/users/slices.ts'
+import { isOver, termState } from '../../protocol/rules/jobs/users/term.ts'
 import type { Loop } from '../loop/loop.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
@@ -86,7 +88,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     const request = (payload: string): Promise<string> =>
       network.request(of, payload, { timeoutMs: requestMs })
     const response = await queryProject(request, { project, wanted })
-    const { known, people, each, most, slow } = response
+    const { known, people, each, most, slow, term } = response
     if (known === 0) throw new Error('the authority has no such project')
     loop.push({
       kind: 'projectReceived',
@@ -96,6 +98,15 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
         ...(each && { each: { amount: each.amount, period: each.period as Period } }),
         ...(most !== undefined && { most }),
         ...(slow && { isSlow: true }),
+        ...(term && {
+          term: {
+            start: term.start,
+            end: term.end,
+            fromEpochMs: term.from_ms,
+            untilEpochMs: term.until_ms,
+            ...(term.removed_ms !== undefined && { removedEpochMs: term.removed_ms }),
+          },
+        }),
       },
     })
   }
@@ -121,8 +132,9 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     from: SiteName,
     { project: named, wanted }: ProjectRequest,
   ): Promise<ProjectResponse> => {
-    const project = configuredName(self().people, named) ?? named
-    const rules = self().people?.projects.get(project)
+    const context = { self: self(), view: viewOf(loop.tables), now: clock.now() }
+    const project = projectName(context, named) ?? named
+    const rules = projectOf(context, project)
     const users = rules ? usersAt(rules, from) : []
     if (!rules || users.length === 0) return { known: rules ? 1 : 0, people: [] }
     if (wanted > 0n) {
@@ -139,13 +151,24 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
       }
     }
     const { each, allowance } = rules
-    const context = { self: self(), view: viewOf(loop.tables), now: clock.now() }
+    const { term, period = 'total' } = allowance ?? {}
+    // A home that ignores `term` lets its jobs expire if no task fits into `most`.
+    const hasEnded = term && isOver(termState(term, context.now))
     const isSlow = allowanceFor(context, { user: '', project })?.standing.isSlow
     return {
       known: 1,
       people: users,
-      ...(each !== undefined && allowance && { each: { amount: each, period: allowance.period } }),
-      ...(allowance && { most: periodLimitOf(allowance) }),
+      ...(each !== undefined && period !== 'total' && { each: { amount: each, period } }),
+      ...(allowance && { most: hasEnded ? zeroMicrocredits : periodLimitOf(allowance) }),
+      ...(term && {
+        term: {
+          start: term.start,
+          end: term.end,
+          from_ms: term.fromEpochMs,
+          until_ms: term.untilEpochMs,
+          ...(term.removedEpochMs !== undefined && { removed_ms: term.removedEpochMs }),
+        },
+      }),
       ...(isSlow && { slow: 1 }),
     }
   }

@@ -14,6 +14,7 @@ import {
   type Shaped,
 } from '../../protocol/base/shape.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
+import { datePattern } from '../../protocol/rules/jobs/users/term.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import { usagePrefix } from './usage-reports.ts'
 
@@ -30,6 +31,8 @@ const requestShape = openRecord({
   /** Maximum cost of the most expensive pending task; 0 requests only the user list. */
   wanted: amount(),
 })
+const date = text({ bytesMax: 10, pattern: datePattern })
+const time = integer({ min: 0, max: Date.UTC(3001, 0) })
 const responseShape = openRecord({
   known: integer({ min: 0, max: 1 }),
   people: list(text({ bytesMax: 64, pattern: userPattern }), { max: usersMax }),
@@ -42,6 +45,16 @@ const responseShape = openRecord({
   ),
   /** Total allowance of the project per period. */
   most: optional(amount()),
+  /** Present for a dated allowance. */
+  term: optional(
+    openRecord({
+      start: date,
+      end: date,
+      from_ms: time,
+      until_ms: time,
+      removed_ms: optional(time),
+    }),
+  ),
   slow: optional(integer({ min: 1, max: 1 })),
 })
 export type ProjectRequest = Shaped<typeof requestShape>

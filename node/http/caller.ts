@@ -6,6 +6,7 @@
 // is a compile error wherever it is not handled.
 
 import type { Signer } from '../../protocol/base/note.ts'
+import { scopeTexts, type TokenScope } from '../../protocol/rules/jobs/users/token.ts'
 import { refused, type ApiRefusal, type ApiRefused } from './refusal.ts'
 
 /** An authenticated user: a browser's session, a remote login or a token. */
@@ -22,7 +23,7 @@ export interface Viewer {
   /** An auditor sees the site's accounting and no jobs. `user` created the auditor's login. */
   readonly isAuditor?: true
   /** Present if the key is a token's [TOKEN-2]. A token is never an administrator's. */
-  readonly token?: { readonly name: string; readonly scope: 'read' | 'submit' | 'all' }
+  readonly token?: { readonly name: string; readonly scope: TokenScope }
 }
 
 /** A client of a Unix socket, which the socket's file mode has authenticated. */
@@ -68,14 +69,31 @@ export type BrowserAccess = 'none' | 'public' | 'login' | 'user' | 'auditor' | '
 /**
  * Access from another machine [GATE-2]:
  * - `public`: no key is required;
- * - `read`: any login or token;
+ * - `read`: any login, or a token that can read jobs;
  * - `submit`: any login, or a token of scope `submit` or `all`;
  * - `user`: any login, but no token;
+ * - `allocations`: an administrator's login, or a token of that scope;
  * - `admin`: an administrator's login;
  * - `local`: nobody, because the request names a path or account on the daemon's machine;
  * - `none`: nobody, because only the web console uses the route.
  */
-export type RemoteAccess = 'public' | 'read' | 'submit' | 'user' | 'admin' | 'local' | 'none'
+export type RemoteAccess =
+  | 'public'
+  | 'read'
+  | 'submit'
+  | 'user'
+  | 'allocations'
+  | 'admin'
+  | 'local'
+  | 'none'
+
+/** The token scopes that suffice for each level. A public route needs none. */
+export const scopesFor: Readonly<Partial<Record<RemoteAccess, readonly TokenScope[]>>> = {
+  public: [],
+  read: ['read', 'submit', 'all'],
+  submit: ['submit', 'all'],
+  allocations: ['allocations'],
+}
 
 export interface Access<Socket = SocketAccess, Browser = BrowserAccess, Remote = RemoteAccess> {
   readonly socket: Socket
@@ -150,19 +168,10 @@ function authorizeRemote(access: RemoteAccess, viewer: Viewer): ApiRefusal | und
     return { reason: 'local_only', detail: "this works only on the site's own machine" }
   }
   if (isAuditor) return { reason: 'not_allowed', detail: 'auditors can only use the web console' }
-  if (token) {
-    const isInScope = access === 'read' || (access === 'submit' && token.scope !== 'read')
-    return isInScope ? undefined : outOfScope(token)
-  }
-  return access !== 'admin' || isAdmin
+  if (token) return scopesFor[access]?.includes(token.scope) ? undefined : outOfScope(token)
+  return (access !== 'admin' && access !== 'allocations') || isAdmin
     ? undefined
     : { reason: 'not_admin', detail: 'an administrator login is required' }
-}
-
-const scopeTexts = {
-  read: 'may only read jobs and their results',
-  submit: 'may only submit jobs, and read and control those',
-  all: 'may only submit, read and control jobs',
 }
 
 /** Returns the refusal of a request that exceeds a token's scope [TOKEN-2]. */

@@ -170,6 +170,9 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   spoolOwners: 164,
   spoolOwnerPages: 165,
   spoolTotals: 166,
+  allowances: 180,
+  termSpending: 181,
+  claimedGroups: 182,
 }
 
 /** Tables that survive a restart, in order of their numbers. */

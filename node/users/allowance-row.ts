@@ -2,14 +2,18 @@
 // remaining.
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
-import type { AllowanceRow } from '../../protocol/api/users.ts'
+import { needsAttention, type AllowanceRow } from '../../protocol/api/users.ts'
 import { monthAfter, monthOf, monthStart } from '../../protocol/base/months.ts'
 import { strandedHolds, withoutSuspended } from '../../protocol/machine/home/users/allocations.ts'
 import { allowanceFor, grantedToOthers } from '../../protocol/machine/home/users/allowances.ts'
+import { termFor } from '../../protocol/machine/home/users/terms.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
-import { monthsOfPeriod, slicedProject } from '../../protocol/rules/jobs/users/allowance.ts'
+import { hasUserRules } from '../../protocol/machine/model/payers.ts'
+import { slicedProject } from '../../protocol/rules/jobs/users/allowance.ts'
 import { isSameProject } from '../../protocol/rules/jobs/users/project-name.ts'
+import { periodOf } from '../../protocol/rules/jobs/users/slices.ts'
+import { isOver } from '../../protocol/rules/jobs/users/term.ts'
 import { freeOf } from '../../protocol/rules/ledger/tables.ts'
 
 type AccountingContext = Parameters<typeof allowanceFor>[0]
@@ -23,8 +27,16 @@ export function allowanceRow(
   const { spent, gets: max } = found?.nearlySpent ?? {}
   const nearly =
     max === undefined ? {} : { nearlySpent: { spent: String(spent), gets: String(max) } }
+  const dated = termFor(context, job)
+  const term = dated && {
+    term: { start: dated.term.start, end: dated.term.end, state: dated.state },
+  }
   if (sliced !== undefined) {
-    return { ...slicesRow(context, sliced, found?.standing.left), ...nearly }
+    return {
+      ...slicesRow(context, sliced, isOver(dated?.state) ? 0n : found?.standing.left),
+      ...term,
+      ...nearly,
+    }
   }
   if (!found) return undefined
   const {
@@ -36,7 +48,6 @@ export function allowanceRow(
     standing,
   } = found
   const granted = grantedToOthers(context, found.payer)
-  const next = monthAfter(monthsOfPeriod(period, context.now).at(-1)!)
   return {
     ...(isProject && { project: name }),
     gets: String(gets),
@@ -46,19 +57,20 @@ export function allowanceRow(
     held: String(standing.held),
     ...(granted > 0n && { granted: String(granted) }),
     ...(standing.left !== undefined && { left: String(standing.left) }),
-    untilEpochMs: monthStart(next),
+    untilEpochMs: periodOf(found.payer.allowance, context.now).untilEpochMs,
+    ...term,
     ...nearly,
   }
 }
 
-/** [ALLOW-7] Returns the allowance that pays for an open job, if it is nearly exhausted. */
+/** [ALLOW-7] Returns the allowance that pays for an open job, if it is nearly exhausted or inactive. */
 export function nearlySpentFor(
   context: AccountingContext,
   { id, state }: Pick<Job, 'id' | 'state'>,
 ): Pick<JobSummary, 'allowance'> {
   const document = state.kind === 'ended' ? undefined : documentNow(context.view, id)
   const allowance = document && allowanceRow(context, document)
-  return allowance?.nearlySpent ? { allowance } : {}
+  return allowance && needsAttention(allowance) ? { allowance } : {}
 }
 
 /** Applies `nearlySpentFor` to a list, computing each payer's totals only once. */
@@ -66,7 +78,7 @@ export function withNearlySpent(
   context: AccountingContext,
   jobs: readonly JobSummary[],
 ): readonly JobSummary[] {
-  if (!context.self.people) return jobs
+  if (!hasUserRules(context)) return jobs
   const byPayer = new Map<string, Pick<JobSummary, 'allowance'>>()
   return jobs.map((summary) => {
     const job = context.view.get('jobs', summary.job)

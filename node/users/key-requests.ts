@@ -25,9 +25,11 @@ import {
 } from '../../protocol/rules/jobs/users/key-request.ts'
 import {
   decodeLoginKey,
+  maySubmit,
   siteKeyHash,
   tokenSecondsMax,
   type LoginKey,
+  type TokenScope,
 } from '../../protocol/rules/jobs/users/token.ts'
 import { readVouch } from '../../protocol/rules/jobs/users/vouch.ts'
 import { outOfScope, type Viewer } from '../http/caller.ts'
@@ -103,11 +105,21 @@ export async function handleKeyRequest(
     case 'alter_token':
     case 'remove_token': {
       const { kind, name, owner } = action
-      const done = await changeToken(parts, request, action, browser)
-      if (done.ok && owner !== undefined) {
+      const done = await changeToken(parts, request, action, requester)
+      const isPortal = done.ok && 'scope' in done.value && done.value.scope === 'allocations'
+      if (done.ok && (owner !== undefined || isPortal)) {
+        const scope = isPortal && kind === 'add_token' ? ['--scope', 'allocations'] : []
         const budget = 'budget' in action && kind !== 'add_token' ? action.budget : undefined
         const amount = budget === undefined ? [] : ['--budget', decimalCredits(budget)]
-        requester.log(user, ['token', kind.replace('_token', ''), name, '--user', owner, ...amount])
+        requester.log(user, [
+          'token',
+          kind.replace('_token', ''),
+          name,
+          '--user',
+          owner ?? user,
+          ...scope,
+          ...amount,
+        ])
       }
       return done
     }
@@ -118,13 +130,13 @@ function changeToken(
   parts: KeyRequestParts,
   request: KeyRequest,
   action: Action<`${string}_token`>,
-  browser: Viewer | undefined,
+  requester: KeyRequester,
 ): Reply<TokenRow | KeyResponses['remove_token']> {
   switch (action.kind) {
     case 'add_token':
-      return addToken(parts, request, action, browser)
+      return addToken(parts, request, action, requester)
     case 'renew_token':
-      return renewToken(parts, request, action, browser)
+      return renewToken(parts, request, action, requester)
     case 'alter_token':
       return alterToken(parts, request, action)
     case 'remove_token':
@@ -261,9 +273,16 @@ async function addToken(
   parts: KeyRequestParts,
   request: KeyRequest,
   action: Omit<Action<'add_token'>, 'kind'> & Pick<NewToken, 'replaces'>,
-  browser: Viewer | undefined,
+  requester: KeyRequester,
 ): Reply<TokenRow> {
   const { login_key, name, scope, budget, seconds, notes, owner, replaces } = action
+  const { browser, isAdmin } = requester
+  if (scope === 'allocations' && (browser || !isAdmin)) {
+    return refused(
+      'not_admin',
+      "the scope allocations requires access to admin.sock on the site's machine",
+    )
+  }
   const read = readLoginKey(parts, login_key)
   if (!read.ok) return read
   const { key } = read.value
@@ -288,7 +307,7 @@ async function renewToken(
   parts: KeyRequestParts,
   request: KeyRequest,
   action: Action<'renew_token'>,
-  browser: Viewer | undefined,
+  requester: KeyRequester,
 ): Reply<TokenRow> {
   const user = action.owner ?? request.user
   const rank = (known: KnownKey): number =>
@@ -304,8 +323,8 @@ async function renewToken(
   const lifetime = Math.max(1, Math.round((untilEpochMs - sinceEpochMs) / 1_000))
   const { scope } = token!
   const { budget = token!.budget, seconds = Math.min(lifetime, tokenSecondsMax) } = action
-  if (scope === 'read' && action.budget !== undefined) return onlyReads(action.name)
-  return addToken(parts, request, { ...action, scope, budget, seconds, replaces }, browser)
+  if (!maySubmit(scope) && action.budget !== undefined) return noBudget(action.name, scope)
+  return addToken(parts, request, { ...action, scope, budget, seconds, replaces }, requester)
 }
 
 async function alterToken(
@@ -316,7 +335,7 @@ async function alterToken(
   const user = owner ?? request.user
   const found = tokensOf(parts, user).find((token) => token.name === name)
   if (!found) return noToken(user, name)
-  if (found.scope === 'read') return onlyReads(name)
+  if (!maySubmit(found.scope)) return noBudget(name, found.scope)
   const { key } = found
   const approvedBy = owner === undefined ? request.key : undefined
   const done = await parts.users.send({ kind: 'tokenBudgetChanged', key, budget, approvedBy })
@@ -327,8 +346,9 @@ function noToken(user: string, name: string): ApiRefused {
   return refused('not_found', `${user} has no token named ${name}; run gridnode account token`)
 }
 
-function onlyReads(name: string): ApiRefused {
-  return refused('malformed', `the token ${name} only reads, so it has no budget`)
+function noBudget(name: string, scope: TokenScope): ApiRefused {
+  const does = scope === 'read' ? 'reads' : 'manages allocations'
+  return refused('malformed', `the token ${name} only ${does}, so it has no budget`)
 }
 
 async function removeToken(

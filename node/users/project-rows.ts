@@ -2,36 +2,38 @@
 
 import type { ProjectHomeRow, ProjectHomesResponse } from '../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../protocol/api/users.ts'
-import { monthOf } from '../../protocol/base/months.ts'
+import { monthAfter, monthOf } from '../../protocol/base/months.ts'
 import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
-import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
+import type { SpendingReader } from '../../protocol/machine/ledger/spending.ts'
+import { usageOf } from '../../protocol/machine/ledger/usage-months.ts'
 import type { UsageMonth } from '../../protocol/machine/model/log-records.ts'
+import { projectName, projectOf } from '../../protocol/machine/model/payers.ts'
+import type { Turn } from '../../protocol/machine/model/turn.ts'
+import type { PayerName } from '../../protocol/machine/model/user-records.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/users/allowance.ts'
-import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
+import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import { allowanceRow } from './allowance-row.ts'
 
-type AccountingContext = Parameters<typeof allowanceFor>[0]
+export type AccountingContext = SpendingReader & Pick<Turn, 'view'>
 
 /** With `onlyUser`, omits the other members and their spending. */
 export function projectRows(
   context: AccountingContext,
   { projects, onlyUser }: { readonly projects: readonly string[]; readonly onlyUser?: string },
 ): readonly ProjectRow[] {
-  if (projects.length === 0) return []
-  const usage = usageByProject(context, onlyUser)
   // A reload may have removed a project while its members were looked up.
   return projects
-    .filter((project) => context.self.people?.projects.has(project))
+    .filter((project) => projectOf(context, project))
     .map((project) => {
       const allowance = allowanceRow(context, { user: '', project })
       const months = periodOf(context, allowance)
-      const { people: members, each } = context.self.people!.projects.get(project)!
+      const { people: members, each } = projectOf(context, project)!
       return {
         project,
         ...(allowance && { allowance }),
         ...(members.length > 0 && onlyUser === undefined && { members }),
         ...(each !== undefined && { each: String(each) }),
-        people: spentBy(usage, project, months),
+        people: spentBy(context, { project, months, onlyUser }),
       }
     })
 }
@@ -71,7 +73,7 @@ export function projectHomes(
     const hasReported = given.some(({ sid }) => view.get('allocationUsage', sid))
     return { home, granted: String(granted), ...(hasReported && { spent: sumOf(users) }), users }
   })
-  const users = spentBy(usageByProject(context, onlyUser), project, months)
+  const users = spentBy(context, { project, months, onlyUser })
   const homes: ProjectHomeRow[] = [{ home: self.site, spent: sumOf(users), users }, ...others]
   return { months, homes, spent: sumOf(homes) }
 }
@@ -80,9 +82,14 @@ function periodOf(
   { now }: AccountingContext,
   allowance: ProjectRow['allowance'],
 ): readonly string[] {
-  return allowance?.of !== undefined || !allowance
-    ? [monthOf(now)]
-    : monthsOfPeriod(allowance.period, now)
+  const month = monthOf(now)
+  if (!allowance || allowance.of !== undefined) return [month]
+  if (allowance.period !== 'total') return monthsOfPeriod(allowance.period, now)
+  const { start, end } = allowance.term!
+  const months = [start.slice(0, 7)]
+  for (let next = monthAfter(months[0]!); next <= month && next < end; next = monthAfter(next))
+    months.push(next)
+  return months
 }
 
 function sumOf(rows: readonly { readonly spent?: string }[]): string {
@@ -97,32 +104,38 @@ export function isPaidByProject({
   return !granted || Boolean(slice)
 }
 
-/** Returns the monthly totals of local users by configured project name. */
-function usageByProject(
-  { view, self }: AccountingContext,
-  onlyUser: string | undefined,
-): ReadonlyMap<string, readonly UsageMonth[]> {
-  const records = Array.from(view.entries('usageMonths'), ([, used]) => used).filter(
+/** Returns the monthly totals of local users that a project, or a user's own allowance, has paid. */
+export function usagePaidBy(
+  context: AccountingContext,
+  who: PayerName,
+  months: readonly string[],
+): UsageMonth[] {
+  const project = who.payer === 'project' ? who.name : undefined
+  return usageOf(context.view, who, months).filter(
     (used) =>
-      used.home === self.site && isPaidByProject(used) && (onlyUser ?? used.user) === used.user,
+      used.home === context.self.site &&
+      isPaidByProject(used) &&
+      projectName(context, used.project) === project,
   )
-  return Map.groupBy(records, ({ project }) => configuredName(self.people, project) ?? '')
 }
 
 /** Returns the spending by user, highest first. */
 function spentBy(
-  usage: ReturnType<typeof usageByProject>,
-  project: string,
-  months: readonly string[],
+  context: AccountingContext,
+  {
+    project,
+    months,
+    onlyUser,
+  }: { project: string; months: readonly string[]; onlyUser: string | undefined },
 ): ProjectRow['people'] {
   return ranked(
-    (usage.get(project) ?? [])
-      .filter(({ month }) => months.includes(month))
+    usagePaidBy(context, { payer: 'project', name: project }, months)
+      .filter(({ user }) => (onlyUser ?? user) === user)
       .map(({ user, amount }) => ({ user, spent: amount })),
   )
 }
 
-function ranked(
+export function ranked(
   rows: readonly { readonly user: string; readonly spent: bigint }[],
 ): ProjectRow['people'] {
   const sums = new Map<string, bigint>()

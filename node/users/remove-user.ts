@@ -13,6 +13,7 @@ import { indexScopes, type IndexRow } from '../../protocol/machine/model/archive
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { MachineResponse } from '../../protocol/machine/model/effects.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
+import { hasUserRules } from '../../protocol/machine/model/payers.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { ownTemplatesDirectory } from '../../protocol/scripts/site-templates.ts'
@@ -64,7 +65,7 @@ export async function removeUser(
   await revokeInvitations({ loop, watchers }, { user, prefix: '' })
   if (hadSignOn) detail = `removed the login links and the sign-on identity of ${user}`
   // The command may be repeated with --cancel after the keys are revoked.
-  if (hasKeys || (openJobs().length === 0 && !hadSignOn)) {
+  if (hasKeys || get(tables, 'claimedGroups', user) || (openJobs().length === 0 && !hadSignOn)) {
     const response = await watchers.request(loop, { kind: 'userRemoved', user })
     if (response.kind !== 'done') return refusalOf(response)
     detail = response.detail
@@ -163,9 +164,9 @@ export async function holdJobsOfFormerMembers(
   projectLeft: (job: JobDocument) => Promise<string | undefined>,
 ): Promise<string[]> {
   const { tables } = loop
-  const { site, people } = self()
+  const { site } = self()
   const held: string[] = []
-  if (!people || people.projects.size === 0) return held
+  if (!hasUserRules({ view: viewOf(tables), self: self() })) return held
   const placeable = [...viewOf(tables).entries('jobs')]
     .map(([, job]) => job)
     .filter(

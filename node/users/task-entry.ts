@@ -13,6 +13,7 @@ import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import type { KnownKey, StoredVouch } from '../../protocol/machine/model/user-records.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { maySubmit } from '../../protocol/rules/jobs/users/token.ts'
 import {
   vouchChainMax,
   vouchOutlastsMs,
@@ -24,10 +25,10 @@ import { get, viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 import { assignedTo } from '../views/jobs/assignees.ts'
 
-/** Returns the refusal if the key is that of a token that may only read [TOKEN-2]. */
+/** Returns the refusal if the key is that of a token that may not change jobs [TOKEN-2]. */
 export function checkMayWrite(tables: Tables, key: string): ApiRefused | undefined {
   const token = get(tables, 'keys', key)?.token
-  return token?.scope === 'read' ? { ok: false, refusal: outOfScope(token) } : undefined
+  return token && !maySubmit(token.scope) ? { ok: false, refusal: outOfScope(token) } : undefined
 }
 
 /** Limit on the user's keys for which a token or a browser vouches. They fit in one key request. */

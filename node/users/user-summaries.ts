@@ -3,16 +3,17 @@
 import type { UsersResponse } from '../../protocol/api/users.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { isActive } from '../../protocol/machine/home/users/users.ts'
+import { payerNames } from '../../protocol/machine/model/payers.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 const usersMax = 10_000
 
 export function userSummaries(context: Parameters<typeof allowanceRow>[0]): UsersResponse {
-  const { view, self, now } = context
+  const { view, now } = context
   const counts = new Map<string, { keys: number; tokens: number; openJobs: number }>()
   const countsOf = (user: string) =>
     counts.get(user) ?? counts.set(user, { keys: 0, tokens: 0, openJobs: 0 }).get(user)!
-  for (const user of self.people?.people.keys() ?? []) countsOf(user)
+  for (const user of payerNames(context, 'user')) countsOf(user)
   for (const [, key] of view.entries('keys')) {
     // An auditor's key and the tokens of tasks do not represent a user's logins.
     if (key.state === 'forgotten' || key.auditor || key.token?.parent) continue

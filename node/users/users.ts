@@ -19,11 +19,11 @@ import { openJobsShare } from '../../protocol/machine/home/users/open-jobs.ts'
 import { isActive, isKeyOf, keysOf } from '../../protocol/machine/home/users/users.ts'
 import type { Event, EventOf } from '../../protocol/machine/model/events.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
+import { payerNames, projectName } from '../../protocol/machine/model/payers.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import { parseSshKey } from '../../protocol/rules/jobs/users/ssh-key.ts'
 import { readUser, type User } from '../../protocol/rules/jobs/users/user-note.ts'
 import { outOfScope } from '../http/caller.ts'
@@ -39,10 +39,10 @@ import { entropy } from '../system/entropy.ts'
 import { overviewOf } from '../views/jobs/overview.ts'
 import { resultShareOf } from '../views/site/spool-share.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
-import { openGroups } from './groups.ts'
 import { openLoginLinks } from './login-links.ts'
 import { provenUser } from './login-names.ts'
 import { removeStrayFiles } from './login-proof.ts'
+import { openMembership, type Member, type MembershipParts } from './membership.ts'
 import { openKeyWatch, whyEnded, type KeyWatch } from './remote-keys.ts'
 import { eraseUser, holdJobsOfFormerMembers, removeUser, revokeInvitations } from './remove-user.ts'
 import { isSshSigned } from './ssh-proof.ts'
@@ -57,7 +57,7 @@ type KeyEvent = EventFields<
   'keyProven' | 'keyRemoved' | 'tokenAdded' | 'tokenBudgetChanged' | 'keysVouched'
 >
 
-interface UsersParts {
+interface UsersParts extends Pick<MembershipParts, 'claims'> {
   /** Reflects the current config. */
   self(): Pick<Self, 'site' | 'people' | 'jobsOpenMax'>
   readonly chunks: Pick<ChunkStore, 'usage'>
@@ -66,7 +66,7 @@ interface UsersParts {
   readonly watchers: Watchers
 }
 
-export interface Users {
+export interface Users extends Pick<MembershipParts, 'claims'> {
   readonly watchKey: KeyWatch['watch']
   /** Passes a change of keys that has been authorized to the state machine. */
   send(event: KeyEvent): Reply<{ readonly detail: string }>
@@ -81,6 +81,8 @@ export interface Users {
   checkMembership(
     job: Pick<JobDocument, 'user' | 'project' | 'allocation'>,
   ): Promise<ApiRefused | undefined>
+  /** Returns the projects of which the user is a member. */
+  projectsOf(user: string): Promise<string[]>
   /** Returns the allowance that pays for a job, or undefined if there is none. */
   allowanceOf(job: Parameters<typeof allowanceFor>[1]): AllowanceRow | undefined
   /** [ALLOW-7] Returns the allowance of an open job if it is nearly exhausted. */
@@ -124,8 +126,7 @@ export function createProofDirectory(directory: string, socketPath: string): voi
 export function openUsers(parts: UsersParts): Users {
   const { self, directory, loop, watchers } = parts
   const { site } = self()
-  const groups = openGroups()
-  let configured = self()
+  const memberOf = openMembership(parts)
   const nonces = new Map<string, number>()
   const rate = openRate(sshChecksPerMinute, 1_000)
   const keyWatch = openKeyWatch(loop.tables)
@@ -159,32 +160,14 @@ export function openUsers(parts: UsersParts): Users {
       proven: { user: identity.user, about: identity.about, ...proof },
     })
 
-  /**
-   * Returns undefined if the directory service or the project's authority has not responded yet.
-   */
-  const isMember = async (user: string, project: string): Promise<boolean | undefined> => {
-    // Each reload creates a new object.
-    if (configured !== self()) groups.expire()
-    configured = self()
-    const rules = configured.people?.projects.get(project)
-    const remote = rules?.of === undefined ? [] : view().get('projects', project)?.people
-    if (!rules || remote?.includes(user) || rules.people.includes(user)) return true
-    const groupRules = rules.people.filter((name) => name.startsWith('%'))
-    if (groupRules.length === 0) return remote && false
-    const login = keysOf(view(), user).find(
-      ([, key]) => key.state !== 'forgotten' && key.login !== undefined,
-    )?.[1].login
-    const own = await groups.of(login ?? user)
-    return own?.some((name) => groupRules.includes(`%${name}`)) || (own && remote && false)
-  }
   /** [SLICE-4] A project's slices are allocations with the project's name. */
-  const projectsOf = (job: Pick<JobDocument, 'project' | 'allocation'>): string[] =>
-    [job.project, job.allocation].flatMap((name) => configuredName(self().people, name) ?? [])
+  const chargedBy = (job: Pick<JobDocument, 'project' | 'allocation'>): string[] =>
+    [job.project, job.allocation].flatMap((name) => projectName(accounting(), name) ?? [])
 
-  const projectLeft = async (job: JobDocument): Promise<string | undefined> => {
+  const projectLeft = async (job: JobDocument, member: Member): Promise<string | undefined> => {
     const isForgotten = view().get('keys', job.key)?.state === 'forgotten'
-    for (const project of projectsOf(job)) {
-      if (isForgotten || (await isMember(job.user, project)) === false) return project
+    for (const project of chargedBy(job)) {
+      if (isForgotten || (await member.isIn(project)) === false) return project
     }
     return undefined
   }
@@ -267,6 +250,7 @@ export function openUsers(parts: UsersParts): Users {
   }
 
   return {
+    claims: parts.claims,
     watchKey: keyWatch.watch,
     send,
     checkProven(key, user) {
@@ -275,6 +259,7 @@ export function openUsers(parts: UsersParts): Users {
       if (token && owner !== user) {
         return refused('not_yours', `the token ${token.name} does not belong to ${user}`)
       }
+      if (token?.scope === 'allocations') return { ok: false, refusal: outOfScope(token) }
       if (token) return this.checkNotRevoked(key)
       return refused(
         'unproven',
@@ -297,16 +282,31 @@ export function openUsers(parts: UsersParts): Users {
       )
     },
     async checkMembership(job) {
-      for (const project of projectsOf(job)) {
-        if (await isMember(job.user, project)) continue
+      const member = memberOf(job.user)
+      for (const project of chargedBy(job)) {
+        if (await member.isIn(project)) continue
         return refused(
           'not_in_project',
-          `${job.user} is not a member of project ${project}; contact its administrator`,
+          `${job.user} is not a member of project ${project}; ${member.advice(project)}`,
         )
       }
       return undefined
     },
-    recheckMembers: () => holdJobsOfFormerMembers(parts, projectLeft),
+    async projectsOf(user) {
+      const member = memberOf(user)
+      const projects: string[] = []
+      for (const name of payerNames(accounting(), 'project')) {
+        if (await member.isIn(name)) projects.push(name)
+      }
+      return projects
+    },
+    recheckMembers() {
+      const members = new Map<string, Member>()
+      return holdJobsOfFormerMembers(parts, (job) => {
+        if (!members.has(job.user)) members.set(job.user, memberOf(job.user))
+        return projectLeft(job, members.get(job.user)!)
+      })
+    },
     removeStrayFiles: () =>
       removeStrayFiles(join(directory, 'people'), (name) => (nonces.get(name) ?? 0) >= clock.now()),
     allowanceOf: (job) => allowanceRow(accounting(), job),
@@ -384,10 +384,7 @@ export function openUsers(parts: UsersParts): Users {
       const keys = keysOf(view(), user)
         .filter(([key, one]) => (onlyKey === undefined ? isListed(one) : key === onlyKey))
         .map(keyRow)
-      const projects: string[] = []
-      for (const name of self().people?.projects.keys() ?? []) {
-        if (!(await this.checkMembership({ user, project: name }))) projects.push(name)
-      }
+      const projects = await this.projectsOf(user)
       const allowances = [undefined, ...projects].flatMap(
         (project) => this.allowanceOf({ user, ...(project !== undefined && { project }) }) ?? [],
       )

@@ -83,6 +83,7 @@ type Complete<T> = T extends object
  * and PUT routes may be repeated.
  */
 const repeatablePosts: ReadonlySet<Route> = new Set([
+  'POST /v1/allocations/remove',
   'POST /v1/ask',
   'POST /v1/chunks/missing',
   'POST /v1/gateway/challenge',

@@ -106,6 +106,10 @@ import type { KeyResponses, TokensResponse } from './tokens.ts'
 import type { RemoteInputs } from './transfers.ts'
 import type {
   AccountResponse,
+  AllocationChange,
+  AllocationName,
+  AllocationRequest,
+  AllocationsPage,
   ForgetResponse,
   NonceResponse,
   NoticesResponse,
@@ -404,6 +408,21 @@ export interface Routes {
   'POST /v1/refunds': {
     body: { job: string; amount?: string; reason: string }
     response: AdjustmentResponse
+  }
+  'GET /v1/allocations': {
+    query: {
+      payer?: AllocationName['payer']
+      name?: string
+      month?: string
+      after?: string
+      limit?: number
+    }
+    response: AllocationsPage
+  }
+  'PUT /v1/allocations': { body: AllocationRequest; response: AllocationChange }
+  'POST /v1/allocations/remove': {
+    body: AllocationName & { reason?: string }
+    response: AllocationChange
   }
   'POST /v1/topups': {
     body: { payer: 'user' | 'project'; name: string; amount: string; reason: string }

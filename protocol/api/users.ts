@@ -1,7 +1,9 @@
 // Response types of the local API for a site's users and their keys.
 
+import { isoTime } from '../base/months.ts'
 import type { NoticeConstraints } from '../rules/jobs/constraints.ts'
 import type { accountResponse, allowanceRow } from './schemas/account.ts'
+import type { allocationChange, allocationsPage, datedAllocation } from './schemas/allocations.ts'
 import type { Described } from './schemas/schema.ts'
 import type { TokenRow } from './tokens.ts'
 
@@ -36,7 +38,7 @@ export interface UserRow {
   readonly keys: readonly KeyRow[]
 }
 
-/** A user who has a key, an open job or an allowance in the configuration. */
+/** A user who has a key, an open job or an allowance of their own. */
 export interface UserSummary {
   readonly user: string
   /** Valid keys, excluding tokens. */
@@ -66,11 +68,33 @@ export interface NonceResponse {
 
 export type AllowanceRow = Described<typeof allowanceRow>
 
+/** Returns whether users are warned about an allowance: it is nearly exhausted, or not active. */
+export function needsAttention({ nearlySpent, term }: AllowanceRow): boolean {
+  return nearlySpent !== undefined || (term !== undefined && term.state !== 'active')
+}
+
+/** Returns the last day of the term, or of the current period in UTC. */
+export function lastDay({ term, untilEpochMs }: AllowanceRow): string {
+  return term?.end ?? isoTime(untilEpochMs - 1).slice(0, 10)
+}
+
+export type DatedAllocation = Described<typeof datedAllocation>
+export type AllocationsPage = Described<typeof allocationsPage>
+export type AllocationChange = Described<typeof allocationChange>
+export type AllocationName = Pick<DatedAllocation, 'payer' | 'name'>
+export type AllocationRequest = Pick<
+  DatedAllocation,
+  'payer' | 'name' | 'amount' | 'start' | 'end'
+> &
+  Partial<Pick<DatedAllocation, 'members' | 'perUserLimit' | 'onExhaustion' | 'overdraft'>> & {
+    readonly reason?: string
+  }
+
 export interface ProjectRow {
   readonly project: string
   /** The project's allowance. Absent if the project has no limit. */
   readonly allowance?: AllowanceRow
-  /** The configured members: user names, groups as `%name`, and `user@site`. */
+  /** The configured members: user names, groups as `%name` or `claim:name`, and `user@site`. */
   readonly members?: readonly string[]
   /** The limit per member and period, in microcredits. */
   readonly each?: string

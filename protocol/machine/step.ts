@@ -34,8 +34,15 @@ import { adoptMarked } from './home/silence/adoption.ts'
 import { onControlled } from './home/task-control.ts'
 import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
 import { eraseUser } from './home/users/erase-user.ts'
+import { onAllowanceRemoved, onAllowanceSet } from './home/users/stored-allowances.ts'
 import { onTokenAdded, onTokenBudgetChanged } from './home/users/tokens.ts'
-import { onKeyProven, onKeyRemoved, onProjectReceived, onUserRemoved } from './home/users/users.ts'
+import {
+  onGroupsClaimed,
+  onKeyProven,
+  onKeyRemoved,
+  onProjectReceived,
+  onUserRemoved,
+} from './home/users/users.ts'
 import { onKeysVouched } from './home/users/vouches.ts'
 import { onInputsMerged, onInputsMergeFailed } from './home/waiting.ts'
 import { onAccountCleaned } from './host/accounts.ts'
@@ -188,6 +195,12 @@ function route(turn: Turn, event: Event): void {
       return onKeyRemoved(turn, event)
     case 'projectReceived':
       return onProjectReceived(turn, event)
+    case 'allowanceSet':
+      return onAllowanceSet(turn, event)
+    case 'allowanceRemoved':
+      return onAllowanceRemoved(turn, event)
+    case 'groupsClaimed':
+      return onGroupsClaimed(turn, event)
     case 'userErased':
       return eraseUser(turn, event)
     case 'userRemoved':

@@ -49,6 +49,7 @@ import {
   parseCredits,
   parseDurationSeconds,
 } from '../../protocol/base/units.ts'
+import { parseDate } from '../../protocol/rules/jobs/users/term.ts'
 import type { Corpus } from './corpus.ts'
 import { canonical } from './mutate-value.ts'
 import { requireThat, same } from './require-that.ts'
@@ -215,10 +216,13 @@ const small: readonly Target[] = [
       '9223372036854775807',
       '12credits',
       '1d 2h',
+      '2028-02-29',
     ],
     check(input) {
       const amount = parseAmount(input)
       if (amount !== undefined) same(String(amount), input)
+      const day = parseDate(input)
+      requireThat(day === undefined || day === Date.parse(input), 'date')
       const credits = parseCredits(input)
       if (credits !== undefined)
         requireThat(parseCredits(formatCredits(credits)) === credits, 'credits')

@@ -67,6 +67,22 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     keysVouched: { vouches: [] },
     keyRemoved: { key },
     projectReceived: { project: 'climate', heard: { people: [] } },
+    allowanceSet: {
+      wanted: {
+        payer: 'project',
+        name: 'physics',
+        members: [user],
+        allowance: {
+          gets: 1n,
+          period: 'total',
+          beyond: 'stop',
+          over: 0n,
+          term: { start: '2025-01-01', end: '2030-12-31', fromEpochMs: at, untilEpochMs: later },
+        },
+      },
+    },
+    allowanceRemoved: { payer: 'project', name: 'physics' },
+    groupsClaimed: { source: 'issuer groups', groups: ['physics'] },
     acted: { who: 'root', what: 'drain' },
     userRemoved: {},
     userErased: { pseudonym: 'erased' },

@@ -66,6 +66,15 @@ export function checkAllowances({ identity: { site }, people, process }: Machine
         `${site}, ${name}: ` +
         `${was!.held} held and ${was!.spent} spent, its records make ${is!.held} and ${is!.spent}`,
     )
+    if (people.everybody?.term) {
+      const key = name.startsWith('/') ? `user${name}` : `project/${name.replace(/\/$/, '')}`
+      const spent = view.get('termSpending', key)?.spent ?? 0n
+      requireThat(
+        spent === is!.spent,
+        'ALLOW-11',
+        () => `${site}, ${name}: ${spent} spent in the term, its records make ${is!.spent}`,
+      )
+    }
     const most = mostOf(people, name)
     requireThat(
       most === undefined || is!.held + is!.spent <= most,

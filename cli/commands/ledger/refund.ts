@@ -6,6 +6,7 @@ import { creditsArgument } from '../../base/argument-values.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
+import { payerOption } from './allocation.ts'
 
 const reason = {
   kind: 'value',
@@ -48,7 +49,7 @@ export const topup: Command = {
   ],
   about:
     'Adds CREDITS to the allocation of a user or a project, once. Unspent credits expire at the ' +
-    'end of the current period. Administrators only.',
+    'end of the current period, or with a dated allocation. Administrators only.',
   options: {
     user: { kind: 'value', value: 'USER', help: "add to this user's allocation" },
     project: { kind: 'value', value: 'PROJECT', help: "add to this project's allocation" },
@@ -62,13 +63,8 @@ export const topup: Command = {
   ],
   async run(context) {
     const { args } = context
-    const [user, project] = [args.value('user'), args.value('project')]
-    if ((user === undefined) === (project === undefined)) {
-      throw usageFailure('expected either --user or --project')
-    }
     const body = {
-      payer: user === undefined ? 'project' : 'user',
-      name: user ?? project!,
+      ...payerOption(context),
       amount: creditsArgument(args.words.join(' ')),
       reason: requiredReason(context),
     } as const

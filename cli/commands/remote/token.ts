@@ -14,6 +14,7 @@ import {
 import {
   encodeLoginKey,
   encodeToken,
+  maySubmit,
   tokenAddressesMax,
   tokenNamePattern,
   tokenScopes,
@@ -48,7 +49,7 @@ export const token: Command = {
       kind: 'value',
       aliases: [{ name: 'may' }],
       value: 'SCOPE',
-      help: 'add: read (default), submit or all',
+      help: 'add: read (default), submit, all or allocations',
     },
     budget: {
       kind: 'value',
@@ -64,8 +65,9 @@ export const token: Command = {
   },
   notes:
     "The scope 'read' reads all your jobs and their results. 'submit' submits jobs, and reads and " +
-    "controls only those. 'all' submits jobs, and reads, controls and enters all your jobs. No " +
-    'token can create keys or tokens, or administer the site.',
+    "controls only those. 'all' submits jobs, and reads, controls and enters all your jobs. " +
+    "'allocations' only manages dated allocations, and requires admin.sock. No token can create " +
+    'keys or tokens.',
   examples: [
     ['gridnode account token add portal --scope submit --budget 50 >token', 'create a token'],
     ['gridnode account token', 'list your tokens'],
@@ -145,9 +147,10 @@ function lifetimeOf({ args }: Context): { readonly seconds?: number } {
 async function add(context: Context, name: string, owner: Owner): Promise<void> {
   const named = context.args.value('scope') ?? 'read'
   const scope = tokenScopes.find((one) => one === named)
-  if (!scope) throw usageFailure(`--scope: expected read, submit or all, got '${named}'`)
+  if (!scope)
+    throw usageFailure(`--scope: expected read, submit, all or allocations, got '${named}'`)
   const limits = { ...defaultLimits, ...budgetOf(context), ...lifetimeOf(context) }
-  if (scope === 'read' && context.args.value('budget') !== undefined) {
+  if (!maySubmit(scope) && context.args.value('budget') !== undefined) {
     throw usageFailure(
       '--budget requires --scope submit or --scope all; by default a token only reads',
     )
@@ -155,7 +158,7 @@ async function add(context: Context, name: string, owner: Owner): Promise<void> 
   await createSecret(context, 'added', ({ login_key, vouchFromToken, vouchForToken }) => {
     const untilEpochMs = context.terminal.nowEpochMs() + limits.seconds * 1_000
     const notes =
-      owner.owner !== undefined || scope === 'read'
+      owner.owner !== undefined || !maySubmit(scope)
         ? []
         : [vouchFromToken(untilEpochMs), ...(scope === 'all' ? [vouchForToken(untilEpochMs)] : [])]
     return requestKeys(context, {
@@ -228,13 +231,13 @@ async function createSecret(
   const row = await register(secret)
   const word = encodeToken({ site, key, addresses, user: row.user, seed })
   await printResult(context, { ...row, token: word }, () => `${word}\n`)
-  const budget = row.scope === 'read' ? '' : `, ${budgetText(row)}`
+  const budget = !maySubmit(row.scope) ? '' : `, ${budgetText(row)}`
   const until = clockText(row.untilEpochMs, terminal.nowEpochMs())
   if (!json) {
     await terminal.err.write(
       `${verb} token ${row.name} for ${row.user} at ${site}: scope ${row.scope}${budget}, expires ` +
         `${until}\nThe token is shown only once. Keep it secret.\n` +
-        (acceptsRemote ? curlExample(addresses, key) : ''),
+        (acceptsRemote ? curlExample(addresses, key, row) : ''),
     )
   }
   if ((acceptsRemote ? addresses : known).length === 0) {
@@ -246,12 +249,13 @@ async function createSecret(
   return { row, secret }
 }
 
-function curlExample(addresses: readonly string[], key: string): string {
+function curlExample(addresses: readonly string[], key: string, { scope }: TokenRow): string {
+  const route = scope === 'allocations' ? 'allocations' : 'jobs'
   const web = addresses.find((address) => address.startsWith('https://'))?.replace(/\/$/, '')
   const [port] = addresses
   if (port === undefined) return ''
   const target = web ?? `-k --pinnedpubkey ${curlPin(key)} https://${port}`
-  return `To test it: curl -H "Authorization: Bearer $TOKEN" ${target}/v1/jobs\n`
+  return `To test it: curl -H "Authorization: Bearer $TOKEN" ${target}/v1/${route}\n`
 }
 
 function secretOf(
@@ -285,11 +289,11 @@ async function list(context: Context, owner: Owner): Promise<void> {
   if (rows.length === 0) {
     return terminal.out.write(`no tokens; create one: ${context.suggest('token', 'add', 'NAME')}\n`)
   }
-  // A token that only reads has no budget and no jobs.
+  // A token that cannot submit has no budget and no jobs.
   const usage = (title: string, text: (row: TokenRow) => string): ItemColumn<TokenRow> => ({
     title,
     align: 'right',
-    cell: (row) => (row.scope === 'read' ? '-' : text(row)),
+    cell: (row) => (!maySubmit(row.scope) ? '-' : text(row)),
   })
   await terminal.out.write(
     itemTable(context, rows, [

@@ -13,7 +13,7 @@ import { chargedJobs } from '../ledger/job-usage-records.ts'
 import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
 
-const reason = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
+export const reason = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const billingEndpoints = [
   endpoint(

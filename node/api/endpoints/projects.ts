@@ -3,8 +3,8 @@
 // allocation and only their own part of its spending [NAME-7].
 
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
+import { payerNames, projectName } from '../../../protocol/machine/model/payers.ts'
 import { readCaller } from '../../../protocol/rules/jobs/users/caller.ts'
-import { configuredName } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Caller } from '../../http/caller.ts'
 import { query, stringParam } from '../../http/params.ts'
 import { refused, type ApiRefusal } from '../../http/refusal.ts'
@@ -48,7 +48,7 @@ export const projectEndpoints = [
       const { projects, onlyUser } = visible.value
       const [project] = projects
       if (project === undefined) {
-        return refused('not_found', `the config has no section [project.${name}]`)
+        return refused('not_found', `this site has no project ${name}`)
       }
       const homes = projectHomes(accountingOf(node), { project, month, onlyUser })
       const usage = await projectUsage(node, { project, months: homes.months, onlyUser })
@@ -57,7 +57,7 @@ export const projectEndpoints = [
   ),
 ]
 
-function accountingOf({ self, tables }: Services): Parameters<typeof projectRows>[0] {
+export function accountingOf({ self, tables }: Services): Parameters<typeof projectRows>[0] {
   return { self, view: viewOf(tables), now: clock.now() }
 }
 
@@ -67,20 +67,19 @@ export async function visibleProjects(
   caller: Exclude<Caller, { via: 'anonymous' }>,
   name: string | undefined,
 ): Promise<Outcome<VisibleProjects, ApiRefusal>> {
-  const { people } = node.self
-  const selected = configuredName(people, name)
-  const all = [...(people?.projects.keys() ?? [])]
-    .filter((project) => name === undefined || project === selected)
-    .toSorted()
+  const context = accountingOf(node)
+  const all =
+    name === undefined
+      ? payerNames(context, 'project').toSorted()
+      : [projectName(context, name) ?? []].flat()
   if (caller.via === 'socket' ? caller.isAdmin : caller.viewer.isAdmin) return ok({ projects: all })
   const user = verifiedUser(node, caller)
   if (user === '') return refused('unproven', 'run gridnode account to prove your key')
-  const projects: string[] = []
-  for (const project of all) {
-    const refusal = await node.users.checkMembership({ user, project })
-    if (!refusal) projects.push(project)
-    else if (name !== undefined) return refusal
-  }
+  const [project] = all
+  const refusal =
+    name !== undefined && project && (await node.users.checkMembership({ user, project }))
+  if (refusal) return refusal
+  const projects = name === undefined ? (await node.users.projectsOf(user)).toSorted() : all
   return ok({ projects, ...(seesOnlyOwn(readerOf(node, caller)) && { onlyUser: user }) })
 }
 

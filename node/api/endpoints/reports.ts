@@ -10,10 +10,11 @@ import {
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { payerNames } from '../../../protocol/machine/model/payers.ts'
 import { outOfScope, viewerOf, type Caller } from '../../http/caller.ts'
 import { noParams, oneOf, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
-import { sorted } from '../../loop/tables.ts'
+import { sorted, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 import { spentDays } from '../../views/site/daily-spending.ts'
@@ -78,7 +79,7 @@ export const reportEndpoints = [
       ].toSorted((a, b) => compareBytes(a.month, b.month))
       const first = months[0]?.month
       const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
-      const projects = [...(self.people?.projects.keys() ?? [])]
+      const projects = payerNames({ self, view: viewOf(tables) }, 'project')
       const selection = { us: self.site, scope, from, until, only, known, projects }
       const records = isByJob ? await jobUsageFor(tables, selection) : months
       const report = reportOf(records, { ...selection, by })

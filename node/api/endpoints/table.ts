@@ -4,6 +4,7 @@
 import type { Route } from '../../../protocol/api/route-request.ts'
 import type { Endpoint } from '../../http/endpoint.ts'
 import type { Services } from '../services.ts'
+import { allocationEndpoints } from './allocations.ts'
 import { billingEndpoints } from './billing.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
 import { consoleEndpoints } from './console.ts'
@@ -46,6 +47,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   ...logLineEndpoints,
   jobMetricsEndpoint,
   ...portalEndpoints,
+  ...allocationEndpoints,
   openApiEndpoint(() => endpoints),
 ]).map(respondingOnceConfirmed)
 

@@ -5,7 +5,8 @@
 
 import { matchesQuery, totalOf, type MonthOfUsage } from '../../../protocol/accounting/report.ts'
 import type { ProjectUsage } from '../../../protocol/api/relations.ts'
-import { configuredName } from '../../../protocol/rules/jobs/users/project-name.ts'
+import { usageOf } from '../../../protocol/machine/ledger/usage-months.ts'
+import { projectName } from '../../../protocol/machine/model/payers.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { isPaidByProject } from '../../users/project-rows.ts'
 import type { Services } from '../services.ts'
@@ -34,12 +35,13 @@ export async function projectUsage(
     ...period,
     only: { project, user: onlyUser },
   } as const
-  const totals = Array.from(viewOf(tables).entries('usageMonths'), ([, record]) => record).filter(
-    (record) => matchesQuery(record, selection),
+  const view = viewOf(tables)
+  const totals = usageOf(view, { payer: 'project', name: project }, months).filter((record) =>
+    matchesQuery(record, selection),
   )
   // The selection ignores case, but two configured projects may differ only in case.
   const isCharged = (record: Parameters<typeof isPaidByProject>[0] & MonthOfUsage): boolean =>
-    isPaidByProject(record) && configuredName(self.people, record.project) === project
+    isPaidByProject(record) && projectName({ view, self }, record.project) === project
   const users = ranked(totals.filter(isCharged), ({ user }) => user).map(
     ({ first: { user }, sums }) => ({ user, ...sumsResponse(sums) }),
   )

@@ -14,13 +14,14 @@ import {
   sitesWithoutPlatform,
 } from '../../../protocol/machine/home/prices/default-budget.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import { payerNames, projectName } from '../../../protocol/machine/model/payers.ts'
 import { defaultBudgetMin } from '../../../protocol/rules/jobs/budget.ts'
 import {
   constraintsShape,
   type NoticeConstraints,
 } from '../../../protocol/rules/jobs/constraints.ts'
 import { jobDocumentShape, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { configuredName, projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
+import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import {
   asChildOf,
   inheritedSettings,
@@ -100,14 +101,16 @@ function replacedNotes(requested: JobDocument, job: JobDocument): PreflightNote[
     }))
 }
 
-function projectNotes({ self: { people } }: Site, { project }: JobDocument): PreflightNote[] {
-  if (project === undefined || !people || people.projects.size === 0) return []
-  if (configuredName(people, project) !== undefined) return []
-  const near = nearest(projectKey(project), [...people.projects.keys()].map(projectKey))
+function projectNotes({ self, tables }: Site, { project }: JobDocument): PreflightNote[] {
+  const rules = { self, view: viewOf(tables) }
+  if (project === undefined || projectName(rules, project) !== undefined) return []
+  const names = payerNames(rules, 'project')
+  if (names.length === 0) return []
+  const near = nearest(projectKey(project), names.map(projectKey))
   const hint =
     near === undefined
       ? "'gridnode account' lists yours"
-      : `did you mean ${configuredName(people, near)}?`
+      : `did you mean ${projectName(rules, near)}?`
   const text =
     `${project} is not a project of this site, so it is only a label and does not ` +
     `pay for the job; ${hint}`

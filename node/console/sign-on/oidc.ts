@@ -27,14 +27,17 @@ export interface Provider {
   /** `reauthenticates` makes the provider ask for credentials even if it has a session. */
   authorizationUrl(checks: Checks, reauthenticates: boolean): Reply<string>
   /** @param query the query string with which the browser returned */
-  authenticate(query: string, checks: Checks): Reply<Subject & { readonly name: string }>
+  authenticate(
+    query: string,
+    checks: Checks,
+  ): Reply<Subject & { readonly name: string; readonly groups: unknown }>
 }
 
 /** A failure to obtain any response from the provider. */
 class Unreachable extends Error {}
 
 export function openProvider(config: SignOnConfig, secret: string, redirectUri: string): Provider {
-  const { issuer, clientId, claim, scopes } = config
+  const { issuer, clientId, claim, scopes, groups } = config
   let cached:
     | { readonly untilMs: number; readonly found: Promise<client.Configuration> }
     | undefined
@@ -78,7 +81,10 @@ export function openProvider(config: SignOnConfig, secret: string, redirectUri: 
         })
         const idToken = tokens.claims()!
         // In this flow a provider may return profile claims only from UserInfo (Core, section 5.4).
-        const isComplete = idToken[claim] !== undefined && isVerified(idToken, claim)
+        const isComplete =
+          idToken[claim] !== undefined &&
+          isVerified(idToken, claim) &&
+          (!groups || idToken[groups.claim] !== undefined)
         const claims =
           isComplete || !provider.serverMetadata().userinfo_endpoint
             ? idToken
@@ -95,7 +101,12 @@ export function openProvider(config: SignOnConfig, secret: string, redirectUri: 
           )
         }
         return isVerified(claims, claim)
-          ? ok({ name, issuer: idToken.iss, subject: idToken.sub })
+          ? ok({
+              name,
+              issuer: idToken.iss,
+              subject: idToken.sub,
+              groups: groups && claims[groups.claim],
+            })
           : refused('no_proof', 'The identity provider has not verified your email address.')
       } catch (error) {
         return refusalOf(error)

@@ -8,6 +8,7 @@
 import type { IncomingMessage } from 'node:http'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
+import { claimPrefix, whyNoMember } from '../../../protocol/rules/jobs/users/members.ts'
 import type { SignOn } from '../../api/sign-on.ts'
 import type { SignOnConfig } from '../../config/sign-on.ts'
 import type { PageFile } from '../../http/authentication.ts'
@@ -34,6 +35,7 @@ const concurrentMax = 32
 const signOnsPerMinute = 20
 const assertionMs = 60_000
 const assertionsMax = 1_000
+const groupsMax = 1_000
 const namesMax = 10_000
 /** Repeated sign-ons must not displace other entries of the bounded audit log. */
 const auditIntervalMs = 12 * 3_600_000
@@ -48,7 +50,10 @@ interface SignOnParts {
   readonly logger: Logger
 }
 
-type Authenticated = { readonly name: string } & (Subject | { readonly subject?: undefined })
+type Authenticated = { readonly name: string; readonly groups?: unknown } & (
+  | Subject
+  | { readonly subject?: undefined }
+)
 
 const isOff = refused('not_found', 'Sign-on is not configured at this site.')
 const hasExpired = refused('no_proof', 'This sign-in has expired. Sign in again.')
@@ -136,6 +141,27 @@ export function openSignOn(parts: SignOnParts): SignOn {
     loop.push({ kind: 'acted', who: user, what })
   }
 
+  /** [ALLOW-15] Providers omit an empty claim, and some send a single group as a string. */
+  const storeGroups = (user: string, claimed: unknown): void => {
+    const { source, claim } = parts.config().groups ?? {}
+    if (source === undefined) return
+    const all: unknown[] = [claimed ?? []].flat()
+    const usable = all
+      .filter((one) => typeof one === 'string')
+      .filter((one) => one.isWellFormed() && whyNoMember(claimPrefix + one) === undefined)
+      .slice(0, groupsMax)
+    if (all.length === 0) logger.info('the identity provider sent no groups', { user, claim })
+    if (usable.length < all.length) {
+      logger.warn('ignored invalid or excess groups', {
+        user,
+        claim,
+        ignored: all.length - usable.length,
+        groupsMax,
+      })
+    }
+    loop.push({ kind: 'groupsClaimed', user, source, groups: usable })
+  }
+
   const logged = <T>(result: Outcome<T, ApiRefusal>): Outcome<T, ApiRefusal> => {
     if (!result.ok) logger.warn('sign-on refused', { ...result.refusal })
     return result
@@ -186,6 +212,7 @@ export function openSignOn(parts: SignOnParts): SignOn {
       const who = await authenticate(response, checks)
       const identity = logged(who.ok ? await admit(who.value) : who)
       if (!identity.ok) return identity
+      if (who.ok) storeGroups(identity.value.user, who.value.groups)
       const granted = logins.grant(identity.value)
       if (granted.ok) audit(identity.value)
       return granted

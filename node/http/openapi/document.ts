@@ -4,7 +4,7 @@ import type { ApiError } from '../../../protocol/api/jobs.ts'
 import { code, matching, named, object, string } from '../../../protocol/api/schemas/schema.ts'
 import { assert, unreachable } from '../../../protocol/base/assert.ts'
 import type { JsonSchema } from '../../../protocol/base/shape.ts'
-import type { RemoteAccess } from '../caller.ts'
+import { scopesFor } from '../caller.ts'
 import { pathParamText, type Endpoint, type ResponseFormat } from '../endpoint.ts'
 import { apiStatus } from '../refusal.ts'
 import { operations } from './operations.ts'
@@ -45,12 +45,6 @@ const conventions =
   'Amounts are decimal strings of microcredits, times are milliseconds since the Unix epoch, and ' +
   'sizes are bytes. Within /v1, responses only gain fields and reason codes, which clients must ' +
   'tolerate. Unknown keys and parameters in a request are errors.'
-
-const scopes: Readonly<Partial<Record<RemoteAccess, readonly string[]>>> = {
-  public: [],
-  read: ['read', 'submit', 'all'],
-  submit: ['submit', 'all'],
-}
 
 const error = named(
   'Error',
@@ -106,7 +100,7 @@ export function withServers(
 function operationOf<Node>(endpoint: Endpoint<Node>): OpenApiOperation {
   const { path, access, stable, requestSchema } = endpoint
   const [operationId] = Object.entries(operations).find(([, one]) => one === stable) ?? []
-  const allowed = scopes[access.remote]
+  const allowed = scopesFor[access.remote]
   assert(stable && operationId && requestSchema, `${path} has an operation and a request schema`)
   assert(allowed, `${path} is available to tokens`)
   const { query = {}, body } = requestSchema()

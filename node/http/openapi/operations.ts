@@ -3,6 +3,7 @@
 // they never change.
 
 import { accountResponse } from '../../../protocol/api/schemas/account.ts'
+import { allocationChange, allocationsPage } from '../../../protocol/api/schemas/allocations.ts'
 import { whyResponse } from '../../../protocol/api/schemas/auctions.ts'
 import {
   jobDetail,
@@ -184,6 +185,29 @@ export const operations = {
   getAccount: {
     summary: "Returns the user's projects and allocations.",
     response: json(accountResponse),
+  },
+  listAllocations: {
+    summary: 'Lists the dated allocations of projects and users, with their usage.',
+    parameters: {
+      payer: 'Selects the allocations of projects, or those of users.',
+      name: 'Selects one project or user, even if its allocation was removed.',
+      month: 'Adds the usage by user in this month (UTC), such as `2027-03`.',
+      after: 'Selects the next page: `next` of the preceding one.',
+      limit: 'Maximum number of allocations.',
+    },
+    response: json(allocationsPage),
+  },
+  setAllocation: {
+    summary: 'Creates, changes or renews the dated allocation of a project or user.',
+    description:
+      'Idempotent. Omitted keys get their defaults. With the same `start`, the spending is kept. ' +
+      'A later `start` is a renewal, which begins at zero on that day.',
+    response: json(allocationChange),
+  },
+  removeAllocation: {
+    summary: 'Ends a dated allocation immediately, and cancels its renewal.',
+    description: 'Idempotent. Setting the allocation again restores it with its spending.',
+    response: json(allocationChange),
   },
   getOpenApi: {
     summary: 'Returns the OpenAPI document of the stable endpoints.',

@@ -117,7 +117,7 @@ function orderOf({ tables, self }: QueueSource, now: number): Order {
   const jobs = [...(tables.get('pendingJobs')?.keys() ?? [])].map((id) => get(tables, 'jobs', id)!)
   const ranks = inOrder(turn, jobs).map(withAllowance).sort(compareRanks)
   const rank = (job: Job): Rank =>
-    withAllowance(byPoints(job, priorityInputsOf(self, documentNow(turn.view, job.id)!)))
+    withAllowance(byPoints(job, priorityInputsOf(turn, documentNow(turn.view, job.id)!)))
   const order = { ...turn, ranks, rank, indexes: new Map(ranks.map(({ job }, at) => [job.id, at])) }
   orders.set(tables, order)
   return order

@@ -1,5 +1,6 @@
 // Schemas of the stable responses about a user's account.
 
+import { termFields } from './allocations.ts'
 import { amount, boolean, code, integer, list, named, object, optional, string } from './schema.ts'
 
 const keyRow = named(
@@ -26,8 +27,9 @@ export const allowanceRow = named(
       of: optional(
         string("The project's authority. The amounts are then those of its slices for this site."),
       ),
-      gets: amount('The amount per period.'),
-      period: code(['month', 'quarter', 'year']),
+      gets: amount('The amount per period, or the total of a dated allocation.'),
+      period: code(['month', 'quarter', 'year', 'total']),
+      term: optional(object(termFields, 'Present for a dated allocation.')),
       spent: amount(),
       held: amount(),
       granted: optional(
@@ -59,7 +61,7 @@ export const accountResponse = named(
       object(
         {
           name: string(),
-          scope: code(['read', 'submit', 'all']),
+          scope: code(['read', 'submit', 'all', 'allocations']),
           budget: amount(),
           spent: amount(),
           held: amount('The amount that is reserved for placed tasks.'),

@@ -11,6 +11,7 @@ import { slicesOf } from '../home/users/allocations.ts'
 import { allowanceFor } from '../home/users/allowances.ts'
 import { isOfCurrentEpoch } from '../links/epoch-start.ts'
 import type { EventOf } from '../model/events.ts'
+import { projectOf } from '../model/payers.ts'
 import { answer, type Turn } from '../model/turn.ts'
 import { onGrantRequested } from './charter.ts'
 
@@ -20,7 +21,7 @@ const monthsRetained = 120
 export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): void {
   const { view, self, now } = turn
   const { request, project, grantee, wanted } = event
-  const rules = self.people?.projects.get(project)
+  const rules = projectOf(turn, project)
   const own = allowanceFor(turn, { user: '', project })
   const slice =
     rules?.allowance &&

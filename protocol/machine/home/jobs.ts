@@ -20,6 +20,7 @@ import { grantNamed } from './users/allocations.ts'
 import { familyRefusal } from './users/children.ts'
 import { whyTooManyJobs } from './users/open-jobs.ts'
 import { countJob, hasWaiting, queueRefusal, whyNoQueueCapacity } from './users/queues.ts'
+import { whyOutsideTerm } from './users/terms.ts'
 import { countTokenJob } from './users/token-budgets.ts'
 import { tokenRefusal } from './users/tokens.ts'
 import { speaksFor } from './users/users.ts'
@@ -88,7 +89,8 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   if (noCapacity) {
     return answer(turn, request, { kind: 'refused', code: 'queue_full', detail: noCapacity })
   }
-  const excess = overAllowance(turn, { ...document, ...event.alter?.change })
+  const constrained = { ...document, ...event.alter?.change }
+  const excess = whyOutsideTerm(turn, constrained) ?? overAllowance(turn, constrained)
   if (excess !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'over_allowance', detail: excess })
   }

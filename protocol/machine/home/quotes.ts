@@ -46,6 +46,7 @@ import { quotedRental } from './rentals/plans.ts'
 import { callsFor, callTo, shortlist } from './shortlist.ts'
 import { withinAllowance } from './users/allowances.ts'
 import { queueRefusal } from './users/queues.ts'
+import { whyOutsideTerm } from './users/terms.ts'
 
 export const quotesOpenMax = 100
 /** Maximum number of plans per quote that are retained for selection. */
@@ -106,6 +107,8 @@ function whyNoQuote(
       "or use --project for a project's allocation"
     return { code: 'no_allocation', detail }
   }
+  const outside = whyOutsideTerm(turn, document)
+  if (outside !== undefined) return { code: 'over_allowance', detail: outside }
   const queue = queueRefusal(turn, document, tasks)
   // A user who has reached the job limit can still request quotes.
   return queue && queue.reason !== 'queue_full'

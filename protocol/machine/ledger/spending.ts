@@ -10,17 +10,19 @@ import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
 import {
   longestPeriodMonths,
   monthsOfPeriod,
-  payerOf,
   slicedProject,
   type Payer,
   type Spending,
 } from '../../rules/jobs/users/allowance.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HomeTranche } from '../model/home-records.ts'
+import { hasUserRules, payerOf, type JobPayer } from '../model/payers.ts'
 import type { Turn } from '../model/turn.ts'
+import { chargeTerm, termSpent } from './term-spending.ts'
 
 /** The part of a turn needed to update the totals. */
 interface SpendingWriter {
+  readonly now: number
   readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site' | 'people'>
 }
@@ -29,12 +31,6 @@ interface SpendingWriter {
 export type SpendingReader = Pick<Turn, 'now'> & {
   readonly view: Pick<Turn['view'], 'get' | 'entries'>
   readonly self: Pick<Turn['self'], 'site' | 'people'>
-}
-
-export interface JobPayer {
-  readonly user: string
-  readonly project?: string
-  readonly allocation?: string
 }
 
 const heldNow = 'held'
@@ -48,13 +44,11 @@ export function spendingKeys(payer: Payer, user: string): readonly string[] {
  * [ALLOW-1] Returns the payer. For a project funded by slices, only the per-user limit applies
  * here.
  */
-export function payerAt(
-  { view, self }: Pick<SpendingReader, 'self'> & { readonly view: Pick<Turn['view'], 'get'> },
-  who: JobPayer,
-): Payer | undefined {
+export function payerAt(turn: SpendingReader, who: JobPayer): Payer | undefined {
+  const { view, self } = turn
   const sliced = slicedProject(self.people, who)
   const each = sliced === undefined ? undefined : view.get('projects', sliced)?.each
-  if (sliced === undefined || !each) return payerOf(self.people, who)
+  if (sliced === undefined || !each) return payerOf(turn, who)
   const { amount, period } = each
   const none = zeroMicrocredits
   const allowance = { gets: none, period, beyond: 'warn', over: none } as const
@@ -70,11 +64,17 @@ function add(turn: SpendingWriter, who: JobPayer, when: string, amount: bigint):
   }
 }
 
+function charge(turn: SpendingWriter, who: JobPayer, month: string, amount: bigint): void {
+  add(turn, who, month, amount)
+  const payer = payerAt(turn, who)
+  if (payer) chargeTerm(turn, payer, who.user, amount)
+}
+
 /** Recomputes the totals at startup and after the rules have changed. */
 export function countSpending(turn: Turn): void {
   const { view, self, now } = turn
   for (const [key] of Array.from(view.entries('spending'))) view.remove('spending', key)
-  if (!self.people) return
+  if (!hasUserRules(turn)) return
   const oldest = monthAfter(monthOf(now), 1 - longestPeriodMonths)
   for (const [, used] of view.entries('usageMonths')) {
     const { home, month, user, project, amount, refunded } = used
@@ -96,7 +96,7 @@ export function heldFor({ view }: Turn, { cap, hold, ended }: HomeTranche): bigi
 
 /** Adjusts the amount reserved by a tranche. `amount` may be negative. */
 export function noteHeld(turn: Turn, { job }: HomeTranche, amount: bigint): void {
-  const document = turn.self.people && documentNow(turn.view, job)
+  const document = hasUserRules(turn) && documentNow(turn.view, job)
   if (document) add(turn, document, heldNow, amount)
 }
 
@@ -109,31 +109,31 @@ export function noteSpent(
   month: string,
   amount: bigint,
 ): void {
-  if (home !== turn.self.site || !turn.self.people) return
+  if (home !== turn.self.site || !hasUserRules(turn)) return
   const tranche = turn.view.get('homeTranches', trancheIdOf(sid))
   const document = tranche && documentNow(turn.view, tranche.job)
   if (!document) return
-  add(turn, document, month, amount)
+  charge(turn, document, month, amount)
   if (tranche.state.kind !== 'settled') add(turn, document, heldNow, -amount)
 }
 
 /** [ALLOW-4] Records the charge for local work of a tranche that is about to end. */
 export function noteOwnSpent(turn: Turn, job: JobId, month: string, amount: bigint): void {
-  const document = turn.self.people && documentNow(turn.view, job)
+  const document = hasUserRules(turn) && documentNow(turn.view, job)
   if (!document) return
-  add(turn, document, month, amount)
+  charge(turn, document, month, amount)
   add(turn, document, heldNow, -amount)
 }
 
-export function spendingAt(
-  { view, now }: SpendingReader,
-  { allowance }: Payer,
-  key: string,
-): Spending {
+/** Returns the spending of one member of a project, or without `user` the payer's total. */
+export function spendingAt({ view, now }: SpendingReader, payer: Payer, user?: string): Spending {
+  const key =
+    user === undefined ? spendingKeys(payer, payer.name)[0] : spendingKeys(payer, user).at(-1)
   const of = (when: string): bigint => view.get('spending', `${key}/${when}`) ?? 0n
-  const months = monthsOfPeriod(allowance.period, now)
-  return {
-    spent: clampMicrocredits(months.reduce((sum, month) => sum + of(month), 0n)),
-    held: clampMicrocredits(of(heldNow)),
-  }
+  const { period } = payer.allowance
+  const spent =
+    period === 'total'
+      ? termSpent(view, payer, user)
+      : monthsOfPeriod(period, now).reduce((sum, month) => sum + of(month), 0n)
+  return { spent: clampMicrocredits(spent), held: clampMicrocredits(of(heldNow)) }
 }

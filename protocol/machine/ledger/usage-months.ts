@@ -35,9 +35,11 @@ import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
 import type { Direction, HoldRecord } from '../../rules/ledger/tables.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HostTranche } from '../model/host-records.ts'
-import type { JobUsage, UsageGroup } from '../model/log-records.ts'
+import type { JobUsage, UsageGroup, UsageMonth } from '../model/log-records.ts'
+import { hasUserRules, payerKey } from '../model/payers.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, count, type Turn } from '../model/turn.ts'
+import type { PayerName } from '../model/user-records.ts'
 import {
   addToJob,
   grown,
@@ -62,6 +64,8 @@ const jobOf = ({ job }: CoreTables['hostJobs']): string => job
 
 /** The part of a turn needed to count usage. */
 interface UsageWriter {
+  /** Absent while an exported ledger is replayed. */
+  readonly now?: number
   readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site' | 'people'>
 }
@@ -104,7 +108,7 @@ export function countingTransfers<Logged>(
       { ...nothing, amount: clampMicrocredits(amount) },
       job === undefined ? undefined : { id: job },
     )
-    noteSpent(writer, { sid, home }, group.month, amount)
+    noteSpent({ view, self, now: writer.now ?? issuedEpochMs }, { sid, home }, group.month, amount)
   }
   return logged
 }
@@ -189,6 +193,25 @@ function isCounted({ view }: Turn, contract: ContractId): boolean {
   return view
     .having('hostJobs', jobOf, job)
     .some(([id]) => view.get('hostContracts', id)?.counted === 1)
+}
+
+const usageGroups = {
+  project: ({ month, project }: UsageGroup) =>
+    project === '' ? undefined : `${month}/${payerKey({ payer: 'project', name: project })}`,
+  user: ({ month, user }: UsageGroup) => `${month}/${payerKey({ payer: 'user', name: user })}`,
+}
+
+/** Returns the monthly totals that name a user, or a project in any spelling, without a scan. */
+export function usageOf(
+  view: Turn['view'],
+  who: PayerName,
+  months: readonly string[],
+): UsageMonth[] {
+  return months
+    .flatMap((month) =>
+      view.having('usageMonths', usageGroups[who.payer], `${month}/${payerKey(who)}`),
+    )
+    .map(([, used]) => used)
 }
 
 /** Runs daily. */
@@ -279,12 +302,12 @@ function add(turn: UsageWriter, group: UsageGroup, more: UsageSums, job?: Counte
   if (!view.get('usageMonths', key)) {
     const many = view.count('usageMonths')
     // Allowances need the user names.
-    const isNamed = group.user !== '' && !turn.self.people
+    const isNamed = group.user !== '' && !hasUserRules(turn)
     if (many >= namedRecordsMax && isNamed) counted = { ...group, ...anyOwner }
     key = keyFor(counted)
     if (many >= recordsMax && !view.get('usageMonths', key)) {
       count(turn, 'usage_not_kept')
-      if (!turn.self.people || group.user === '') return
+      if (!hasUserRules(turn) || group.user === '') return
       counted = { ...group, site: anySite, queue: '*' }
       if (many >= allRecordsMax && !view.get('usageMonths', keyFor(counted))) return
     }

@@ -24,7 +24,15 @@ import type { Message } from './messages.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
-import type { CachedProject, KnownKey, NewToken, StoredVouch } from './user-records.ts'
+import type {
+  CachedProject,
+  ClaimedGroups,
+  KnownKey,
+  NewToken,
+  PayerName,
+  StoredAllowance,
+  StoredVouch,
+} from './user-records.ts'
 
 /** The federation policy as set by the founding site's operator. */
 export type PolicyRequest = Omit<FederationPolicy, 'about' | 'version'>
@@ -193,6 +201,14 @@ export type Event = { readonly at: number } & (
     }
   /** The authority of a project has responded. */
   | { readonly kind: 'projectReceived'; readonly project: string; readonly heard: CachedProject }
+  | {
+      readonly kind: 'allowanceSet'
+      readonly request: string
+      readonly wanted: Omit<StoredAllowance, 'renewal'>
+    }
+  | ({ readonly kind: 'allowanceRemoved'; readonly request: string } & PayerName)
+  /** A user has signed in at the OpenID Connect provider. */
+  | ({ readonly kind: 'groupsClaimed'; readonly user: string } & Omit<ClaimedGroups, 'epochMs'>)
   /** An administrative action was performed, to be recorded in the admin log. */
   | { readonly kind: 'acted'; readonly who: string; readonly what: string; readonly entry?: number }
   | { readonly kind: 'userRemoved'; readonly request: string; readonly user: string }

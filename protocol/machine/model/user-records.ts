@@ -2,7 +2,8 @@
 
 import type { JobId } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { Period } from '../../rules/jobs/users/allowance.ts'
+import type { DatedAllowance, Period } from '../../rules/jobs/users/allowance.ts'
+import type { Term } from '../../rules/jobs/users/term.ts'
 import type { TokenScope } from '../../rules/jobs/users/token.ts'
 
 /** A user key, or an SSH key that may vouch for further user keys. */
@@ -63,8 +64,11 @@ export interface KnownToken {
   readonly parent?: JobId
   /** [TOKEN-6] For a renewed token: the key with which it was first created. */
   readonly origin?: string
-  /** Set until the token is revoked or expires. */
-  readonly active?: 1
+  /**
+   * Set until the token is revoked or expires. It is 2 for the scope `allocations`, so that 0.3.0
+   * refuses the token instead of treating its scope as `all`.
+   */
+  readonly active?: 1 | 2
   readonly revokedEpochMs?: number
   /** The cost of the token's jobs whose records were purged. */
   readonly purged?: Microcredits
@@ -105,6 +109,36 @@ export interface CachedProject {
   readonly most?: Microcredits
   /** Set if its allowance is exhausted, so that its jobs have the lowest priority. */
   readonly isSlow?: true
+  readonly term?: Term
+}
+
+export interface PayerName {
+  readonly payer: 'user' | 'project'
+  readonly name: string
+}
+
+/** [ALLOW-12] A dated allowance that was set by a command or the API. */
+export interface StoredAllowance extends PayerName {
+  readonly allowance: DatedAllowance
+  /** Replaces `allowance` when it starts, or when that has ended. */
+  readonly renewal?: DatedAllowance
+  readonly members: readonly string[]
+  readonly each?: Microcredits
+}
+
+export interface TermSpending {
+  /** The time of the payer's first charge or top-up in the term. */
+  readonly sinceEpochMs: number
+  readonly spent: Microcredits
+  readonly toppedUp?: Microcredits
+}
+
+/** [ALLOW-15] The groups that the sign-on provider reported at a user's last sign-in. */
+export interface ClaimedGroups {
+  /** The issuer and the name of the claim. */
+  readonly source: string
+  readonly groups: readonly string[]
+  readonly epochMs: number
 }
 
 export interface UsersTables {
@@ -119,6 +153,12 @@ export interface UsersTables {
   allowancesTold: string
   /** By project: the latest response from its authority. */
   projects: CachedProject
+  /** By `project/NAME` in lower case, or by `user/NAME`. */
+  allowances: StoredAllowance
+  /** By the key in `allowances`, followed by `/USER` for a member's part. */
+  termSpending: TermSpending
+  /** By user. */
+  claimedGroups: ClaimedGroups
   /**
    * Volatile. By `payer/month`: the amount spent. By `payer/held`: the amount currently reserved.
    */

@@ -5,14 +5,19 @@ import { compareBytes } from '../../base/ids.ts'
 import { monthOf } from '../../base/months.ts'
 import { ok } from '../../base/outcome.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
-import { monthsOfPeriod, payerOf } from '../../rules/jobs/users/allowance.ts'
+import { endOf, monthsOfPeriod, type Payer } from '../../rules/jobs/users/allowance.ts'
+import { isOver, termState } from '../../rules/jobs/users/term.ts'
 import { wakeAll } from '../home/queue/parking.ts'
 import { topupKey } from '../home/users/allowances.ts'
+import { termFor } from '../home/users/terms.ts'
 import { jobUsageOf } from '../ledger/job-usage.ts'
 import { countSpending } from '../ledger/spending.ts'
+import { timeOfUsage } from '../ledger/spent-days.ts'
+import { chargeTerm, termSpent, topUpTerm } from '../ledger/term-spending.ts'
 import { countRefund } from '../ledger/usage-months.ts'
 import type { JobUsage } from '../model/log-records.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
+import { payerOf } from '../model/payers.ts'
 import type { Turn } from '../model/turn.ts'
 import { conflict, notFound, type OperatorResult } from './responses.ts'
 
@@ -21,7 +26,7 @@ type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
 /** [ALLOW-8] A refund is recorded in the months of the job's charges, newest first. */
 export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   const { job: prefix, amount: requested } = request
-  const { view, self, now } = turn
+  const { view } = turn
   const records = jobUsageOf(view, prefix).toSorted(([a], [b]) => compareBytes(b, a))
   const newest = records[0]?.[1]
   if (!newest)
@@ -45,15 +50,14 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
     )
   }
   // Nothing below can fail.
-  const payer = payerOf(self.people, { user, project })
-  const current = payer ? monthsOfPeriod(payer.allowance.period, now) : []
+  const payer = payerOf(turn, { user, project })
   let [left, restored] = [amount, 0n]
   for (const [key, record] of records) {
     const part = left < unrefunded(record) ? left : unrefunded(record)
     if (part === 0n) continue
     countRefund(turn, { key, record }, clampMicrocredits(part))
     left -= part
-    if (current.includes(record.month)) restored += part
+    if (payer) restored += restore(turn, payer, record, part)
   }
   const job = view.get('jobs', id)
   const refunded = clampMicrocredits((job?.refunded ?? 0n) + amount)
@@ -69,23 +73,40 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   return done(amount, `refunded ${formatCredits(amount)} for job ${id} of ${user}; ${effect}`)
 }
 
-/** [ALLOW-9] A top-up applies to the period that contains its month. */
+/** Returns the part of a refund that the payer can spend again. */
+function restore(turn: Turn, payer: Payer, record: JobUsage, amount: bigint): bigint {
+  const { allowance } = payer
+  if (allowance.period !== 'total') {
+    return monthsOfPeriod(allowance.period, turn.now).includes(record.month) ? amount : 0n
+  }
+  if (timeOfUsage(record) < allowance.term.fromEpochMs) return 0n
+  const spent = termSpent(turn.view, payer, record.user)
+  const part = amount < spent ? amount : spent
+  chargeTerm(turn, payer, record.user, -part)
+  return isOver(termState(allowance.term, turn.now)) ? 0n : part
+}
+
+/** [ALLOW-9] A top-up applies to the period that contains its month, or to the current term. */
 export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'>): OperatorResult {
-  const { view, self, now } = turn
+  const { view, now } = turn
   const isProject = kind === 'project'
-  const payer = payerOf(self.people, isProject ? { user: '', project: name } : { user: name })
+  const who = isProject ? { user: '', project: name } : { user: name }
+  const payer = payerOf(turn, who)
   if (payer?.isProject !== isProject) {
-    return notFound(`${kind} ${name} has no allocation in this site's configuration`)
+    return notFound(`${kind} ${name} has no allocation at this site`)
   }
   if (amount <= 0n) return conflict('expected more than 0 cr')
+  const dated = termFor(turn, who)
+  if (dated && isOver(dated.state)) return conflict(`${dated.text}; extend or renew it first`)
   // Nothing below can fail.
   const key = topupKey(payer, monthOf(now))
-  view.put('topups', key, clampMicrocredits((view.get('topups', key) ?? 0n) + amount))
+  if (dated) topUpTerm(turn, payer, amount)
+  else view.put('topups', key, clampMicrocredits((view.get('topups', key) ?? 0n) + amount))
   wakeAll(turn)
   return done(
     amount,
     `added ${formatCredits(amount)} to the allocation of ${payer.name} until the ` +
-      `end of ${monthsOfPeriod(payer.allowance.period, now).at(-1)!}`,
+      `end of ${endOf(payer.allowance, now)}`,
   )
 }
 

@@ -23,9 +23,10 @@ const browserLevels: Readonly<Record<BrowserAccess, string>> = {
 
 const remoteLevels: Readonly<Record<RemoteAccess, string>> = {
   public: 'All clients; no login or token is required.',
-  read: 'All logins and tokens.',
+  read: 'All logins, and tokens of scope `read`, `submit` or `all`.',
   submit: 'All logins, and tokens of scope `submit` or `all`.',
   user: 'All logins, but no tokens.',
+  allocations: "Administrators' logins, and tokens of scope `allocations`.",
   admin: "Administrators' logins.",
   local: "None, because the route names a path or an account on the daemon's machine.",
   none: 'None.',

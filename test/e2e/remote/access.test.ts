@@ -38,13 +38,14 @@ const secret = 'SECRET'
 const jobName = 'NAMED'
 
 /** How a caller has authenticated. */
-type Role = 'nobody' | 'read' | 'submit' | 'all' | 'user' | 'admin'
+type Role = 'nobody' | 'read' | 'submit' | 'all' | 'allocations' | 'user' | 'admin'
 
 const allowed: Readonly<Record<RemoteAccess, readonly Role[]>> = {
-  public: ['nobody', 'read', 'submit', 'all', 'user', 'admin'],
+  public: ['nobody', 'read', 'submit', 'all', 'allocations', 'user', 'admin'],
   read: ['read', 'submit', 'all', 'user', 'admin'],
   submit: ['submit', 'all', 'user', 'admin'],
   user: ['user', 'admin'],
+  allocations: ['allocations', 'admin'],
   admin: ['admin'],
   local: [],
   none: [],
@@ -72,6 +73,7 @@ const listed = {
     GET /v1/quotes/:hash, POST /v1/jobs, POST /v1/jobs/:id/cancel, POST /v1/jobs/:id/hold,
     POST /v1/jobs/:id/release, GET /v1/jobs/:id/session, POST /v1/quotes/rental,
     POST /v1/preflight/share`,
+  allocations: 'GET /v1/allocations, PUT /v1/allocations, POST /v1/allocations/remove',
   local: `
     POST /v1/backup, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
     POST /v1/people/nonce`,
@@ -150,6 +152,7 @@ t.before(async (ctx) => {
     "eve's submit token": ['submit', ...token('eve', 'submit', '--may', 'submit')],
     "eve's all token": ['all', ...token('eve', 'all', '--may', 'all')],
     "ada's submit token": ['submit', ...token('ada', 'submit', '--may', 'submit')],
+    "ada's portal token": ['allocations', ...token('ada', 'portal', '--scope', 'allocations')],
     "ada's read token": ['read', ...token('ada', 'read')],
     "ada's all token": ['all', ...token('ada', 'all', '--may', 'all')],
     ada: ['user', login('ada', 'ada-laptop')],

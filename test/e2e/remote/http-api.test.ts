@@ -9,8 +9,10 @@ import { dirname, join } from 'node:path'
 import type { OpenApiDocument } from '../../../node/http/openapi/document.ts'
 import { operations } from '../../../node/http/openapi/operations.ts'
 import type { MissingChunks } from '../../../protocol/api/chunk-bundle.ts'
+import type { ActsPage } from '../../../protocol/api/console.ts'
 import { curlPin } from '../../../protocol/api/gateway.ts'
 import type { ApiError, JobDetail, JobSummary, SubmitResponse } from '../../../protocol/api/jobs.ts'
+import type { AllocationChange, AllocationsPage } from '../../../protocol/api/users.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { decodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import { read } from '../../docs/pages.ts'
@@ -146,6 +148,57 @@ async function call<T = ApiError>(token: string, route: string, body?: unknown):
 const script = '#!/bin/sh\n#SBATCH -t 1\n./tool >made.txt\necho broken >&2\nexit 3\n'
 const tool = '#!/bin/sh\necho made\n'
 const held = { script, options: { hold: true } }
+
+t('[ALLOW-12] a portal manages allocations with a token that permits nothing else', async () => {
+  const token = await addToken('coldfront', '--scope', 'allocations')
+  const who = { payer: 'project', name: 'physics' }
+  const wanted = {
+    ...who,
+    amount: '5000000000',
+    start: '2020-01-01',
+    end: '2999-12-31',
+    members: ['ada', '%physics'],
+  }
+  const put = (change: object) =>
+    call<AllocationChange & ApiError>(token, 'PUT /v1/allocations', { ...wanted, ...change })
+  assert.equal(
+    [(await put({})).changed, (await put({ members: ['%physics', 'ada'] })).changed],
+    [true, false],
+  )
+  for (const [change, message] of [
+    [{ end: '2027-02-30' }, 'expected a date such as'],
+    [{ end: '2019-12-31' }, 'is before the start'],
+    [{ name: 'a/b' }, 'expected a project name'],
+    [{ members: undefined }, 'requires the list of its members'],
+    [{ members: ['a b'] }, 'expected a user, %group or claim:group'],
+    [{ members: ['claim:hpc'] }, 'sign_on.groups_claim'],
+    [{ payer: 'user' }, 'only a project has members'],
+    [{ overdraft: '1' }, 'requires the action'],
+  ] as const) {
+    assert.match((await put(change)).error.message, message)
+  }
+  const { allocations } = await call<AllocationsPage>(token, 'GET /v1/allocations?month=2026-01')
+  assert.equal(
+    allocations.map(({ name, left, usage }) => [name, left, usage]),
+    [['physics', wanted.amount, []]],
+  )
+  const user = await addToken('member', '--scope', 'all')
+  assert.equal((await call(user, 'PUT /v1/allocations', wanted)).error.code, 'not_allowed')
+  assert.match((await call(token, 'GET /v1/jobs')).error.message, 'may only manage allocations')
+  await call(token, 'POST /v1/allocations/remove', who)
+  const job = { script, options: { project: 'Physics' } }
+  assert.match(
+    (await call(user, 'POST /v1/jobs', job)).error.message,
+    'the allocation of physics was removed',
+  )
+  const { rows } = await site.client.get<ActsPage>('/v1/acts')
+  assert.equal(
+    rows
+      .filter((row) => row.who.includes('coldfront'))
+      .map(({ what }) => what.split(' --amount')[0]),
+    ['billing allocation remove --project physics', 'billing allocation set --project physics'],
+  )
+})
 
 t('[API-2] every stable endpoint responds as the OpenAPI document states', async () => {
   const token = await addToken('all-endpoints', '--may', 'submit')

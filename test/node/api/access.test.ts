@@ -182,6 +182,9 @@ sweoA -u-a -  GET /v1/jobs/:id/tasks
 ----- ---- -  POST /v1/jobs/:id/release
 sweoA -u-a -  POST /v1/trees
 ----- -u-a -  GET /v1/account
+----A ---a -  GET /v1/allocations
+----A ---a -  PUT /v1/allocations
+----A ---a -  POST /v1/allocations/remove
 sweoA nura -  GET /v1/openapi.json
 `
   .trim()

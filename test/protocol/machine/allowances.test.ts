@@ -448,7 +448,8 @@ t('monthly, quarterly and yearly allocation periods align with the calendar', ()
     ['2025-01', '2025-12'],
   )
   assert.equal(parseAllowanceAmount(' 2.5 cr a  Quarter'), { gets: 2_500_000n, period: 'quarter' })
-  for (const wrong of ['100', '100 cr', 'x a month', '100 cr a day']) {
+  assert.equal(parseAllowanceAmount('100 cr'), { gets: 100_000_000n, period: 'total' })
+  for (const wrong of ['', '100 cr a', 'x a month', '100 cr a day']) {
     assert.equal(parseAllowanceAmount(wrong), undefined)
   }
 })

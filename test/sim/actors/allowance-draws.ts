@@ -7,6 +7,12 @@ import type { Profile } from '../profile.ts'
 import { seededRandom } from '../random.ts'
 
 export const project = 'physics'
+const term = {
+  start: '2000-01-01',
+  end: '2099-12-31',
+  fromEpochMs: Date.UTC(2000, 0),
+  untilEpochMs: Date.UTC(2100, 0),
+}
 const plenty = 10n ** 15n
 
 /** Selects a job's user and project, in runs with allowances. */
@@ -27,15 +33,17 @@ export function peopleOf(
 ): UsersRules | undefined {
   if (!profile.allowances) return undefined
   const random = seededRandom(profile.seed, `people ${at}`) // verbatim
+  const isDated = seededRandom(profile.seed, `term ${at}`).bernoulli(400)
   const drawn = (): Allowance => {
     const gets = microcredits(random.pick([0n, 30_000n, 200_000n, 2_000_000n]))
     const beyond = random.pick(['stop', 'stop', 'slow', 'warn'] as const)
-    return {
+    const recurring: Allowance = {
       gets: isOpen ? microcredits(plenty) : gets,
       period: random.pick(['month', 'year']),
       beyond,
       over: microcredits(gets / 2n),
     }
+    return isDated ? { ...recurring, period: 'total', term } : recurring
   }
   const each = microcredits(isOpen ? plenty : random.pick([50_000n, 500_000n]))
   return {

@@ -1,9 +1,10 @@
 // Shows the use of an allowance, and tops it up.
 
-import type { AllowanceRow } from '../../../../protocol/api/users.ts'
+import { lastDay, type AllowanceRow } from '../../../../protocol/api/users.ts'
+import { isOver, termText } from '../../../../protocol/rules/jobs/users/term.ts'
 import { MoneyStat } from '../shared/components.tsx'
 import { Field } from '../shared/controls.tsx'
-import { hundredths, lastDay, plain } from '../shared/format.ts'
+import { hundredths, plain } from '../shared/format.ts'
 import type { Rendered, Tone } from '../shared/html.ts'
 import { Stats } from '../shared/layout.tsx'
 import { Progress } from '../shared/status.tsx'
@@ -13,7 +14,19 @@ const usedOf = ({ spent, held, granted = '0' }: AllowanceRow): bigint =>
   BigInt(spent) + BigInt(held) + BigInt(granted)
 
 const toneOf = (row: AllowanceRow): Tone =>
-  usedOf(row) >= BigInt(row.gets) ? 'bad' : row.nearlySpent ? 'warn' : 'busy'
+  usedOf(row) >= BigInt(row.gets) || isOver(row.term?.state)
+    ? 'bad'
+    : row.nearlySpent
+      ? 'warn'
+      : 'busy'
+
+/** Follows an amount, as in `100 cr this month`. */
+function periodText({ period, term }: AllowanceRow): string {
+  return (
+    (period === 'total' ? 'in total' : `this ${period}`) +
+    (term ? `; ${termText(term, term.state)}` : '')
+  )
+}
 
 export function AllowanceBar({
   name,
@@ -32,7 +45,7 @@ export function AllowanceBar({
         max={Number(row.gets)}
         tone={toneOf(row)}
       >
-        {hundredths(used)} of {hundredths(row.gets)} cr spent or reserved this {row.period}
+        {hundredths(used)} of {hundredths(row.gets)} cr spent or reserved {periodText(row)}
       </Progress>
     </div>
   )
@@ -45,14 +58,18 @@ const overruns = {
 } as const
 
 export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
-  const { gets, period, spent, held, granted, left, untilEpochMs, beyond, of } = row
+  const { gets, period, spent, held, granted, left, term, beyond, of } = row
   const tone = toneOf(row)
   return (
     <Stats>
       <MoneyStat
         label="Allocation"
         amount={gets}
-        note={`${of ? `From ${of}` : `This ${period}`}, until ${lastDay(untilEpochMs)}`}
+        note={
+          term && !of
+            ? `${term.start} to ${term.end}`
+            : `${of ? `From ${of}` : `This ${period}`}, until ${lastDay(row)}`
+        }
       />
       <MoneyStat label="Spent" amount={spent} />
       <MoneyStat label="Reserved" amount={held} note="For placed tasks" />
@@ -61,7 +78,11 @@ export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
         <MoneyStat
           label="Remaining"
           amount={left}
-          note={overruns[beyond]}
+          note={
+            term && term.state !== 'active'
+              ? `Allocation ${termText(term, term.state)}`
+              : overruns[beyond]
+          }
           tone={tone === 'busy' ? undefined : tone}
         />
       )}
@@ -69,13 +90,20 @@ export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
   )
 }
 
-export function topUp(payer: 'user' | 'project', name: string, { period }: AllowanceRow): Action {
+export function topUp(
+  payer: 'user' | 'project',
+  name: string,
+  { period, term }: AllowanceRow,
+): Action {
   return {
     title: `Top up ${plain(name)}`,
     label: 'Add credits',
     content: (
       <>
-        <p>Adds credits to the allocation once. They expire at the end of this {period}.</p>
+        <p>
+          Adds credits to the allocation once. They expire at the end of{' '}
+          {term?.end ?? `this ${period}`}.
+        </p>
         <Field label="Amount (cr)">
           <input name="amount" required inputmode="decimal" />
         </Field>

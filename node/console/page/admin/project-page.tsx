@@ -12,6 +12,7 @@ import {
   type ProjectJobRow,
 } from '../../../../protocol/api/relations.ts'
 import type { ProjectRow } from '../../../../protocol/api/users.ts'
+import { isOver } from '../../../../protocol/rules/jobs/users/term.ts'
 import { CommandFooter, JobLink, Money, Table, type Column } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { grouped, hundredths, plain } from '../shared/format.ts'
@@ -38,7 +39,7 @@ export function TopUpButton({
   ask: Ask
   small?: boolean
 }): Rendered | null {
-  if (!allowance || allowance.of !== undefined) return null
+  if (!allowance || allowance.of !== undefined || isOver(allowance.term?.state)) return null
   return (
     <Button
       small={small}
@@ -53,8 +54,9 @@ export function TopUpButton({
 export function ConfigNote(): Rendered {
   return (
     <p class="note">
-      Projects, their members and allocations are set in <code>gridnode.toml</code>, in{' '}
-      <code>[project.NAME]</code>. Then reload the config on <a href={linkTo('site')}>This site</a>.
+      Projects, their members and allocations are set with <code>gridnode billing allocation</code>,
+      or in <code>gridnode.toml</code>, in <code>[project.NAME]</code>. After editing the file,
+      reload it on <a href={linkTo('site')}>This site</a>.
     </p>
   )
 }

@@ -3,6 +3,7 @@
 
 import type { JobsPage } from '../../../../protocol/api/console.ts'
 import type { JobSummary, OfferRow } from '../../../../protocol/api/jobs.ts'
+import { isOver, termText } from '../../../../protocol/rules/jobs/users/term.ts'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { reasonText } from '../jobs/job-state.ts'
 import { TaskBar } from '../jobs/task-bar.tsx'
@@ -85,7 +86,10 @@ export function Overview({ who }: PageProps): Rendered {
 
 function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   const { value: money } = useResponse('GET /v1/view/money')
-  const allowance = money?.allowances.find(({ left }) => left !== undefined)
+  const allowance =
+    money?.allowances.find(
+      ({ left, gets, term }) => left !== undefined && gets !== '0' && !isOver(term?.state),
+    ) ?? money?.allowances.find(({ left }) => left !== undefined)
   const jobs = (kind: keyof typeof counts) => ({
     value: grouped(counts[kind]),
     unit: counts[kind] === 1 ? 'job' : 'jobs',
@@ -112,7 +116,7 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
           }
           value={hundredths(allowance.left!)}
           unit="cr"
-          note={`Of ${hundredths(allowance.gets)} cr this ${allowance.period}`}
+          note={`Of ${hundredths(allowance.gets)} cr${allowance.term ? `; ${termText(allowance.term, allowance.term.state)}` : ` this ${allowance.period}`}`}
           tone={allowance.nearlySpent && 'warn'}
           href={linkTo('money')}
         />

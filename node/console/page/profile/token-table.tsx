@@ -2,7 +2,7 @@
 
 import type { Value } from '../../../../protocol/api/drafts.ts'
 import type { KeyResponses, TokenRow } from '../../../../protocol/api/tokens.ts'
-import type { TokenScope } from '../../../../protocol/rules/jobs/users/token.ts'
+import { maySubmit, type TokenScope } from '../../../../protocol/rules/jobs/users/token.ts'
 import { actionColumn } from '../admin/action-column.tsx'
 import type { Action, Ask } from '../admin/actions.tsx'
 import { Table, type Column } from '../shared/components.tsx'
@@ -11,7 +11,7 @@ import type { Rendered } from '../shared/html.ts'
 import { call, currentSigner, signedKeyRequest } from '../shared/session.ts'
 import { Progress } from '../shared/status.tsx'
 
-export const scopeLabels: Readonly<Record<TokenScope, string>> = {
+export const scopeLabels: Readonly<Record<Exclude<TokenScope, 'allocations'>, string>> = {
   read: 'Read my jobs',
   submit: 'Submit and control its own jobs',
   all: 'Submit and control all my jobs',
@@ -21,6 +21,7 @@ const scopeNames: Readonly<Record<TokenScope, string>> = {
   read: 'Read',
   submit: 'Submit',
   all: 'All',
+  allocations: 'Allocations',
 }
 
 /** @param ownActions returns the buttons that only a token's own user has */
@@ -45,7 +46,7 @@ export function TokenTable({
     {
       title: 'Active jobs',
       number: true,
-      cell: ({ scope, openJobs }) => scope !== 'read' && grouped(openJobs),
+      cell: ({ scope, openJobs }) => maySubmit(scope) && grouped(openJobs),
     },
     { title: 'Created', cell: ({ sinceEpochMs }) => clockText(sinceEpochMs) },
     { title: 'Expires', cell: ({ untilEpochMs }) => clockText(untilEpochMs) },
@@ -63,7 +64,7 @@ export function TokenTable({
 }
 
 function budgetOf({ name, scope, budget, spent, held, left }: TokenRow): Rendered {
-  if (scope === 'read') return <span class="note">Cannot submit jobs</span>
+  if (!maySubmit(scope)) return <span class="note">Cannot submit jobs</span>
   const used = BigInt(spent) + BigInt(held)
   return (
     <div class="allowance">

@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks'
 import type { TokenRow, TokensResponse } from '../../../../protocol/api/tokens.ts'
 import { decimalCredits } from '../../../../protocol/base/units.ts'
+import { maySubmit } from '../../../../protocol/rules/jobs/users/token.ts'
 import { amountOf, PeriodSelect, Secret, useActions, type Action } from '../admin/actions.tsx'
 import { Command, CommandFooter } from '../shared/components.tsx'
 import { Button, Field } from '../shared/controls.tsx'
@@ -22,7 +23,7 @@ export function Tokens({ who }: PageProps): Rendered {
   if (!value) return <Pending title="API tokens" error={error} />
   const ownActions = (row: TokenRow): Rendered => (
     <>
-      {row.scope !== 'read' && (
+      {maySubmit(row.scope) && (
         <Button
           small
           aria-label={`Change budget of ${row.name}`}
@@ -31,9 +32,11 @@ export function Tokens({ who }: PageProps): Rendered {
           Change budget
         </Button>
       )}
-      <Button small aria-label={`Renew ${row.name}`} onClick={() => ask(renew(value, row))}>
-        Renew
-      </Button>
+      {row.scope !== 'allocations' && (
+        <Button small aria-label={`Renew ${row.name}`} onClick={() => ask(renew(value, row))}>
+          Renew
+        </Button>
+      )}
     </>
   )
   return (

@@ -79,11 +79,6 @@ export function fullDate(epochMs: number): string {
   )
 }
 
-/** Returns the last day, in UTC, of a period that ends at `endEpochMs`. */
-export function lastDay(endEpochMs: number): string {
-  return new Date(endEpochMs - 1).toISOString().slice(0, 10)
-}
-
 /** Formats a time as `11:51` if it is today, and otherwise with its date. */
 export function clockText(epochMs: number): string {
   const text = fullDate(epochMs)

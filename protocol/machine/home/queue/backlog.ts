@@ -100,7 +100,7 @@ function firstRecord(turn: Turn, tranche: HomeTranche): QueuedTranche {
     host,
     tasks: 0,
     ...sizeOf(document),
-    ...priorityInputsOf(turn.self, document),
+    ...priorityInputsOf(turn, document),
     awardedEpochMs: start?.awardedEpochMs ?? movedEpochMs,
     dueEpochMs: Math.max(start?.dueEpochMs ?? 0, movedEpochMs),
     // After a restart or a release, the promise may have been counted already.

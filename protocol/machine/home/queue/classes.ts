@@ -183,7 +183,7 @@ function add(turn: Turn, job: Job, timing: Pick<JobClass, 'isDue' | 'notBeforeEp
       key,
       family,
       ...size,
-      ...priorityInputsOf(turn.self, document),
+      ...priorityInputsOf(turn, document),
       ...timing,
       retries: 0,
       retryEpochMs: Math.max(now, timing.notBeforeEpochMs) + retryDelayMs(turn, 0),

@@ -17,6 +17,7 @@ import { atOnceLeft, openContracts } from '../records.ts'
 import { hasAllSites } from '../site-limit.ts'
 import { isSlow, whyNoAllowance } from '../users/allowances.ts'
 import { hasWaiting, limitKeyOf, queueCapacity } from '../users/queues.ts'
+import { termOfJob } from '../users/terms.ts'
 import { trackTranche } from './backlog.ts'
 import { classify, classifyAll, classOf, jobsOf, retryDelayMs, wakeJob } from './classes.ts'
 import { expireIfHopeless, expireOverdue } from './expiry.ts'
@@ -260,12 +261,15 @@ function serve(pass: Pass, known: JobClass, rank: Rank, isRetry: boolean): boole
   const { id } = rank.job
   const limitedBy = limitKeyOf(turn, known)
   const barrier = whyBarred(pass, rank, limitedBy)
+  const isOutsideTerm = barrier?.wait.reason === 'allowance'
+  if (isOutsideTerm && expireIfHopeless(turn, rank.job)) return true
+  dueAt(pass, termOfJob(turn, id)?.term.untilEpochMs ?? Infinity)
   if (barrier) {
     // The class is evaluated as soon as the barrier is gone.
     change(turn, 'jobClasses', key, {
       excusedEpochMs: now,
       barredEpochMs: now,
-      isDue: known.isDue || isRetry,
+      isDue: known.isDue || isRetry || isOutsideTerm,
     })
     dueAt(pass, barrier.wait.untilEpochMs ?? Infinity)
     explainClass(turn, key, barrier)

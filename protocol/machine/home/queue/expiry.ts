@@ -9,6 +9,7 @@ import { whyUnpaid } from '../auction.ts'
 import { overFinalBudget, whyRetired } from '../obstacle.ts'
 import { expire } from '../placing.ts'
 import { documentOf, runningAuction } from '../records.ts'
+import { whyTermLapsed } from '../users/terms.ts'
 import { backlogOf } from './backlog.ts'
 import { classify, classOf } from './classes.ts'
 
@@ -24,7 +25,10 @@ function isStuck({ done, failed, cancelled, waiting, total }: Job): boolean {
 /** Ends the job if its funds or its sites are gone for good, and returns whether it did. */
 export function expireIfHopeless(turn: Turn, job: Job): boolean {
   if (!isStuck(job)) return false
-  const note = whyRetired(turn, documentOf(turn, job.id)) ?? overFinalBudget(turn, job)
+  const note =
+    whyTermLapsed(turn, job.id) ??
+    whyRetired(turn, documentOf(turn, job.id)) ??
+    overFinalBudget(turn, job)
   if (note === undefined) return false
   expire(turn, { ...job, note }, note)
   classify(turn, job.id)

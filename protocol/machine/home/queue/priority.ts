@@ -17,9 +17,10 @@ import {
   type QueueRules,
   type QueueUse,
 } from '../../../rules/jobs/queue.ts'
-import { configuredName, projectKey } from '../../../rules/jobs/users/project-name.ts'
+import { projectKey } from '../../../rules/jobs/users/project-name.ts'
 import { documentNow, type ConstrainedJob } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
+import { projectName } from '../../model/payers.ts'
 import type { PriorityInputs, ShareUse } from '../../model/queue-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -54,8 +55,11 @@ function projectUseKey(project: string): string {
 }
 
 /** Any other project name is only a label, which a user could change to evade fair share. */
-export function priorityInputsOf(self: Ordering['self'], document: ConstrainedJob): PriorityInputs {
-  const project = configuredName(self.people, document.project) ?? document.allocation
+export function priorityInputsOf(
+  turn: Omit<Ordering, 'now'>,
+  document: ConstrainedJob,
+): PriorityInputs {
+  const project = projectName(turn, document.project) ?? document.allocation
   return {
     user: document.user,
     project: project === undefined ? undefined : projectKey(project),
@@ -117,7 +121,7 @@ export function inOrder(turn: Ordering, jobs: readonly Job[]): Rank[] {
   const rank = ranker(turn)
   const inputsOf = (id: JobId): PriorityInputs =>
     turn.view.get('jobClasses', turn.view.get('pendingJobs', id)?.jobClass ?? '') ??
-    priorityInputsOf(turn.self, documentNow(turn.view, id)!)
+    priorityInputsOf(turn, documentNow(turn.view, id)!)
   return jobs.map((job) => rank(job, inputsOf(job.id))).sort(compareRanks)
 }
 
@@ -157,7 +161,7 @@ export function countShares(
   more: QueueUse & Pick<ShareUse, 'characters'>,
 ): void {
   const { view } = turn
-  const { user, project } = priorityInputsOf(turn.self, document)
+  const { user, project } = priorityInputsOf(turn, document)
   for (const key of [siteKey, user, ...(project ? [projectUseKey(project)] : [])]) {
     const known = view.get('shareUse', key) ?? noShare
     const [jobs, cores] = [known.jobs + more.jobs, known.cores + more.tasks * document.cores]
@@ -180,7 +184,7 @@ export function hasOtherUsers({ view }: Turn, user: string): boolean {
 /** Adds the usage of a finished task, at any host, to the recent usage of its user and project. */
 export function noteUsed(turn: Turn, document: ConstrainedJob, coreSeconds: number): void {
   const { view, now } = turn
-  const { user, project } = priorityInputsOf(turn.self, document)
+  const { user, project } = priorityInputsOf(turn, document)
   const open = view.get('shareUse', user)
   if (open) {
     const seconds = coreSeconds / document.cores

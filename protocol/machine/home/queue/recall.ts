@@ -12,6 +12,7 @@ import { documentOf, runningAuction } from '../records.ts'
 import { noteStartKept } from '../reputation.ts'
 import { siteJudge } from '../shortlist.ts'
 import { ownQueueCapacity } from '../users/queues.ts'
+import { termBarrier } from '../users/terms.ts'
 import { overdueMs, settlingMs, taskSecondsOf } from './backlog.ts'
 import { dispatcherOf, hasRefused } from './parking.ts'
 import { blockerAt, claimRound, dueAt, freeSlotsAt, type Host, type Pass } from './pass.ts'
@@ -51,12 +52,13 @@ function revisableFrom({ now }: Turn, queued: QueuedTranche, job: Job): number {
 
 /**
  * The owner has chosen the sites of a plan, and a site limit leaves no other. In a closed queue, or
- * after the latest start, the tasks could not be placed again.
+ * after the latest start or the end of the allowance, the tasks could not be placed again.
  */
 function mayMove(turn: Turn, queued: QueuedTranche): boolean {
   const { whole, sites_max: sitesMax } = documentOf(turn, queued.job)
   const { reason } = ownQueueCapacity(turn, queued).wait ?? {}
-  const isClosed = reason === 'queue_closed' || reason === 'queue_removed'
+  const isClosed =
+    reason === 'queue_closed' || reason === 'queue_removed' || termBarrier(turn, queued.job)
   return !whole && !sitesMax && !isClosed && !turn.view.get('jobOrders', queued.job)?.missed
 }
 

@@ -7,6 +7,7 @@ import type { Turn } from '../../model/turn.ts'
 import { whyUnpaid } from '../auction.ts'
 import { ownTasksLeft } from '../records.ts'
 import { ownQueueCapacity } from '../users/queues.ts'
+import { termBarrier } from '../users/terms.ts'
 import { changeDispatcher, dispatcherOf, isLastingReason } from './parking.ts'
 import { dueAt, type Pass } from './pass.ts'
 import { compareRanks, type Rank, type ranker } from './priority.ts'
@@ -32,7 +33,7 @@ export function findUrgent(
     const since = Math.max(urgentEpochMs, job.lastProgressEpochMs, jobClass.barredEpochMs ?? 0)
     const until = since + rules!.urgentSeconds * 1_000
     if (now >= until || isTooLarge(turn, job) || ownTasksLeft(turn, job) === 0) continue
-    if (whyUnpaid(turn, job) !== undefined) continue
+    if (termBarrier(turn, job.id) || whyUnpaid(turn, job) !== undefined) continue
     dueAt(pass, until)
     if (!first || compareRanks(ranked, first) < 0) first = ranked
   }

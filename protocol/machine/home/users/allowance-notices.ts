@@ -3,7 +3,7 @@
 // Invariant: one notification per user, allowance and period, regardless of the number of jobs.
 
 import { monthOf } from '../../../base/months.ts'
-import { monthsOfPeriod } from '../../../rules/jobs/users/allowance.ts'
+import { endOf } from '../../../rules/jobs/users/allowance.ts'
 import { queueNotice } from '../../ledger/notices.ts'
 import { payerAt, spendingKeys } from '../../ledger/spending.ts'
 import { documentNow } from '../../model/current-job.ts'
@@ -16,16 +16,16 @@ const notifiedMax = 10_000
 
 /** Runs on every change to a job. */
 export function noteAllowance(turn: Turn, job: Job): void {
-  const { view, self, now } = turn
-  if (!self.people || !view.get('jobOrders', job.id)?.changed.notify?.includes('budget')) return
+  const { view, now } = turn
+  if (!view.get('jobOrders', job.id)?.changed.notify?.includes('budget')) return
   const document = documentNow(view, job.id)
   const payer = document && payerAt(turn, document)
   if (!payer) return
   const {
-    allowance: { gets, period },
+    allowance: { gets },
     each = '',
   } = payer
-  const until = monthsOfPeriod(period, now).at(-1)!
+  const until = endOf(payer.allowance, now)
   // A changed allowance triggers a new notification.
   const which = `${until} ${gets} ${each}`
   const key = spendingKeys(payer, document.user).at(-1)!

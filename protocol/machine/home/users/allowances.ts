@@ -10,6 +10,7 @@ import {
 } from '../../../base/units.ts'
 import {
   allowanceStatusOf,
+  endOf,
   monthsOfPeriod,
   nearlySpentOf,
   slicedProject,
@@ -18,16 +19,13 @@ import {
   type Payer,
 } from '../../../rules/jobs/users/allowance.ts'
 import { periodOf } from '../../../rules/jobs/users/slices.ts'
+import { isOver, termState } from '../../../rules/jobs/users/term.ts'
 import type { Obstacle } from '../../../rules/jobs/wait-reason.ts'
-import {
-  payerAt,
-  spendingAt,
-  spendingKeys,
-  type JobPayer,
-  type SpendingReader,
-} from '../../ledger/spending.ts'
+import { payerAt, spendingAt, type SpendingReader } from '../../ledger/spending.ts'
+import { termTotal } from '../../ledger/term-spending.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
+import { hasUserRules, type JobPayer } from '../../model/payers.ts'
 import type { Turn } from '../../model/turn.ts'
 import { slicesOf } from './allocations.ts'
 import { tokenBalance, tokenLimit, tokenObstacle, whyTokenWaits } from './token-budgets.ts'
@@ -42,30 +40,36 @@ export interface Unpaid {
   readonly note: string
 }
 
+interface Balance {
+  readonly payer: Payer
+  readonly standing: AllowanceStatus
+  readonly nearlySpent?: NearlySpent | undefined
+}
+
 /**
  * Returns the payer and its balance, or undefined if unlimited. Without a user, covers the entire
  * project.
  */
-export function allowanceFor(
-  turn: SpendingReader,
-  who: JobPayer,
-):
-  | {
-      readonly payer: Payer
-      readonly standing: AllowanceStatus
-      readonly nearlySpent?: NearlySpent | undefined
-    }
-  | undefined {
-  const found = payerAt(turn, who)
-  if (!found) return undefined
+export function allowanceFor(turn: SpendingReader, who: JobPayer): Balance | undefined {
+  const payer = payerAt(turn, who)
+  return payer && balanceOf(turn, payer, who.user)
+}
+
+export function balanceOf(turn: SpendingReader, found: Payer, user: string): Balance {
   const { each, ...shared } = withTopups(turn, found)
-  const payer = who.user === '' || each === undefined ? shared : { ...shared, each }
-  const [all, own] = spendingKeys(payer, who.user).map((key) => spendingAt(turn, payer, key))
-  const spent = clampMicrocredits(all!.spent + grantedToOthers(turn, payer))
-  const user = payer.isProject ? own : undefined
-  const sums = { ...all!, spent }
-  const nearlySpent = nearlySpentOf(payer, sums, user)
-  return { payer, standing: allowanceStatusOf(payer, sums, user), nearlySpent }
+  const payer = user === '' || each === undefined ? shared : { ...shared, each }
+  const all = spendingAt(turn, payer)
+  const own = payer.isProject ? spendingAt(turn, payer, user) : undefined
+  const sums = { ...all, spent: clampMicrocredits(all.spent + grantedToOthers(turn, payer)) }
+  const { term } = payer.allowance
+  if (term && isOver(termState(term, turn.now))) {
+    return { payer, standing: { ...sums, left: zeroMicrocredits, isSlow: false } }
+  }
+  return {
+    payer,
+    standing: allowanceStatusOf(payer, sums, own),
+    nearlySpent: nearlySpentOf(payer, sums, own),
+  }
 }
 
 /** Returns a key that sorts by month. */
@@ -75,10 +79,12 @@ export function topupKey({ name, isProject }: Payer, month: string): string {
 
 /** [ALLOW-9] Adds the top-ups of the current period to the allowance. */
 function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
-  const gets = monthsOfPeriod(payer.allowance.period, now).reduce<bigint>(
-    (sum, month) => sum + (view.get('topups', topupKey(payer, month)) ?? 0n),
-    payer.allowance.gets,
-  )
+  const { period } = payer.allowance
+  const topups =
+    period === 'total'
+      ? [termTotal(view, payer)?.toppedUp]
+      : monthsOfPeriod(period, now).map((month) => view.get('topups', topupKey(payer, month)))
+  const gets = topups.reduce<bigint>((sum, one) => sum + (one ?? 0n), payer.allowance.gets)
   return { ...payer, allowance: { ...payer.allowance, gets: clampMicrocredits(gets) } }
 }
 
@@ -130,7 +136,7 @@ export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): Unpaid |
   // Even the full allowance covers no task, so no later period will.
   const limit = limitOf(found.payer)
   if (limit === undefined || left >= limit) return undefined
-  const last = monthsOfPeriod(found.payer.allowance.period, turn.now).at(-1)!
+  const last = endOf(found.payer.allowance, turn.now)
   const cost =
     taskCap === undefined
       ? ', but a task may cost more'
@@ -160,9 +166,9 @@ export function allowanceObstacle(
   const has =
     taskCap > limit
       ? `${isProject && limit === each ? 'allows each user' : 'is allowed'} ` +
-        `${formatCredits(limit)} per ${period}`
+        `${formatCredits(limit)} ${period === 'total' ? 'in total' : `per ${period}`}`
       : `has ${formatCredits(standing.left)} left until the end of ` +
-        monthsOfPeriod(period, turn.now).at(-1)!
+        endOf(payer.allowance, turn.now)
   return {
     reason: 'allowance',
     detail: `needs up to ${formatCredits(taskCap)} for one task; ${name} ${has}`,
@@ -182,7 +188,7 @@ function limitOf(payer: Payer): Microcredits | undefined {
 
 /** [ALLOW-6] Returns whether the job goes last because its allowance is exhausted. */
 export function isSlow(turn: SpendingReader, job: Job): boolean {
-  if (!turn.self.people) return false
+  if (!hasUserRules(turn)) return false
   const document = documentNow(turn.view, job.id)
   const sliced = document && slicedProject(turn.self.people, document)
   if (sliced !== undefined) return turn.view.get('projects', sliced)?.isSlow === true

@@ -5,11 +5,14 @@
 
 import { eraseUsage, hasUsage } from '../../ledger/job-usage.ts'
 import { countSpending } from '../../ledger/spending.ts'
+import { eraseTermSpending } from '../../ledger/term-spending.ts'
 import type { EventOf } from '../../model/events.ts'
+import { payerKey } from '../../model/payers.ts'
 import { answer, type Turn } from '../../model/turn.ts'
 import { userOfOwner } from '../archive/job-records.ts'
 import { purgeJob, whyRetained } from '../archive/purge.ts'
 import { rentalsAssignedTo, revokeAssignmentsTo } from '../rentals/assignments.ts'
+import { eraseAllowance } from './stored-allowances.ts'
 import { countTokens } from './token-budgets.ts'
 
 export function eraseUser(turn: Turn, event: EventOf<'userErased'>): void {
@@ -19,7 +22,10 @@ export function eraseUser(turn: Turn, event: EventOf<'userErased'>): void {
   const keys = [...view.entries('keys')].filter(([, key]) => key.user === user)
   const hasArchived = (): boolean => view.countHaving('archivedOwners', userOfOwner, user) > 0
   const count = jobs.length + keys.length + deleted + rentalsAssignedTo(view, user).length
-  if (count === 0 && !hasArchived() && !hasUsage(turn, user)) {
+  const hasRecord =
+    view.get('claimedGroups', user) ??
+    view.get('allowances', payerKey({ payer: 'user', name: user }))
+  if (count === 0 && !hasRecord && !hasArchived() && !hasUsage(turn, user)) {
     const detail = `this site has no records of ${user}`
     return answer(turn, request, { kind: 'refused', code: 'not_found', detail })
   }
@@ -55,7 +61,11 @@ export function eraseUser(turn: Turn, event: EventOf<'userErased'>): void {
   }
   revokeAssignmentsTo(turn, user)
   eraseUsage(turn, event)
-  if (view.get('used', user)) view.remove('used', user)
+  eraseAllowance(turn, user)
+  eraseTermSpending(turn, user)
+  for (const table of ['used', 'claimedGroups'] as const) {
+    if (view.get(table, user)) view.remove(table, user)
+  }
   for (const [key] of Array.from(view.entries('allowancesTold'))) {
     if (key.endsWith(`/${user}`)) view.remove('allowancesTold', key)
   }

@@ -22,6 +22,7 @@ import type { Job } from '../../model/home-records.ts'
 import type { PriorityInputs } from '../../model/queue-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { countShares, isUrgent, priorityInputsOf } from '../queue/priority.ts'
+import { termBarrier } from './terms.ts'
 
 const unlimited: QueueHeadroom = { tasks: limits.tasksPerJob, why: '' }
 
@@ -112,8 +113,10 @@ export function countQueues(turn: Turn): void {
 /** [QUEUE-5] [QUEUE-7] Returns how many more tasks of a job may be placed now, or why none may. */
 export function queueCapacity(turn: Turn, job: Job): QueueHeadroom {
   const { view, self } = turn
+  const barrier = termBarrier(turn, job.id)
+  if (barrier) return barrier
   if (!self.queues?.queues.length && !self.queues?.urgent) return unlimited
-  const inputs = priorityInputsOf(self, documentNow(view, job.id)!)
+  const inputs = priorityInputsOf(turn, documentNow(view, job.id)!)
   const urgent = view.get('dispatcher', 'own')?.urgent
   if (urgent !== undefined && view.get('pendingJobs', urgent) && !isUrgent(turn, job, inputs)) {
     const wait = { reason: 'priority', jobs: [urgent] } as const
@@ -122,7 +125,7 @@ export function queueCapacity(turn: Turn, job: Job): QueueHeadroom {
   return ownQueueCapacity(turn, inputs)
 }
 
-/** Like `queueCapacity`, but ignores urgent jobs. */
+/** Like `queueCapacity`, but ignores urgent jobs and the term of the allowance. */
 export function ownQueueCapacity(turn: Turn, inputs: PriorityInputs): QueueHeadroom {
   const rules = turn.self.queues
   if (!rules) return unlimited

@@ -8,6 +8,7 @@ import type { JobId } from '../../../base/ids.ts'
 import type { View } from '../../../base/tables.ts'
 import { clampMicrocredits, formatCredits, hourMs } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { maySubmit, scopeTexts } from '../../../rules/jobs/users/token.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { answer, setTimer, type Turn } from '../../model/turn.ts'
@@ -98,7 +99,12 @@ export function addToken(turn: Turn, key: string, token: NewToken): Refusal | un
     sinceEpochMs: turn.now,
     state: 'removed',
     untilEpochMs,
-    token: { ...limits, budget, active: 1, ...(origin && { origin }) },
+    token: {
+      ...limits,
+      budget,
+      active: token.scope === 'allocations' ? 2 : 1,
+      ...(origin && { origin }),
+    },
     ...(vouches && { vouches }),
   })
   setTimer(turn, `key/${key}`, untilEpochMs)
@@ -224,8 +230,8 @@ export function tokenRefusal({ view, now }: Turn, { key, user }: JobDocument): R
   if (known.user !== user) {
     return { code: 'not_yours', detail: `the token ${name} belongs to ${known.user}, not ${user}` }
   }
-  if (scope === 'read') {
-    return { code: 'token_scope', detail: `the token ${name} may only read jobs and their results` }
+  if (!maySubmit(scope)) {
+    return { code: 'token_scope', detail: `the token ${name} ${scopeTexts[scope]}` }
   }
   if (balance.openJobs < tokenJobsOpenMax) return undefined
   const detail =

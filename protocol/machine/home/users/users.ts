@@ -20,7 +20,7 @@ const keysMax = 100_000
 
 /** Returns whether a key has neither been revoked nor expired. */
 export function isActive({ state, token, untilEpochMs = Infinity }: KnownKey, now = 0): boolean {
-  const isValid = token ? token.active === 1 && state !== 'forgotten' : state === 'good'
+  const isValid = token ? token.active !== undefined && state !== 'forgotten' : state === 'good'
   return isValid && untilEpochMs > now
 }
 
@@ -37,7 +37,7 @@ export function isKeyOf(view: View<CoreTables>, key: string, user: string): bool
  */
 export function speaksFor(view: View<CoreTables>, requester: string, owner: string): boolean {
   const from = view.get('keys', requester)
-  if (from && (!isActive(from) || from.auditor)) return false
+  if (from && (!isActive(from) || from.auditor || from.token?.scope === 'allocations')) return false
   if (requester === owner) return true
   const to = view.get('keys', owner)
   if (!from || !to || to.state === 'forgotten' || from.user !== to.user) return false
@@ -232,7 +232,9 @@ export function onKeyEnded({ view }: Turn, key: string): void {
 /** Revokes all keys of a user who has left or whose name has been reassigned. */
 export function onUserRemoved(turn: Turn, { request, user }: EventOf<'userRemoved'>): void {
   const found = keysOf(turn.view, user).filter(([, one]) => one.state !== 'forgotten')
-  if (found.length === 0) {
+  const claimed = turn.view.get('claimedGroups', user)
+  if (claimed) turn.view.remove('claimedGroups', user)
+  if (found.length === 0 && !claimed) {
     const detail = `${user} has no keys at this site`
     return answer(turn, request, { kind: 'refused', code: 'not_found', detail })
   }
@@ -243,14 +245,32 @@ export function onUserRemoved(turn: Turn, { request, user }: EventOf<'userRemove
   })
 }
 
+/** [ALLOW-15] Replaces the user's groups. */
+export function onGroupsClaimed(
+  { view, now }: Turn,
+  { user, source, groups }: EventOf<'groupsClaimed'>,
+): void {
+  if (!view.get('claimedGroups', user) && view.count('claimedGroups') >= keysMax) return
+  view.put('claimedGroups', user, { source, groups, epochMs: now })
+}
+
 /** [SLICE-1] Caches a project's settings for use while its authority is unreachable. */
 export function onProjectReceived(
   turn: Turn,
   { project, heard: received }: EventOf<'projectReceived'>,
 ): void {
   const known = turn.view.get('projects', project)
-  const text = ({ people, each, most, isSlow }: CachedProject): string =>
-    [...people, each?.amount, each?.period, most, isSlow].join(' ')
+  const text = ({ people, each, most, isSlow, term }: CachedProject): string =>
+    [
+      ...people,
+      each?.amount,
+      each?.period,
+      most,
+      isSlow,
+      term?.fromEpochMs,
+      term?.untilEpochMs,
+      term?.removedEpochMs,
+    ].join(' ')
   if (known && text(known) === text(received)) return
   turn.view.put('projects', project, received)
   // Once a per-user limit is set, it applies to the user's spending in the entire period.

@@ -1,10 +1,11 @@
-// Defines allowances: the amount that a user or project may spend per month, quarter or year
-// [ALLOW-1 to ALLOW-7]. Only the home accounts for them; other sites never see them.
+// Defines allowances: the amount that a user or project may spend per month, quarter or year, or
+// between two dates [ALLOW-1 to ALLOW-7]. Only the home accounts for them.
 
 import type { SiteName } from '../../../base/ids.ts'
 import { monthAfter, monthOf } from '../../../base/months.ts'
 import { microcredits, parseCredits, type Microcredits } from '../../../base/units.ts'
 import { configuredName, projectKey } from './project-name.ts'
+import type { Term } from './term.ts'
 
 const monthsOf = { month: 1, quarter: 3, year: 12 } as const
 export type Period = keyof typeof monthsOf
@@ -19,16 +20,40 @@ export type OverrunPolicy =
   /** Jobs continue, and users are notified. */
   | 'warn'
 
-export interface Allowance {
-  /** Amount granted per period. */
+/** The names of the policies in the config, in commands and in the API. */
+export const exhaustionActions = ['stop', 'deprioritize', 'warn'] as const
+
+interface Limits {
+  /** Amount granted per period, or for the entire term. */
   readonly gets: Microcredits
-  readonly period: Period
   readonly beyond: OverrunPolicy
   readonly over: Microcredits
 }
 
+export interface DatedAllowance extends Limits {
+  readonly period: 'total'
+  readonly term: Term
+}
+
+export type Allowance =
+  | (Limits & { readonly period: Period; readonly term?: undefined })
+  | DatedAllowance
+
+/** The default overdraft is a tenth of the amount, rounded down. */
+export function limitsOf(
+  gets: Microcredits,
+  action: (typeof exhaustionActions)[number],
+  overdraft: Microcredits | undefined,
+): Limits {
+  return {
+    gets,
+    beyond: action === 'deprioritize' ? 'slow' : action,
+    over: overdraft ?? microcredits(gets / 10n),
+  }
+}
+
 export interface Project {
-  /** Members: user names, and Unix groups as `%name`. */
+  /** The members; see members.ts. */
   readonly people: readonly string[]
   readonly allowance?: Allowance
   /** Limit per member and period. */
@@ -53,32 +78,6 @@ export interface Payer {
   readonly isProject: boolean
   readonly allowance: Allowance
   readonly each?: Microcredits
-}
-
-/**
- * [ALLOW-1] Selects the allowance that pays for a job: the project's, if it is configured, or else
- * the owner's. Jobs paid by an allocation use none. Returns undefined if there is no limit.
- */
-export function payerOf(
-  rules: UsersRules | undefined,
-  {
-    user,
-    project,
-    allocation,
-  }: {
-    readonly user: string
-    readonly project?: string
-    readonly allocation?: string
-  },
-): Payer | undefined {
-  if (!rules || allocation !== undefined) return undefined
-  const name = configuredName(rules, project)
-  if (name !== undefined) {
-    const { allowance, each } = rules.projects.get(name)!
-    return allowance && { name, isProject: true, allowance, ...(each !== undefined && { each }) }
-  }
-  const allowance = rules.people.get(user) ?? rules.everybody
-  return allowance && { name: user, isProject: false, allowance }
 }
 
 /**
@@ -111,6 +110,13 @@ export function monthsOfPeriod(period: Period, nowMs: number): readonly string[]
   const length = monthsOf[period]
   const first = monthAfter(now, -((Number(now.slice(5)) - 1) % length))
   return Array.from({ length }, (_, at) => monthAfter(first, at))
+}
+
+/** Returns the last month of the current period, or the last day of the term. */
+export function endOf(allowance: Allowance, nowMs: number): string {
+  return allowance.period === 'total'
+    ? allowance.term.end
+    : monthsOfPeriod(allowance.period, nowMs).at(-1)!
 }
 
 export interface Spending {
@@ -173,10 +179,10 @@ export function nearlySpentOf(
     : undefined
 }
 
-/** Parses an allowance such as `100 cr a month`. */
+/** Parses an allowance such as `100 cr a month`, or a total such as `5000 cr`. */
 export function parseAllowanceAmount(text: string): Pick<Allowance, 'gets' | 'period'> | undefined {
-  const [, amount = '', period = ''] =
+  const [, amount = text.trim(), period = 'total'] =
     /^(.*\S)\s+(?:a|per)\s+(month|quarter|year)$/.exec(text.trim().toLowerCase()) ?? []
   const gets = parseCredits(amount)
-  return gets === undefined ? undefined : { gets, period: period as Period }
+  return gets === undefined ? undefined : { gets, period: period as Allowance['period'] }
 }

@@ -22,6 +22,13 @@ export function configuredName(
 ): string | undefined {
   if (!rules || name === undefined) return undefined
   if (rules.projects.has(name)) return name
-  for (const one of rules.projects.keys()) if (isSameProject(one, name)) return one
-  return undefined
+  let names = namesByKey.get(rules.projects)
+  if (!names) {
+    names = new Map([...rules.projects.keys()].reverse().map((one) => [projectKey(one), one]))
+    namesByKey.set(rules.projects, names)
+  }
+  return names.get(projectKey(name))
 }
+
+/** A configuration never changes, so its index is built once. */
+const namesByKey = new WeakMap<object, ReadonlyMap<string, string>>()

@@ -11,6 +11,8 @@ import {
   type Microcredits,
 } from '../../../base/units.ts'
 import { monthsOfPeriod, type Allowance, type Project } from './allowance.ts'
+import { homeOf } from './members.ts'
+import { termState } from './term.ts'
 
 /** Minimum interval between slices for one home. */
 export const sliceEveryMs = 3_600_000
@@ -25,10 +27,11 @@ export interface Slice {
 }
 
 export function periodOf(
-  { period }: Allowance,
+  allowance: Allowance,
   nowMs: number,
 ): { readonly fromEpochMs: number; readonly untilEpochMs: number } {
-  const months = monthsOfPeriod(period, nowMs)
+  if (allowance.period === 'total') return allowance.term
+  const months = monthsOfPeriod(allowance.period, nowMs)
   return {
     fromEpochMs: monthStart(months[0]!),
     untilEpochMs: monthStart(monthAfter(months.at(-1)!)),
@@ -47,11 +50,6 @@ export function usersAt({ people: members }: Project, site: SiteName): readonly 
 
 function homesOf({ people: members }: Project): number {
   return new Set(members.map(homeOf)).size
-}
-
-/** Returns a member's home, or '' for this site. In a group name, `@` introduces a domain. */
-function homeOf(member: string): string {
-  return member.startsWith('%') ? '' : (member.split('@')[1] ?? '')
 }
 
 /** Returns the next slice, or undefined if none can be granted now. */
@@ -74,6 +72,7 @@ export function nextSlice(
   },
 ): { readonly amount: Microcredits; readonly untilEpochMs: number } | undefined {
   const { allowance } = project
+  if (allowance.term && termState(allowance.term, nowMs) !== 'active') return undefined
   const { fromEpochMs, untilEpochMs } = periodOf(allowance, nowMs)
   const given = slices.filter(({ startsEpochMs }) => startsEpochMs >= fromEpochMs)
   const since = (ms: number): readonly Slice[] =>

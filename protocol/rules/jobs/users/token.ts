@@ -35,9 +35,21 @@ export interface LoginKey {
   readonly siteHash: string
 }
 
-/** [TOKEN-2] In ascending order of privilege, except that `submit` sees only its own jobs. */
-export const tokenScopes = ['read', 'submit', 'all'] as const
+/** [TOKEN-2] `allocations` is for allocation portals, and has no access to jobs. */
+export const tokenScopes = ['read', 'submit', 'all', 'allocations'] as const
 export type TokenScope = (typeof tokenScopes)[number]
+
+/** Only a token that may submit jobs has a budget, and may control jobs. */
+export function maySubmit(scope: TokenScope): boolean {
+  return scope === 'submit' || scope === 'all'
+}
+
+export const scopeTexts: Readonly<Record<TokenScope, string>> = {
+  read: 'may only read jobs and their results',
+  submit: 'may only submit jobs, and read and control those',
+  all: 'may only submit, read and control jobs',
+  allocations: 'may only manage allocations',
+}
 
 export const tokenPrefix = 'gnt1.'
 export const loginKeyPrefix = 'gnk1.'

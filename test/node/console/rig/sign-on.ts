@@ -42,6 +42,8 @@ export interface SignOnServers {
   readonly certificate: string
   /** While set, the provider responds to every request with status 503. */
   isDown: boolean
+  /** The provider's claim `groups`, by login. */
+  readonly groups: Map<string, unknown>
   /**
    * Clicks Sign in, authenticates, and returns when the browser is back at the console. At the
    * provider, `NAME#2` is a second account with the name NAME, and `#2` one without a name.
@@ -92,14 +94,16 @@ export async function openSignOnServers(
   const locations = method === 'proxy' ? [location] : []
   const url = `${await openWebServer(ctx, { '/grid/': socket }, tls, locations)}/grid/`
   const isDown = (): boolean => servers.isDown
+  const groups = new Map<string, unknown>()
   const issuerPort =
-    method === 'oidc' ? await openProvider(ctx, { ...tls, url, secret, isDown }) : 0
+    method === 'oidc' ? await openProvider(ctx, { ...tls, url, secret, isDown, groups }) : 0
   const servers: SignOnServers = {
     url,
     secret,
     issuerPort,
     certificate,
     isDown: false,
+    groups,
     set: {
       'console.url': `"${url}"`,
       'sign_on.method': `"${method}"`,
@@ -155,7 +159,8 @@ const loginForm = `<!doctype html><html lang="en"><title>University login</title
 /** Returns the provider's port. */
 async function openProvider(
   ctx: Context,
-  parts: Readonly<Record<'certificate' | 'key' | 'url' | 'secret', string>> & { isDown(): boolean },
+  parts: Readonly<Record<'certificate' | 'key' | 'url' | 'secret', string>> &
+    Pick<SignOnServers, 'groups'> & { isDown(): boolean },
 ): Promise<number> {
   const server = createServer({
     cert: readFileSync(parts.certificate),
@@ -179,7 +184,7 @@ async function openProvider(
     ],
     jwks: { keys: [privateKey.export({ format: 'jwk' })] },
     cookies: { keys: [parts.secret] },
-    claims: { openid: ['sub'], profile: ['preferred_username'] },
+    claims: { openid: ['sub'], profile: ['preferred_username', 'groups'] },
     // The library's own login page loads a font from the Internet.
     features: { devInteractions: { enabled: false } },
     pkce: { required: () => true },
@@ -194,7 +199,11 @@ async function openProvider(
     },
     findAccount: (_: unknown, sub: string) => ({
       accountId: sub,
-      claims: () => ({ sub, preferred_username: sub.split('#')[0] || undefined }),
+      claims: () => ({
+        sub,
+        preferred_username: sub.split('#')[0] || undefined,
+        groups: parts.groups.get(sub),
+      }),
     }),
   })
   const interact = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {

@@ -1,7 +1,7 @@
 // Sign-on, Log out and login links in Chromium, behind nginx with the configuration of docs/deploy
 // and with a real OpenID Connect provider.
 // full suite only
-// takes 12 s
+// takes 20 s
 
 import { once } from 'node:events'
 import { chmodSync, writeFileSync } from 'node:fs'
@@ -10,10 +10,10 @@ import { join } from 'node:path'
 import { secretPath } from '../../../../node/console/sign-on/secret.ts'
 import type { ActsPage } from '../../../../protocol/api/console.ts'
 import type { NewLink } from '../../../../protocol/api/sign-on.ts'
-import { gridnodeAs } from '../../../e2e/command.ts'
-import { openFederation } from '../../../e2e/federation.ts'
+import { gridnodeAs, run } from '../../../e2e/command.ts'
+import { jobOf, openFederation } from '../../../e2e/federation.ts'
 import type { Site } from '../../../e2e/site.ts'
-import { assert, suite, type Context } from '../../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { freePort } from '../../../real/free-ports.ts'
 import { openChromium, type Page } from '../rig/browser.ts'
 import { hasNoFaults } from '../rig/open-console.ts'
@@ -95,6 +95,64 @@ t(
     const [reload, health] = await Promise.all([gridnode('reload'), gridnode('health')])
     assert.match(reload.err, 'is accessible to other accounts')
     assert.match(health.out.replaceAll(/\s+/g, ' '), 'is accessible to other accounts')
+  },
+)
+
+t(
+  "[ALLOW-15] a provider's group admits commands and tokens to a project until it is dropped or expires",
+  async (ctx) => {
+    const set = { 'sign_on.groups_claim': '"groups"', 'api.remote': 'true' }
+    const signOn = await openSignOn(ctx, site, { method: 'oidc', set })
+    const group = 'urn:example:group:physics@uni.example'
+    const grant =
+      'allocation set --project physics --amount 5000 --start 2020-01-01 --end 2999-12-31'
+    const granted = await gridnode(
+      ...grant.split(' '),
+      '--member',
+      `claim:${group}`,
+      '--member',
+      '%no-such-group',
+    )
+    assert.equal(granted.code, 0, granted.err)
+    const env = {
+      GRIDNODE_TOKEN: (await gridnode('token', 'add', 'ci', '--scope', 'submit')).out.trim(),
+    }
+    const submit = [
+      'submit',
+      '--quiet',
+      '--project',
+      'physics',
+      '--begin',
+      'now+1day',
+      '--',
+      'true',
+    ]
+    const withToken = () => run(site.program, submit, { env, cwd: ctx.tmp() })
+    const signIn = async (groups: unknown): Promise<void> => {
+      signOn.groups.set('ada', groups)
+      await page.goto(`${signOn.url}#/money`)
+      await signOn.signIn(page, 'ada')
+    }
+    assert.match((await gridnode(...submit)).err, /not a member[^]*sign\s+in/)
+    await signIn(['staff', group, 7])
+    await page.getByText('in total; ends on 2999-12-31').waitFor()
+    await logOut()
+    const submitted = await withToken()
+    assert.equal(submitted.code, 0, submitted.err)
+
+    await signIn(undefined)
+    await logOut()
+    assert.match((await withToken()).err, 'not a member of project physics')
+
+    await signIn(group)
+    await logOut()
+    const job = (await gridnode(...submit)).out.trim()
+    await reconfigure(ctx, { 'sign_on.groups_lifetime': '"1s"' })
+    await eventually(async () => {
+      await site.client.post('/v1/reload', {})
+      return (await jobOf(site, job)).state === 'held'
+    })
+    assert.match((await withToken()).err, 'not a member of project physics')
   },
 )
 

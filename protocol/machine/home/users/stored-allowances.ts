@@ -1,0 +1,136 @@
+// Sets, renews and removes the dated allowances of commands and the API [ALLOW-12] [ALLOW-14].
+//
+// Invariants: a repeated request writes nothing. A removed allowance stays on record, because the
+// name of its project would otherwise become a label without a limit.
+
+import { monthAfter, monthOf } from '../../../base/months.ts'
+import { longestPeriodMonths } from '../../../rules/jobs/users/allowance.ts'
+import { termState } from '../../../rules/jobs/users/term.ts'
+import { countSpending } from '../../ledger/spending.ts'
+import { usageOf } from '../../ledger/usage-months.ts'
+import { documentNow } from '../../model/current-job.ts'
+import type { EventOf } from '../../model/events.ts'
+import { currentOf, isConfigured, isRemoved, payerKey } from '../../model/payers.ts'
+import { answer, type Turn } from '../../model/turn.ts'
+import type { PayerName, StoredAllowance } from '../../model/user-records.ts'
+import { classifyAll } from '../queue/classes.ts'
+import { wakeAll } from '../queue/parking.ts'
+import { countQueues } from './queues.ts'
+
+const recordsMax = 50_000
+
+/** Like `onAllowanceRemoved`, responds with the key of the record, or '' if nothing has changed. */
+export function onAllowanceSet(turn: Turn, { request, wanted }: EventOf<'allowanceSet'>): void {
+  const { view, now } = turn
+  const key = payerKey(wanted)
+  const known = view.get('allowances', key)
+  const detail = whyConfigured(turn, wanted) ?? whyNotSet(turn, wanted, known)
+  if (detail !== undefined) return answer(turn, request, { kind: 'refused', code: 'state', detail })
+  const next = known ? updated(known, wanted, now) : wanted
+  if (known && valuesOf(settled(known, now)) === valuesOf(next)) {
+    return answer(turn, request, { kind: 'done', detail: '' })
+  }
+  // Nothing below can fail.
+  view.put('allowances', key, next)
+  if (!known && isInUse(turn, wanted)) {
+    countQueues(turn)
+    countSpending(turn)
+    classifyAll(turn)
+  }
+  wakeAll(turn)
+  answer(turn, request, { kind: 'done', detail: key })
+}
+
+export function onAllowanceRemoved(turn: Turn, event: EventOf<'allowanceRemoved'>): void {
+  const { view, now } = turn
+  const { request, payer, name } = event
+  const key = payerKey(event)
+  const known = view.get('allowances', key)
+  // A record that the configuration overrides can be removed, which resolves that conflict.
+  const configured = known && !isRemoved(known) ? undefined : whyConfigured(turn, event)
+  if (configured !== undefined)
+    return answer(turn, request, { kind: 'refused', code: 'state', detail: configured })
+  if (!known) {
+    const detail = `${payer} ${name} has no dated allocation`
+    return answer(turn, request, { kind: 'refused', code: 'not_found', detail })
+  }
+  if (isRemoved(known)) return answer(turn, request, { kind: 'done', detail: '' })
+  // Nothing below can fail.
+  const { renewal: _, allowance, ...rest } = settled(known, now)
+  const term = { ...allowance.term, removedEpochMs: now }
+  view.put('allowances', key, { ...rest, allowance: { ...allowance, term } })
+  wakeAll(turn)
+  answer(turn, request, { kind: 'done', detail: key })
+}
+
+function whyConfigured({ self }: Turn, who: PayerName): string | undefined {
+  if (!isConfigured(self.people, who)) return undefined
+  return (
+    `${who.payer} ${who.name} is defined in the site's configuration; change it there, or ` +
+    `delete [${who.payer}.${who.name}] and run 'gridnode admin reload'`
+  )
+}
+
+function whyNotSet(
+  { view, now }: Turn,
+  wanted: StoredAllowance,
+  known: StoredAllowance | undefined,
+): string | undefined {
+  if (!known) {
+    return view.count('allowances') < recordsMax
+      ? undefined
+      : `the site has reached its limit of ${recordsMax} allocations`
+  }
+  // A portal may repeat the request for an old term after the renewal has taken effect.
+  const { term } = currentOf(known, now)
+  const { untilEpochMs, end } = wanted.allowance.term
+  if (isRemoved(known) || untilEpochMs > Math.min(now, term.fromEpochMs)) return undefined
+  return `the allocation that ended on ${end} has been replaced by one from ${term.start} to ${term.end}`
+}
+
+function valuesOf({ allowance, renewal, members, each }: StoredAllowance): string {
+  const terms = [allowance, ...(renewal ? [renewal] : [])].map(({ gets, beyond, over, term }) =>
+    [gets, beyond, over, term.fromEpochMs, term.untilEpochMs, term.removedEpochMs].join(' '),
+  )
+  return JSON.stringify([terms, members, String(each)])
+}
+
+/** Applies a renewal that has taken effect. */
+function settled(known: StoredAllowance, now: number): StoredAllowance {
+  const { renewal, ...rest } = known
+  return renewal && renewal === currentOf(known, now) ? { ...rest, allowance: renewal } : known
+}
+
+/** A term that starts in the future does not cut the active one short. */
+function updated(known: StoredAllowance, wanted: StoredAllowance, now: number): StoredAllowance {
+  const { name, allowance, renewal } = settled(known, now)
+  const [was, is] = [termState(allowance.term, now), termState(wanted.allowance.term, now)]
+  if (was === 'active' && is === 'pending')
+    return { ...wanted, name, allowance, renewal: wanted.allowance }
+  // The result must not depend on the order in which a portal sends two consecutive terms.
+  const follows =
+    was === 'pending' && is === 'active' && wanted.allowance.term.end < allowance.term.start
+  const next = follows ? allowance : renewal
+  return { ...wanted, name, ...(next && { renewal: next }) }
+}
+
+/** Returns whether jobs have used the name, in which case their totals move to the new payer. */
+function isInUse({ view, now }: Turn, who: PayerName): boolean {
+  const months = Array.from({ length: longestPeriodMonths }, (_, at) =>
+    monthAfter(monthOf(now), -at),
+  )
+  if (who.payer === 'project' && usageOf(view, who, months).length > 0) return true
+  const key = payerKey(who)
+  for (const [, { id, state, reserved }] of view.entries('jobs')) {
+    if (state.kind === 'ended' && reserved === 0n) continue
+    const name = documentNow(view, id)?.[who.payer]
+    if (name !== undefined && payerKey({ payer: who.payer, name }) === key) return true
+  }
+  return false
+}
+
+/** [NAME-9] Deletes the user's own allowance. */
+export function eraseAllowance({ view }: Turn, name: string): void {
+  const key = payerKey({ payer: 'user', name })
+  if (view.get('allowances', key)) view.remove('allowances', key)
+}
