@@ -3,7 +3,13 @@
 
 import { existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { configFileName, localMachine, parseSources, type Config } from './config/config.ts'
+import {
+  configFileName,
+  loadConfig,
+  localMachine,
+  parseSources,
+  type Config,
+} from './config/config.ts'
 import { exposedPasswords, requireProtected } from './config/files/permissions.ts'
 import {
   configFiles,
@@ -88,6 +94,11 @@ export async function checkConfig(options: CheckOptions): Promise<Checked> {
       ...(await nameWarnings(config, isOwnName ? await options.knownNames?.() : {}, options)),
     ],
   }
+}
+
+/** Returns the files of a site's config as one, for `config show`. @throws Problem */
+export function mergedConfig(directory: string): string {
+  return loadConfig(join(directory, configFileName)).text
 }
 
 /** Lists the files as they will be after the installation. `target` is the checked one among them. */

@@ -14,9 +14,15 @@ import type { Arguments } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { hasConfig } from '../base/site-config.ts'
-import { admissionText, readToken, redeem, tunnelUrl, type JoinResult } from './join.ts'
-
-type Initialized = import('../../node/site/enroll.ts').Initialized
+import {
+  admissionText,
+  loadEnroll,
+  readToken,
+  redeem,
+  tunnelUrl,
+  type Initialized,
+  type JoinResult,
+} from './join.ts'
 
 export const init: Command = {
   usage: [
@@ -112,7 +118,7 @@ async function runInit(context: Context): Promise<number> {
   const source = tokenSource(context)
   // Only root may be able to read the token.
   const token = source === 0 || (source && existsSync(source)) ? readToken(source) : undefined
-  const enroll = await import('../../node/site/enroll.ts')
+  const enroll = await loadEnroll()
   const { becomeOwner } = await import('../../node/site/enrollment/directory-owner.ts')
   const owner = becomeOwner(directory)
   if (token !== undefined) enroll.parseToken(token)

@@ -8,7 +8,10 @@ import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, itemTable, jsonText } from '../base/output.ts'
 
-export type JoinResult = import('../../node/site/enroll.ts').JoinResult
+export const loadEnroll = () => import('../../node/site/enroll.ts')
+type Enroll = Awaited<ReturnType<typeof loadEnroll>>
+export type Initialized = Awaited<ReturnType<Enroll['init']>>
+export type JoinResult = Awaited<ReturnType<Enroll['join']>>
 
 export const invite: Command = {
   usage: ['[options]', 'list', 'revoke ID'],
@@ -139,7 +142,7 @@ export async function redeem(
   { directory, terminal }: Context,
   { token, via }: { readonly token: string; readonly via: string | undefined },
 ): Promise<JoinResult> {
-  const enroll = await import('../../node/site/enroll.ts')
+  const enroll = await loadEnroll()
   let isReported = false
   return enroll.join({
     directory,

@@ -44,7 +44,7 @@ import { ownAddresses } from './host-environment.ts'
 import { generateKeys, keyUses, readKeys, siteKeysOf, type Keys } from './identity.ts'
 import { isolationAdvice } from './isolation-advice.ts'
 import { refusalText, verifyJoinResponse, type Joined } from './join-response.ts'
-import { fillDirectory } from './new-directory.ts'
+import { fillDirectory, requireOwnerOrRoot } from './new-directory.ts'
 import { databaseName, holdStoppedSite, type HeldSite } from './open-site.ts'
 
 export type { Joined } from './join-response.ts'
@@ -61,7 +61,7 @@ interface InitOptions extends ConfigChoices {
   readonly found?: string
 }
 
-export interface Initialized {
+interface Initialized {
   /** Whether the site is new. */
   readonly created: boolean
   readonly changed: boolean
@@ -86,6 +86,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
   const options = { ...given, directory }
   const federationName = options.found
   if (federationName !== undefined) requireFederationName(federationName)
+  requireOwnerOrRoot(directory)
   if (isSite(directory)) return repeatInit(options)
   const planned = await planConfig(options)
   const { config } = planned
@@ -97,7 +98,11 @@ export async function init(given: InitOptions): Promise<Initialized> {
       if (federationName === undefined) return undefined
       const store = await openStore(joinPath(building, databaseName))
       const founding = { directory: building, config, keys, name: federationName }
-      return (await found(founding, store).finally(() => store.close())).federation
+      try {
+        return (await found(founding, store)).federation
+      } finally {
+        await store.close()
+      }
     }
     const federation = await fillDirectory(directory, occupied, build, planned.deployed)
     const { notes, sudoers } = await isolationAdvice(config, directory)
@@ -253,7 +258,7 @@ export interface JoinOptions {
   readonly onBusy?: (why: string) => void
 }
 
-export type JoinResult =
+type JoinResult =
   | (Joined & { readonly changed: true })
   | (Omit<Membership, 'founder'> & Partial<Joined> & { readonly changed: false })
 

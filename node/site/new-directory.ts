@@ -116,19 +116,21 @@ function lockWork(work: string): Lock {
 
 /** Ensures that the current user owns the directory, because its owner could replace the keys. */
 function takeOwnership(directory: string): void {
-  const uid = process.getuid?.()
-  const owner = statSync(directory).uid
-  if (uid !== undefined && owner !== uid) {
-    if (uid !== 0) {
-      throw new Problem(
-        'system',
-        `${directory} belongs to user ${owner}. Run this command as ` +
-          `that user, or as root: chown ${uid} ${directory}`,
-      )
-    }
-    chownSync(directory, 0, -1)
-  }
+  requireOwnerOrRoot(directory)
+  if (process.getuid?.() === 0 && statSync(directory).uid !== 0) chownSync(directory, 0, -1)
   chmodSync(directory, 0o700)
+}
+
+/** Accepts a directory that does not exist. @throws Problem `system` */
+export function requireOwnerOrRoot(directory: string): void {
+  const uid = process.getuid?.() ?? 0
+  const owner = existsSync(directory) ? statSync(directory).uid : uid
+  if (uid === 0 || owner === uid) return
+  throw new Problem(
+    'system',
+    `${directory} belongs to user ${owner}. Run this command as ` +
+      `that user, or as root: chown ${uid} ${directory}`,
+  )
 }
 
 function foreignEntries(directory: string): string[] {

@@ -1,6 +1,6 @@
 // `gridnode config`: checks a configuration file without applying it, or prints a site's merged one.
 
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
 
@@ -43,15 +43,13 @@ async function runConfig(context: Context): Promise<number> {
   }
   if (as !== undefined && file === undefined) throw usageFailure('--as requires a FILE to check')
   if (isShow && args.flag('allow-unknown')) throw usageFailure("--allow-unknown applies to 'check'")
-  const { configFileName, loadConfig } = await import('../../../node/config/config.ts')
-  const own = join(directory, configFileName)
+  const { checkConfig, mergedConfig } = await import('../../../node/check-config.ts')
   if (isShow) {
-    const { text } = loadConfig(own)
+    const text = mergedConfig(directory)
     return printResult(context, { text }, () => text)
   }
-  const { checkConfig } = await import('../../../node/check-config.ts')
   const checked = await checkConfig({
-    file: resolve(terminal.cwd, file ?? own),
+    file: file === undefined ? resolve(directory, 'gridnode.toml') : resolve(terminal.cwd, file),
     as: as === undefined ? undefined : resolve(terminal.cwd, as),
     directory,
     allowUnknown: args.flag('allow-unknown'),

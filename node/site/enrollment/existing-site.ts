@@ -4,9 +4,18 @@
 // Invariants: a new config must keep every value of the one that it replaces. Replaced files are
 // preserved, and an interrupted replacement can be repeated.
 
-import { existsSync, mkdirSync, realpathSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { isoTime } from '../../../protocol/base/months.ts'
+import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
@@ -30,10 +39,25 @@ export function isSite(directory: string): boolean {
   return hasState && unfinishedEntries(directory).length === 0
 }
 
-/** Rejects a directory that has only a config, before a lock or a database is created in it. */
+/**
+ * Rejects a directory that has only a config, or another account's keys. Call it before a lock or a
+ * database file is created, because these would obstruct init or that account.
+ */
 export function requireSite(directory: string): void {
-  if (isSite(directory)) return
-  throw new Problem('config', `${directory} has no keys yet; create the site with 'gridnode init'`)
+  if (!isSite(directory)) {
+    throw new Problem(
+      'config',
+      `${directory} has no keys yet; create the site with 'gridnode init'`,
+    )
+  }
+  const owner = statSync(keyPath(directory, 'network'), { throwIfNoEntry: false })?.uid
+  const uid = process.getuid?.()
+  if (owner === undefined || owner === uid) return
+  throw new Problem(
+    'key',
+    `the keys in ${directory} belong to user ${owner}. Run the daemon as that user, for example ` +
+      `with 'systemctl start gridnode'. To change its account, run: chown -R ${uid} ${shellWord(directory)}`,
+  )
 }
 
 function hasDatabase(directory: string): boolean {
@@ -56,9 +80,13 @@ export async function membershipOf(directory: string): Promise<Membership | unde
   const held = await holdStoppedSite(directory, `the site in ${directory}`)
   try {
     const store = await held.openStore()
-    const head = ledgerHead(draft<CoreTables>(await store.loadAll().finally(() => store.close())))
-    if (head) recordMembership(directory, head)
-    return head
+    try {
+      const head = ledgerHead(draft<CoreTables>(await store.loadAll()))
+      if (head) recordMembership(directory, head)
+      return head
+    } finally {
+      await store.close()
+    }
   } finally {
     held.release()
   }

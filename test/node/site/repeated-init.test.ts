@@ -194,6 +194,8 @@ t(
     assert.equal(readdirSync(directory), [])
     chmodSync(dirname(main), 0o755)
     assert.equal(run().stderr, '')
+    const started = spawnSync(program, ['start', '--dir', directory], { encoding: 'utf8' })
+    assert.match(started.stderr, 'belong to user 65534')
     const names = ['.', ...readdirSync(directory, { recursive: true, encoding: 'utf8' })]
     assert.equal(
       names.filter((name) => lstatSync(join(directory, name)).uid !== nobody),
