@@ -120,7 +120,6 @@ const lazyForCli = [
   'node/site/enroll.ts',
   'node/site/enrollment/directory-owner.ts',
   'node/site/enrollment/existing-site.ts',
-  'node/config/config.ts',
   'node/check-config.ts',
   'node/site/repair.ts',
   'node/site/lock.ts',
