@@ -35,12 +35,6 @@ export function isTypoOf(word: string, name: string): boolean {
   return isSwapped || isRestEqual(1, 1) || isRestEqual(0, 1) || isRestEqual(1, 0)
 }
 
-/** Returns ` (did you mean NAME?)`, or '' if no known word is near. */
-export function nearestHint(word: string, known: readonly string[]): string {
-  const name = nearest(word, known)
-  return name === undefined ? '' : ` (did you mean ${name}?)`
-}
-
 function sharesPrefix(word: string, name: string): boolean {
   return word.length >= 3 && (name.startsWith(word) || word.startsWith(name))
 }

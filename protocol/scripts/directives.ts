@@ -6,8 +6,8 @@ import type { Dialect } from '../rules/jobs/job.ts'
 import { encodingError, withoutInvisibles } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
 import { readLsf } from './lsf/script.ts'
-import { misplacedDirectives } from './misplaced-directives.ts'
 import { isPerNode, overrideJobOptions, type JobOptions } from './options/job-options.ts'
+import { misplacedDirectives } from './options/misplaced-directives.ts'
 import {
   directiveNamed,
   directiveNames,

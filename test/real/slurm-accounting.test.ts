@@ -5,6 +5,8 @@
 
 import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { localMachine, parseConfig } from '../../node/config/config.ts'
+import { unknownNames } from '../../node/monitoring/names/unknown-names.ts'
 import type { Driver, EndedTask, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
@@ -210,3 +212,26 @@ for (const name of ['slurmdbd', 'mariadbd'] as const) {
     },
   )
 }
+
+t('misspelled partitions and accounts in the config are reported', async () => {
+  const text = `site.name = "a.example"
+    network.listen = []
+    billing.scheduler_accounts = ["* * * = ROOT"]
+    [scheduler]
+    kind = "slurm"
+    conf = "${shared!.confPath}"
+    partition = "main,nosuch"
+    arguments = ["--account=rooot"]`
+  const config = parseConfig(text, 'test', localMachine())
+  const found = await eventually(async () => {
+    const names = await unknownNames(config)
+    return names.every(({ verdict }) => verdict !== 'unchecked') ? names : undefined
+  })
+  assert.equal(
+    found.map((one) => one.text),
+    [
+      'scheduler.arguments: scheduler account rooot does not exist; did you mean root?',
+      'scheduler.partition: partition nosuch does not exist',
+    ],
+  )
+})

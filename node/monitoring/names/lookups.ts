@@ -1,16 +1,17 @@
-// Looks up which names of one kind exist, in the site's records, the name service or Slurm.
+// Looks up which names of one kind exist, in the site's records, the name service or the scheduler.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
 import type { Config } from '../../config/config.ts'
+import type { NameKind } from '../../config/names/references.ts'
+import { listAccounts, listQueues } from '../../config/names/scheduler-names.ts'
 import { userUidMin } from '../../host/local-account.ts'
-import { batchShell } from '../../scheduler/batch/shell.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { clock } from '../../system/clock.ts'
-import type { NameKind } from './references.ts'
 
 /** The names in the database of a running site. */
 export interface KnownNames {
   readonly sites?: readonly string[] | undefined
+  readonly projects?: readonly string[] | undefined
   readonly users?: readonly string[] | undefined
 }
 
@@ -44,11 +45,12 @@ export async function existingNames(
     case 'group':
       return await fromNameService('group', names)
     case 'project':
-      return [...(config.people?.projects.keys() ?? [])]
-    case 'Slurm partition':
-      return await fromSlurm(config, ['sinfo', '--all', '--noheader', '--format=%R'])
-    case 'Slurm account':
-      return await fromSlurm(config, ['sacctmgr', '-nP', 'show', 'account', 'format=Account'])
+      return [...(config.people?.projects.keys() ?? []), ...(known.projects ?? [])]
+    case 'partition':
+    case 'queue':
+      return await listQueues(config.scheduler, clock.deadline(timeoutMs))
+    case 'scheduler account':
+      return await listAccounts(config.scheduler, clock.deadline(timeoutMs))
     default:
       return unreachable(kind)
   }
@@ -74,19 +76,4 @@ async function fromNameService(
     // [NAME-2] A login with a domain also has a short name.
     database === 'passwd' ? [name, name.replace(/^.*\\|@.*$/, '')] : [name],
   )
-}
-
-async function fromSlurm({ scheduler }: Config, argv: readonly string[]): Promise<string[]> {
-  if (scheduler.kind !== 'slurm') return []
-  const { binDirectory, confPath } = scheduler
-  const shell = batchShell(
-    binDirectory === undefined ? {} : { binDirectory },
-    confPath === undefined ? {} : { SLURM_CONF: confPath },
-  )
-  const names = (await shell.output(argv, clock.deadline(timeoutMs))).match(/\S+/g)
-  // PrivateData hides accounts from ordinary users. A complete list has the account root.
-  if (!names || (argv[0] === 'sacctmgr' && !names.includes('root'))) {
-    throw new Error(`${argv[0]} does not list them for this user`)
-  }
-  return names
 }

@@ -2,12 +2,13 @@
 
 import type { UnknownName } from '../../../protocol/api/health.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { payerNames } from '../../../protocol/machine/model/payers.ts'
 import { readConfig, type Config } from '../../config/config.ts'
+import { referencesOf } from '../../config/names/references.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import type { Logger } from '../../system/logger.ts'
 import type { KnownNames } from './lookups.ts'
-import { referencesOf } from './references.ts'
 import { unknownNames } from './unknown-names.ts'
 
 export interface NameCheck {
@@ -52,7 +53,7 @@ export function openNameCheck(parts: {
       const [config, members] = [parts.config(), tables.get('members')?.size ?? 0]
       const [isNew, nowMs] = [last?.config !== config, clock.monotonicMs()]
       if (!isNew && last?.members === members && nowMs < last.untilMs) return await last.names
-      const names = unknownNames(config, knownNames(tables))
+      const names = unknownNames(config, knownNames(tables, config))
       const checked = (last = { config, members, names, untilMs: nowMs + cacheMs.usual })
       const found = await names
       if (found.some(isWrong)) checked.untilMs = nowMs + cacheMs.faulty
@@ -71,16 +72,17 @@ export function openNameCheck(parts: {
       }
       const before = new Set(referencesOf(parts.config()).map(({ name }) => name))
       if (referencesOf(next).every(({ name }) => before.has(name))) return []
-      const found = await unknownNames(next, knownNames(tables))
+      const found = await unknownNames(next, knownNames(tables, next))
       return found.filter(({ name, verdict }) => verdict === 'misspelled' && !before.has(name))
     },
   }
 }
 
-function knownNames(tables: Tables): KnownNames {
+function knownNames(tables: Tables, { people }: Config): KnownNames {
   const view = viewOf(tables)
   return {
     sites: Array.from(view.entries('members'), ([site]) => site),
+    projects: payerNames({ view, self: { people } }, 'project'),
     users: Array.from(view.entries('keys'), ([, { user }]) => user),
   }
 }

@@ -8,10 +8,10 @@ import type { UnknownName } from '../../../protocol/api/health.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { isTypoOf, nearest } from '../../../protocol/base/nearest.ts'
 import type { Config } from '../../config/config.ts'
+import { referencesOf, type NameKind, type Reference } from '../../config/names/references.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { existingNames, type KnownNames } from './lookups.ts'
-import { referencesOf, type NameKind, type Reference } from './references.ts'
 
 const verdicts = ['misspelled', 'missing', 'pending', 'unchecked'] as const
 /** For each kind of name. */
@@ -25,8 +25,9 @@ const absences: Readonly<Record<NameKind, string>> = {
   project: 'is not defined',
   group: 'was not found',
   'job account': 'was not found',
-  'Slurm account': 'does not exist',
-  'Slurm partition': 'does not exist',
+  'scheduler account': 'does not exist',
+  queue: 'does not exist',
+  partition: 'does not exist',
 }
 
 /** Returns the most serious first. Never rejects. */
@@ -54,7 +55,7 @@ async function compare(
   existing: readonly string[],
 ): Promise<UnknownName[]> {
   const fold = (name: string): string =>
-    kind === 'project' || kind === 'Slurm account' ? name.toLowerCase() : name
+    kind === 'project' || kind === 'scheduler account' ? name.toLowerCase() : name
   const exists = new Set(existing.map(fold))
   const listed = new Set(references.map(({ key, name }) => `${key} ${name}`))
   const unknown = references.filter(({ name }) => !exists.has(fold(name))).slice(0, unknownMax)

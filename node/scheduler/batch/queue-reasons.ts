@@ -1,8 +1,6 @@
 // Explains to the operator why the configured queues provide no capacity: a queue does not exist or
 // is not accepting jobs. Pure.
 
-import { nearestHint } from '../../../protocol/base/nearest.ts'
-
 interface Queue {
   readonly name: string
   readonly usable: boolean
@@ -28,7 +26,7 @@ export function queueReasons(
       : `it has ${names.slice(0, shownMax).join(', ')}${names.length > shownMax ? ' and more' : ''}`
   return configured.split(',').flatMap((name) => {
     const queue = queues.find((one) => one.name === name)
-    if (!queue) return [`${title} has no queue ${name}${nearestHint(name, names)}; ${has}`]
+    if (!queue) return [`${title} has no queue ${name}; ${has}`]
     return queue.usable ? [] : [`${title} queue ${name} is not accepting jobs`]
   })
 }

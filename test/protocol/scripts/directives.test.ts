@@ -97,7 +97,7 @@ where(
       assert.equal(read(`${start} --cores 2`).ignored.length, 1)
       assert.equal(read('#GRID --place home', `${start} --place any`).ignored.length, 1)
     }
-    for (const start of ["cat >child.sh <<'E'", 'child = \"\"\"#!/bin/sh']) {
+    for (const start of ["cat >child.sh <<'E'", 'child = """#!/bin/sh']) {
       assert.equal(options(start, '#GRID --place home'), {})
     }
   },

@@ -2,8 +2,9 @@
 //
 // The users and projects of other sites are omitted, because only those sites know them.
 
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { namedAccounts, type MapRule } from '../../../protocol/rules/jobs/users/account-map.ts'
-import type { Config } from '../../config/config.ts'
+import type { Config } from '../config.ts'
 
 export type NameKind =
   | 'site'
@@ -11,8 +12,9 @@ export type NameKind =
   | 'group'
   | 'project'
   | 'job account'
-  | 'Slurm account'
-  | 'Slurm partition'
+  | 'scheduler account'
+  | 'partition'
+  | 'queue'
 
 export interface Reference {
   readonly kind: NameKind
@@ -26,6 +28,7 @@ export function referencesOf(config: Config): Reference[] {
     ...userReferences(config),
     ...ruleReferences(config),
     ...slurmReferences(config),
+    ...queueReferences(config),
   ]
   return [...new Map(all.map((one) => [`${one.kind} ${one.key} ${one.name}`, one])).values()]
 }
@@ -91,19 +94,28 @@ function* ruleReferences({ site, accounts, billing }: Config): Iterable<Referenc
   }
 }
 
-/** The drivers of other schedulers report a missing queue with their capacity. */
 function* slurmReferences({ scheduler, prices, billing }: Config): Iterable<Reference> {
   if (scheduler.kind !== 'slurm') return
   const argument = (option: RegExp): string[] | undefined =>
     option.exec(` ${scheduler.extraArguments.join(' ')}`)?.[1]?.split(',')
-  yield* named('Slurm partition', 'scheduler.partition', scheduler.partition?.split(','))
-  yield* named('Slurm partition', 'scheduler.arguments', argument(/ (?:--partition[= ]|-p ?)(\S+)/))
+  yield* named('partition', 'scheduler.partition', scheduler.partition?.split(','))
+  yield* named('partition', 'scheduler.arguments', argument(/ (?:--partition[= ]|-p ?)(\S+)/))
   for (const { name, queue = '' } of prices.rows) {
-    yield* named('Slurm partition', `price.${name}.queue`, [queue])
+    yield* named('partition', `price.${name}.queue`, [queue])
   }
-  yield* named('Slurm account', 'scheduler.arguments', argument(/ (?:--account[= ]|-A ?)(\S+)/))
+  yield* named('scheduler account', 'scheduler.arguments', argument(/ (?:--account[= ]|-A ?)(\S+)/))
   for (const { account } of billing.schedulerAccounts) {
     if (account === 'none' || account.includes('{')) continue
-    yield* named('Slurm account', 'billing.scheduler_accounts', [account])
+    yield* named('scheduler account', 'billing.scheduler_accounts', [account])
   }
+}
+
+function* queueReferences({ scheduler, prices }: Config): Iterable<Reference> {
+  if (!('driver' in scheduler) || !traitsOf(scheduler.kind).hasQueues) return
+  // A queue at a host or another server is not in the scheduler's list.
+  const plain = (queues = ''): string[] => queues.split(',').filter((one) => /^[\w.-]+$/.test(one))
+  if ('queue' in scheduler.driver)
+    yield* named('queue', 'scheduler.queue', plain(scheduler.driver.queue))
+  for (const { name, queue } of prices.rows)
+    yield* named('queue', `price.${name}.queue`, plain(queue))
 }

@@ -1,8 +1,8 @@
 // [SCRIPT-2] Finds the lines that look like directives, but have no effect because of their
 // spelling or position. A line that starts with ## is disabled on purpose.
 
-import { isTypoOf } from '../base/nearest.ts'
-import { firstCommandLine, gridDirective, otherDashes } from './options/script-lines.ts'
+import { isTypoOf } from '../../base/nearest.ts'
+import { firstCommandLine, gridDirective, otherDashes } from './script-lines.ts'
 
 export interface MisplacedDirective {
   readonly line: number
