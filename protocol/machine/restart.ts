@@ -20,6 +20,7 @@ import { documentOf } from './home/records.ts'
 import { fetchResult } from './home/results.ts'
 import { resumeAward } from './home/tranches.ts'
 import { countQueues } from './home/users/queues.ts'
+import { recordConfigured } from './home/users/stored-allowances.ts'
 import { countTokens } from './home/users/token-budgets.ts'
 import { resumeSingletons } from './home/waiting.ts'
 import { adoptAccounts } from './host/accounts.ts'
@@ -48,6 +49,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   startDays(turn)
   // This must precede placement, which queues and allowances limit.
   countQueues(turn)
+  recordConfigured(turn)
   countSpending(turn)
   countTokens(turn)
   adoptAccounts(turn)
@@ -87,6 +89,7 @@ export function onConfigured(turn: Turn): void {
   countQueues(turn)
   reviseGuests(turn)
   adoptAccounts(turn)
+  recordConfigured(turn)
   countSpending(turn)
   applyRetention(turn)
   classifyAll(turn)

@@ -54,7 +54,12 @@ export function topUpTerm(turn: Writer, payer: Payer, amount: bigint): void {
 
 function openTotal({ view, now }: Writer, payer: Payer): TermSpending {
   const sinceEpochMs = Math.max(now, payer.allowance.term!.fromEpochMs)
-  return termTotal(view, payer) ?? { sinceEpochMs, spent: zeroMicrocredits }
+  const total = termTotal(view, payer)
+  if (!total) return { sinceEpochMs, spent: zeroMicrocredits }
+  // A top-up before the start is dated to the start, which may have been moved to an earlier day.
+  return total.spent === 0n && total.sinceEpochMs > sinceEpochMs
+    ? { ...total, sinceEpochMs }
+    : total
 }
 
 /** [NAME-9] The totals of projects stay the same. */

@@ -2,6 +2,7 @@
 
 import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
+import type { AdminAction } from '../model/user-records.ts'
 
 const retentionMs = 400 * 86_400_000
 export const adminLogEntriesMax = 10_000
@@ -17,9 +18,13 @@ export function onAdminAction({ view, now }: Turn, { who, what, entry }: EventOf
     what,
     ...(entry !== undefined && { entry }),
   })
-  const all = [...view.entries('acts')].toSorted(([a], [b]) => (a < b ? -1 : 1))
-  for (const [at, [key, { epochMs }]] of all.entries()) {
-    if (now - epochMs > retentionMs || all.length - at > adminLogEntriesMax)
-      view.remove('acts', key)
-  }
+  for (const [key] of view.upTo('acts', now - retentionMs - 1, timeOf)) view.remove('acts', key)
+  const excess = view.count('acts') - adminLogEntriesMax
+  if (excess <= 0) return
+  const keys = Array.from(view.entries('acts'), ([key]) => key).sort((a, b) => (a < b ? -1 : 1))
+  for (const key of keys.slice(0, excess)) view.remove('acts', key)
+}
+
+function timeOf({ epochMs }: AdminAction): number {
+  return epochMs
 }

@@ -13,6 +13,7 @@ import type { RemoteAccess } from '../../../node/http/caller.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import { seal } from '../../../protocol/base/envelope.ts'
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
+import { zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { readJob, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import {
   jobActions,
@@ -406,6 +407,19 @@ t(
     await requireUnchanged()
   },
 )
+
+t("[TOKEN-2] a login can neither create nor renew a portal's token", async () => {
+  const from = caller('ada')
+  const { user, key, signer } = from
+  const common = { login_key: 'gnk1.x', name: 'portal', notes: [], seconds: 60 }
+  for (const action of [
+    { ...common, kind: 'add_token', scope: 'allocations', budget: zeroMicrocredits },
+    { ...common, kind: 'renew_token' },
+  ] as const) {
+    const note = signKeyRequest({ user, key, site: home, at: Date.now(), action }, signer)
+    assert.match((await post(from, '/v1/keys', note)).text, 'the scope allocations requires access')
+  }
+})
 
 /** Checks that the running job was not touched, and that no caller has submitted another. */
 async function requireUnchanged(): Promise<void> {

@@ -258,6 +258,18 @@ t('[ALLOW-12] a name belongs either to the configuration or to the API', () => {
   assert.equal(allocationConflict(stored.home.tables, rulesOf(section)), undefined)
 })
 
+t('[ALLOW-14] a project whose section is deleted is closed, and the API can continue it', () => {
+  const site = open(section)
+  site.submit()
+  site.finish()
+  const { spent } = site.row()
+  site.home.self = { ...site.home.self, people: undefined }
+  site.send({ kind: 'configured' })
+  assert.match(site.submit(), 'the allocation of PHYSICS was removed')
+  site.set(dated(-9, 900))
+  assert.equal([spent === '0', site.row().spent, site.submit()], [false, spent, 'submitted'])
+})
+
 t('the configuration requires a total and two valid dates together', () => {
   assert.equal(
     rulesOf(section)?.projects.get('PHYSICS')?.allowance?.term?.untilEpochMs,

@@ -4,7 +4,7 @@
 // name of its project would otherwise become a label without a limit.
 
 import { monthAfter, monthOf } from '../../../base/months.ts'
-import { longestPeriodMonths } from '../../../rules/jobs/users/allowance.ts'
+import { longestPeriodMonths, type Project } from '../../../rules/jobs/users/allowance.ts'
 import { termState } from '../../../rules/jobs/users/term.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import { usageOf } from '../../ledger/usage-months.ts'
@@ -61,6 +61,22 @@ export function onAllowanceRemoved(turn: Turn, event: EventOf<'allowanceRemoved'
   view.put('allowances', key, { ...rest, allowance: { ...allowance, term } })
   wakeAll(turn)
   answer(turn, request, { kind: 'done', detail: key })
+}
+
+/**
+ * [ALLOW-14] Stores each dated allowance of the configuration as a removed one. That record applies
+ * once the section is deleted.
+ */
+export function recordConfigured({ view, self, now }: Turn): void {
+  const record = (who: PayerName, { allowance, people: members }: Project): void => {
+    if (allowance?.period !== 'total' || view.get('allowances', payerKey(who))) return
+    const term = { ...allowance.term, removedEpochMs: now }
+    view.put('allowances', payerKey(who), { ...who, members, allowance: { ...allowance, term } })
+  }
+  for (const [name, project] of self.people?.projects ?? [])
+    record({ payer: 'project', name }, project)
+  for (const [name, allowance] of self.people?.people ?? [])
+    record({ payer: 'user', name }, { allowance, people: [] })
 }
 
 function whyConfigured({ self }: Turn, who: PayerName): string | undefined {
