@@ -5,6 +5,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { listQueues } from '../../node/config/names/scheduler-names.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { gridEngineMib, readGridEngineTime } from '../../protocol/scripts/options/quantities.ts'
@@ -250,4 +251,9 @@ t('only gridnode rejects options that a federation cannot support, and names the
     assert.match(`${refused.faults[0]!.option} ${refused.faults[0]!.detail}`, what)
     assert.ok(await meantThere(script(lines)), lines)
   }
+})
+
+t('lists the queues that a config may name', async () => {
+  const scheduler = { kind: 'grid-engine', speedPermille: 1_000, driver: cluster!.config } as const
+  assert.equal(await listQueues(scheduler, new AbortController().signal), ['main'])
 })
