@@ -20,6 +20,7 @@ import {
   snapshotsDirectory,
   type SnapshotFiles,
 } from './store/snapshot-files.ts'
+import { resumeRecords } from './store/suspended-records.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
 
@@ -54,6 +55,7 @@ export function openStorage(
     void database.scanError.then(({ message }) =>
       logger.error('cannot read some stored jobs or files', { error: message }),
     )
+    await resumeRecords(database)
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))

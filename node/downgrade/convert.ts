@@ -11,6 +11,7 @@ import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { isContractExpired, isHoldPurged, pairOf } from '../../protocol/rules/ledger/retention.ts'
 import { addRecords } from '../host/accounts/history.ts'
 import type { Store } from '../store/level.ts'
+import { isSuspended, suspend } from '../store/suspended-records.ts'
 import { all, commitAll, countOf, put, remove, resident, type Table } from './records.ts'
 
 interface Times {
@@ -41,6 +42,9 @@ export const droppedTables: readonly Table[] = [
   'guestLosses',
 ]
 
+/** Tables that 0.3.0 lacks, and that apply again after an upgrade. */
+export const suspendedTables: readonly Table[] = ['allowances', 'termSpending', 'claimedGroups']
+
 /** Spreads the first rounds of a long queue. */
 const roundGapMs = 20
 
@@ -50,6 +54,7 @@ export async function convertRecords(store: Store, times: Times): Promise<void> 
     deletePurged(store),
     ...droppedTables.map((table) => deleteWhere(store, table, () => true)),
     emptyArchive(store),
+    suspendTables(store),
     // 0.3.0 would hash these into the meter of a claim, which would then fail an audit.
     omitFields(store, 'hostTasks', ['metrics', 'expected_ms']),
     omitFields(store, 'ledgerContracts', ['archivedHoldIndex']),
@@ -107,12 +112,19 @@ async function* deletePurged(store: Store): Groups {
 
 async function* emptyArchive(store: Store): Groups {
   for await (const [name, value] of resident(store, 'archive')) {
+    if (isSuspended(name)) continue
     const slash = name.indexOf('/')
     const [table, key] = [name.slice(0, slash) as Table, name.slice(slash + 1)]
     yield [
       remove('archive', name),
       ...(droppedTables.includes(table) ? [] : [{ table, key, value }]),
     ]
+  }
+}
+
+async function* suspendTables(store: Store): Groups {
+  for (const table of suspendedTables) {
+    for await (const [key, value] of resident(store, table)) yield suspend({ table, key, value })
   }
 }
 

@@ -52,8 +52,8 @@ const kinds = {
     isAcceptable: true,
   },
   allocations: {
-    text: '0.3.0 ignores these allocations and members, which can leave users without a limit',
-    remedy: 'replace them with recurring allocations and named members in the config',
+    text: '0.3.0 ignores these allocations and members, which can leave users without a limit. They apply again after an upgrade, without the spending in between',
+    remedy: 'configure recurring allocations and named members instead',
     isAcceptable: true,
   },
   platform: {
@@ -78,7 +78,7 @@ const kinds = {
   },
   usage: {
     text: '0.3.0 retains usage by job for 50,000 jobs and deletes the oldest; monthly totals remain',
-    remedy: "save 'gridnode billing report --by job' first",
+    remedy: "save 'gridnode billing report --by job'",
     isAcceptable: true,
   },
   memory: {

@@ -126,6 +126,10 @@ async function* inspectUsers({ store, nowEpochMs }: Site): AsyncIterable<Found> 
   for await (const [, { token, user, untilEpochMs = 0 }] of resident(store, 'keys')) {
     if (!token?.active || untilEpochMs <= nowEpochMs) continue
     if (token.origin) yield ['tokens', `${token.name} of ${user}`]
+    if (token.scope === 'allocations') yield ['settings', `token ${token.name} of ${user}`]
+  }
+  for await (const [, { payer, name }] of resident(store, 'allowances')) {
+    yield ['allocations', `${payer} ${name}`]
   }
   for await (const [, { user }] of resident(store, 'usageErasures')) {
     yield ['in_progress', `erasure of ${user}`]

@@ -18,7 +18,7 @@ import {
 import { dirname, join } from 'node:path'
 import { newKeys } from '../../node/config/downgrade/released-config.ts'
 import * as reference from '../../node/config/reference.ts'
-import { droppedTables } from '../../node/downgrade/convert.ts'
+import { droppedTables, suspendedTables } from '../../node/downgrade/convert.ts'
 import { previousRelease } from '../../node/downgrade/downgrade.ts'
 import * as keyspace from '../../node/store/keyspace.ts'
 import { releasedPath } from '../../protocol/api/config-aliases.ts'
@@ -42,7 +42,7 @@ for (const version of available(...previous)) {
   t('the conversion covers every table and config key that the release lacks', async (ctx) => {
     const root = dirname(dirname(programOf(ctx, version)))
     const { storedTables } = (await import(join(root, 'node/store/keyspace.ts'))) as typeof keyspace
-    const known = new Set([...storedTables, ...droppedTables])
+    const known = new Set([...storedTables, ...droppedTables, ...suspendedTables])
     assert.equal(keyspace.storedTables.filter((table) => !known.has(table)).toSorted(), [
       'accountHistory',
       'archive',
@@ -124,6 +124,9 @@ cat input
       const queued = await submit(peer, current, '.')
       await untilJob(peer, queued, ({ taskRows }) => taskRows[0]?.state === 'queued')
       held.push(await submit(current, current, '.', '--hold'))
+      const year = new Date().getUTCFullYear()
+      const grant = `--project=grant --member=bob --amount=555 --start=${year}-01-01 --end=${year + 1}-12-31`
+      await ada(current, 'billing', 'allocation', 'set', ...grant.split(' '))
       await ada(peer, 'drain')
       await submit(current, peer, '.')
       const command = ['admin', 'downgrade', '--dir', directory]
@@ -133,7 +136,8 @@ cat input
         const blocked = await gridnode(...command)
         assert.equal(blocked.code, 1, blocked.err)
         assert.match(blocked.out, /^Blocked: [^]*^ {4}data\.no_export$[^]*--accept=config_limits/m)
-        command.push('--accept=config_limits')
+        assert.match(blocked.out, /^ {4}project grant$/m)
+        command.push('--accept=config_limits,allocations')
         assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.3\.0/)
         assert.match((await run(old.program, ['start', '--dir', directory])).err, /version is 2/)
         const child = spawn(program, command, { stdio: 'ignore' })
@@ -164,6 +168,7 @@ cat input
 
       await swap(old, current)
       assert.equal(readlinkSync(link), deployed)
+      assert.match(await ada(current, 'billing', 'allocation', 'show', '--project=grant'), /555/)
       writeFileSync(join(folder, 'last-gate'), '')
       await check(current, jobs.slice(0, 6))
       const starts = readFileSync(join(folder, 'starts'), 'utf8').trim().split('\n')

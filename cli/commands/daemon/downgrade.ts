@@ -84,7 +84,10 @@ function findingText(label: string, { text, names, count }: Finding): string {
 }
 
 function remedyText({ code, remedy = '', isAcceptable }: Finding): string {
-  return indented(`To proceed, ${remedy}${isAcceptable ? `, or add --accept=${code}` : ''}.`, 2)
+  return indented(
+    `Remedy: ${remedy}.${isAcceptable ? ` To accept the loss, add --accept=${code}.` : ''}`,
+    2,
+  )
 }
 
 function indented(text: string, columns: number): string {
