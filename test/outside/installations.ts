@@ -1,0 +1,57 @@
+// Runs the installation commands of the manual that test/cli/package.test.ts omits, each in a fresh
+// clone with the machine's own Node and npm.
+
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  installWithNpm,
+  repositoryOf,
+  run,
+  runsTheDemo,
+  version,
+} from '../cli/build/fresh-clone.ts'
+import { blocksOf, read } from '../docs/pages.ts'
+import { assert, suite } from '../harness.ts'
+
+const t = suite('installation from a fresh clone')
+
+/** Returns the text of the page that matches, so that a test fails if the page changes. */
+function commandOf(page: string, pattern: RegExp): string {
+  const [command = ''] = pattern.exec(read(page)) ?? []
+  assert.ok(command !== '', `${page} has ${pattern}`)
+  return command
+}
+
+t('the first command of the README runs the demo', (ctx) => {
+  const command = commandOf('README.md', /^ {4}npm .*/m)
+  runsTheDemo(run('sh', ['-ec', command], { cwd: repositoryOf(ctx) }), 'npm start --')
+})
+
+t('the setup commands of START put the program in the PATH', (ctx) => {
+  const [commands] = blocksOf(read('docs/START.md'))
+  const script = `${commands}cd / && gridnode version`
+  assert.equal(run('bash', ['-ec', script], { cwd: repositoryOf(ctx) }), `gridnode ${version}\n`)
+})
+
+t('the build command of OPERATING writes the packages and the archive', (ctx) => {
+  const script = `${commandOf('docs/OPERATING.md', /npm run \w+/)}; cd dist; sha256sum -c SHA256SUMS`
+  const output = run('sh', ['-ec', script], { cwd: repositoryOf(ctx) })
+  for (const ending of ['.deb', '.rpm', '.tar.gz']) assert.match(output, `${ending}: OK`)
+})
+
+t('a global installation from git replaces an earlier one', (ctx) => {
+  const cwd = ctx.tmp()
+  const places = { repository: repositoryOf(ctx), prefix: join(cwd, 'a prefix') }
+  installWithNpm('file', places)
+  runsTheDemo(run(installWithNpm('git', places), ['demo'], { cwd }), 'gridnode demo')
+})
+
+t('installs from git into a project', (ctx) => {
+  const repository = repositoryOf(ctx)
+  const project = join(ctx.tmp(), 'a project')
+  mkdirSync(project)
+  run('npm', ['init', '--yes'], { cwd: project })
+  const address = `git+file://${encodeURI(repository)}`
+  run('npm', ['install', address], { cwd: project })
+  runsTheDemo(run('npx', ['gridnode', 'demo'], { cwd: project }), 'npx gridnode demo')
+})
