@@ -2,13 +2,12 @@
 // GRIDNODE_TOKEN_FILE, GRIDNODE_DIR, ~/.gridnode if it is a site, the most recent login, and the
 // data directory of the RPM or DEB.
 
-import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { packagedDirectory } from '../../node/system/packaged-directory.ts'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { failure, usageFailure } from './failure.ts'
-import { hasConfig } from './site-config.ts'
 import type { Terminal } from './terminal.ts'
 
 /** The user at a remote site. The key is a token's seed, or the path of a login's key file. */
@@ -144,4 +143,14 @@ function isSite(directory: string): boolean {
 
 function hasDaemon(directory: string): boolean {
   return hasConfig(directory) || existsSync(join(directory, 'node.sock'))
+}
+
+/** Recognizes a data directory. It follows no link, because users may lack access to the target. */
+export function hasConfig(directory: string): boolean {
+  try {
+    lstatSync(join(directory, 'gridnode.toml'))
+    return true
+  } catch {
+    return false
+  }
 }

@@ -21,7 +21,7 @@ import {
 } from './exchange.ts'
 import { CommandFailure, failure, isUnreachable, unreachable } from './failure.ts'
 import { identification, type SignRequest } from './identify.ts'
-import { hasConfig } from './site-config.ts'
+import { hasConfig } from './site-selection.ts'
 
 interface SocketUser {
   /** Proves the user's login if the site requires it. */

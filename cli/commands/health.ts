@@ -17,7 +17,7 @@ import {
   usageFailure,
 } from '../base/failure.ts'
 import { age, jsonText, printable } from '../base/output.ts'
-import { hasConfig } from '../base/site-config.ts'
+import { hasConfig } from '../base/site-selection.ts'
 import type { Terminal } from '../base/terminal.ts'
 
 export const health: Command = {

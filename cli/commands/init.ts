@@ -13,7 +13,7 @@ import { slurmAliases } from '../../protocol/scripts/options/table/resources.ts'
 import type { Arguments } from '../base/arguments.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { hasConfig } from '../base/site-config.ts'
+import { hasConfig } from '../base/site-selection.ts'
 import {
   admissionText,
   loadEnroll,

@@ -106,7 +106,7 @@ export function differingKeys(texts: {
 }
 
 /**
- * Makes the site's config a link to `file`, whose merged content is `text`.
+ * Replaces the site's config with a link to `file`, whose merged content is `text`.
  * @returns the directory with the replaced files, if there were any
  */
 export function linkConfig(

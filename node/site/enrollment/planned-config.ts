@@ -135,7 +135,7 @@ async function detectionNotes({ config, file, text }: LoadedConfig): Promise<str
   const values = valuesByKey(text)
   const kind = values.has('scheduler.kind') ? config.scheduler.kind : undefined
   const { scheduler, set } = await survey(kind, Object.fromEntries(values))
-  if (kind === undefined && scheduler !== 'embedded') {
+  if (scheduler !== config.scheduler.kind && kind === undefined) {
     throw new Problem(
       'config',
       `${file} names no scheduler, so jobs would run on this machine, although ${scheduler} is ` +
