@@ -2,7 +2,7 @@
 // GRIDNODE_TOKEN_FILE, GRIDNODE_DIR, ~/.gridnode if it is a site, the most recent login, and the
 // data directory of the RPM or DEB.
 
-import { existsSync, lstatSync, lstatSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { packagedDirectory } from '../../node/system/packaged-directory.ts'
