@@ -66,9 +66,13 @@ export function AllowanceStats({ row }: { row: AllowanceRow }): Rendered {
         label="Allocation"
         amount={gets}
         note={
-          term && !of
-            ? `${term.start} to ${term.end}`
-            : `${of ? `From ${of}` : `This ${period}`}, until ${lastDay(row)}`
+          term && !of ? (
+            <>
+              {term.start} to <span class="whole">{term.end}</span>
+            </>
+          ) : (
+            `${of ? `From ${of}` : `This ${period}`}, until ${lastDay(row)}`
+          )
         }
       />
       <MoneyStat label="Spent" amount={spent} />

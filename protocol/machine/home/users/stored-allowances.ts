@@ -8,9 +8,9 @@ import { longestPeriodMonths, type Project } from '../../../rules/jobs/users/all
 import { termState } from '../../../rules/jobs/users/term.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import { usageOf } from '../../ledger/usage-months.ts'
-import { documentNow } from '../../model/current-job.ts'
 import type { EventOf } from '../../model/events.ts'
 import { currentOf, isConfigured, isRemoved, payerKey } from '../../model/payers.ts'
+import type { CoreTables } from '../../model/tables.ts'
 import { answer, type Turn } from '../../model/turn.ts'
 import type { PayerName, StoredAllowance } from '../../model/user-records.ts'
 import { classifyAll } from '../queue/classes.ts'
@@ -132,17 +132,17 @@ function updated(known: StoredAllowance, wanted: StoredAllowance, now: number): 
 
 /** Returns whether jobs have used the name, in which case their totals move to the new payer. */
 function isInUse({ view, now }: Turn, who: PayerName): boolean {
+  if (view.countHaving('jobNotes', payersOfJobs[who.payer], payerKey(who)) > 0) return true
   const months = Array.from({ length: longestPeriodMonths }, (_, at) =>
     monthAfter(monthOf(now), -at),
   )
-  if (who.payer === 'project' && usageOf(view, who, months).length > 0) return true
-  const key = payerKey(who)
-  for (const [, { id, state, reserved }] of view.entries('jobs')) {
-    if (state.kind === 'ended' && reserved === 0n) continue
-    const name = documentNow(view, id)?.[who.payer]
-    if (name !== undefined && payerKey({ payer: who.payer, name }) === key) return true
-  }
-  return false
+  return who.payer === 'project' && usageOf(view, who, months).length > 0
+}
+
+const payersOfJobs = {
+  user: ({ document: { user } }: CoreTables['jobNotes']) => payerKey({ payer: 'user', name: user }),
+  project: ({ document: { project } }: CoreTables['jobNotes']) =>
+    project && payerKey({ payer: 'project', name: project }),
 }
 
 /** [NAME-9] Deletes the user's own allowance. */
