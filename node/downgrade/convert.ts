@@ -12,7 +12,7 @@ import { isContractExpired, isHoldPurged, pairOf } from '../../protocol/rules/le
 import { addRecords } from '../host/accounts/history.ts'
 import type { Store } from '../store/level.ts'
 import { isSuspended, suspend } from '../store/suspended-records.ts'
-import { all, commitAll, countOf, put, remove, resident, type Table } from './records.ts'
+import { all, commitAll, countOf, listOf, put, remove, resident, type Table } from './records.ts'
 
 interface Times {
   readonly nowEpochMs: number
@@ -80,7 +80,7 @@ export function dependsOnKey({ issuer, usedBy }: CoreTables['invites']): boolean
 /** 0.3.0 reassigns pool accounts without a record, so the history must not name the last holder. */
 async function endAssignments(store: Store, epochMs: number): Promise<void> {
   const holder = { home: 'unknown' as SiteName, user: 'unknown', epochMs }
-  const accounts = await Array.fromAsync(resident(store, 'poolAccounts'))
+  const accounts = await listOf(resident(store, 'poolAccounts'))
   await addRecords(
     store,
     'assignment',
@@ -90,7 +90,7 @@ async function endAssignments(store: Store, epochMs: number): Promise<void> {
 
 /** Only `ledgerPurged` hides these records. In 0.3.0 they would make the next snapshot false. */
 async function* deletePurged(store: Store): Groups {
-  const cutoffs = new Map(await Array.fromAsync(resident(store, 'ledgerPurged')))
+  const cutoffs = new Map(await listOf(resident(store, 'ledgerPurged')))
   const everywhere = (table: Table, key: string): Write[] => [
     remove(table, key),
     remove('archive', archiveKey(table, key)),

@@ -35,6 +35,13 @@ export async function find<K extends Table>(
   return found as CoreTables[K] | undefined
 }
 
+/** Only for tables that are small. */
+export async function listOf<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
+  const list: Row[] = []
+  for await (const row of rows) list.push(row)
+  return list
+}
+
 export async function countOf(rows: AsyncIterable<unknown>): Promise<number> {
   let count = 0
   for await (const _ of rows) count += 1

@@ -105,8 +105,8 @@ async function verifiedPayments(a: Site, b: Site): Promise<number> {
   await eventually(async () => {
     const write =
       'rm -rf ledgers && mkdir ledgers && gridnode ledger export ledgers/$HOSTNAME >/dev/null'
-    const other = await b.quietly('gridnode', `${write} && tar -cz ledgers | base64 -w0`)
-    const report = await a.quietly(
+    const other = await b.run('gridnode', `${write} && tar -cz ledgers | base64 -w0`)
+    const report = await a.run(
       'gridnode',
       `${write} && echo ${other} | base64 -d | tar -xz && gridnode verify --json ledgers`,
     )
@@ -176,7 +176,7 @@ t(
     for (const site of [a, b]) await site.quietly('root', `touch ${gate}`)
     await checkJobs()
     const returned = `bin/squeue >/dev/null && cat work/result work/slurm-${batch}.out`
-    assert.equal(await eventually(() => b.quietly('ada', returned)), 'batch\nbatch\n')
+    assert.equal(await eventually(() => b.run('ada', returned)), 'batch\nbatch\n')
 
     await follow('Upgrade', false)
     await submit(a, b, 'done')

@@ -15,10 +15,12 @@ accounts = { reserved = 2, cleanup = [] }
 user."a.b" = { allocation = "5 cr a month", on_exhaustion = "deprioritize" }
 project.p = { allocation = "9 cr", end = "2031-01-01", members = ["ada", "claim:physics"] }`
   const { text = '', differences } = releasedConfig({ merged, main: merged })
-  const expected = `limits.jobs_open = 10000
-accounts = {}
-person."a.b" = { gets = "5 cr a month", beyond = "slow" }
-project.p.people = ["ada"]`
+  const expected = [
+    'limits.jobs_open = 10000',
+    'accounts = {}',
+    'person."a.b" = { gets = "5 cr a month", beyond = "slow" }', // verbatim
+    'project.p.people = ["ada"]', // verbatim
+  ].join('\n')
   assert.equal(parseTree(text), parseTree(expected))
   assert.equal(differences, [
     ['settings', 'limits.jobs_open'],

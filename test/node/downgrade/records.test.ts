@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { convertRecords } from '../../../node/downgrade/convert.ts'
 import { inspectRecords } from '../../../node/downgrade/inspect.ts'
-import { countOf, remove, resident, type Table } from '../../../node/downgrade/records.ts'
+import { countOf, listOf, remove, resident, type Table } from '../../../node/downgrade/records.ts'
 import { writeSpoolFiles } from '../../../node/downgrade/spool-files.ts'
 import { viewOf } from '../../../node/loop/tables.ts'
 import { openChunkStore } from '../../../node/staging/chunk-store.ts'
@@ -132,7 +132,7 @@ t("a task's new report fields are removed before 0.3.0 can hash them into a clai
   change(host, 'hostTasks', { expected_ms: 1, metrics: {} })
   const { store } = await storeOf(ctx, host)
   await convertRecords(store, times)
-  assert.equal(await Array.fromAsync(resident(store, 'hostTasks')), tasks)
+  assert.equal(await listOf(resident(store, 'hostTasks')), tasks)
 })
 
 t('what 0.3.0 would misread is named, and ordinary jobs are not', async (ctx) => {
@@ -143,7 +143,7 @@ t('what 0.3.0 would misread is named, and ordinary jobs are not', async (ctx) =>
     mkdirSync(join(directory, 'secrets'))
     if (secrets) writeFileSync(join(directory, 'secrets', placed), JSON.stringify(secrets))
     const items = inspectRecords({ store, directory, name: site.name, nowEpochMs: world.nowMs })
-    return (await Array.fromAsync(items, (item) => item.join(': '))).toSorted()
+    return (await listOf(items)).map((item) => item.join(': ')).toSorted()
   }
   const term = '"platform: libc=2.28" != ""'
   submit({ hold: 1, place: 'home', requirements: term })
