@@ -118,7 +118,9 @@ export interface Core extends Phase {
 }
 
 export function openCore(parts: CoreParts): Promise<Core> {
-  return openPhase(parts.logger, (opened) => openServices(parts, opened))
+  return openPhase(parts.logger, (opened) => openServices(parts, opened)).catch((error: unknown) =>
+    explainDenial(resolve(parts.directory, parts.config.staging.jobsDirectory), error),
+  )
 }
 
 async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core, 'close'>> {
@@ -135,7 +137,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
         spool: jobsDirectory,
         store: chunks,
         logger,
-      }).catch((error: unknown) => explainDenial(jobsDirectory, error)),
+      }),
     ),
     (one) => one.close(),
   )

@@ -77,7 +77,7 @@ interface CachedHealth {
 const relayedMax = 20
 const cacheMs = 5_000
 /** A slow directory service must not delay the other checks. */
-const namesWaitMs = 3_000
+const namesWaitMs = 2_000
 const commitSecondsMax = 30
 
 export function openSiteHealth(parts: SiteHealthParts): SiteHealth {

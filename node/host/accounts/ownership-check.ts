@@ -37,9 +37,10 @@ export function openOwnershipCheck(directory: string, rules: () => AccountRules)
   }
 }
 
-/** Rethrows the error of opening the job directory, with its cause if root was denied access. */
+/** Rethrows an error of the startup, with its cause if the job directory denied root access. */
 export function explainDenial(directory: string, error: unknown): never {
   if (usesSudo() || !isDenied(error)) throw error
+  if (!`${(error as NodeJS.ErrnoException).path}/`.startsWith(`${directory}/`)) throw error
   throw new Problem(
     'config',
     `the job directory ${directory} (staging.jobs) ${rootSquashed}`,
