@@ -56,6 +56,11 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   const jobsDirectory = await realpath(
     resolve(parts.directory, current.config.staging.jobsDirectory),
   )
+  const volume = clusterSettingsOf(current.config, parts.directory)?.volumePath
+  // These can fail, and an open cache would then keep the process from exiting.
+  const volumePath = volume ? await realpath(volume) : undefined
+  const diskBytes = await sizeOfDisk(jobsDirectory)
+  const withData = await tranchesWithData(jobsDirectory)
   const cache = await openDataCache({
     directory: join(jobsDirectory, 'cache'),
     bytesMax: () => config().cacheBytesMax,
@@ -64,21 +69,19 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   })
   const warn = (error: unknown): void =>
     logger.warn('cannot clean up the data cache', { error: messageOf(error) })
-  const volume = clusterSettingsOf(current.config, parts.directory)?.volumePath
   const observer = openDataObserver(
     current,
     driver,
     (site) => site === current.self.site || get(tables, 'members', site) !== undefined,
-    volume ? await realpath(volume) : undefined,
+    volumePath,
   )
-  const diskBytes = await sizeOfDisk(jobsDirectory)
   current.reloaded.add(() => void cache.trim().catch(warn))
   const release = async (tranche: TrancheId): Promise<void> => {
     await removeDataDirectory(jobsDirectory, tranche)
     await cache.release(tranche)
   }
   // A database that was restored from a backup may lack the records of some tranches.
-  const known = [...(await tranchesWithData(jobsDirectory)), ...(cache.owners() as TrancheId[])]
+  const known = [...withData, ...(cache.owners() as TrancheId[])]
   for (const tranche of new Set(known)) {
     if (!get(tables, 'hostTranches', tranche)) await release(tranche).catch(warn)
   }
