@@ -1,0 +1,14 @@
+- name: Create the job accounts
+  ansible.builtin.import_tasks: accounts.yml
+
+- name: Install the program
+  ansible.builtin.include_tasks: package.yml
+  when: gridnode_daemon | bool
+
+# In check mode on a new host, neither the program nor its account exists.
+- name: Set up the daemon
+  ansible.builtin.include_tasks: "{{ gridnode_step }}"
+  loop: [config.yml, site.yml, service.yml, root-key.yml]
+  loop_control:
+    loop_var: gridnode_step
+  when: gridnode_daemon | bool and (gridnode_program.stat.exists or not ansible_check_mode)
