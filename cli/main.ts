@@ -2,7 +2,6 @@
 // a failure as a message and an exit code. Only the invoked command is loaded, so libp2p is loaded
 // only by commands that start the daemon.
 
-import { packagedDirectory } from '../node/system/packaged-directory.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
 import { parseArguments, type Arguments, type OptionTable } from './base/arguments.ts'
 import { siteClient, type SiteClient } from './base/client.ts'
@@ -17,7 +16,12 @@ import {
 } from './base/command.ts'
 import { CommandFailure, exitCodes, messageOf } from './base/failure.ts'
 import { inLocalTime, printable, styleFor } from './base/output.ts'
-import { localSite, selectSite, type SelectedSite } from './base/site-selection.ts'
+import {
+  localSite,
+  packagedDirectory,
+  selectSite,
+  type SelectedSite,
+} from './base/site-selection.ts'
 import { processTerminal, type Terminal } from './base/terminal.ts'
 import { commandTable } from './command-table.ts'
 

@@ -164,7 +164,6 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/parallel.ts',
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
-    'node/system/packaged-directory.ts',
   ],
 }
 

@@ -2,10 +2,9 @@
 // GRIDNODE_TOKEN_FILE, GRIDNODE_DIR, ~/.gridnode if it is a site, the most recent login, and the
 // data directory of the RPM or DEB.
 
-import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { packagedDirectory } from '../../node/system/packaged-directory.ts'
 import type { RemoteSite } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { failure, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
@@ -118,6 +117,18 @@ export function loginDirectories(terminal: Terminal): readonly string[] {
     .map((path) => ({ path, epochMs: statSync(siteFileIn(path)).mtimeMs }))
     .toSorted((a, b) => b.epochMs - a.epochMs)
     .map(({ path }) => path)
+}
+
+/**
+ * Returns the data directory of the RPM or DEB, if it exists. A file in the installation names it,
+ * because sudo, cron and Ansible read no login profile. A checkout lacks that file, so its commands
+ * and tests never select a production site on the same machine.
+ */
+export function packagedDirectory(): string | undefined {
+  const file = new URL('../../data-directory', import.meta.url)
+  if (!existsSync(file)) return undefined
+  const directory = readFileSync(file, 'utf8').trim()
+  return existsSync(directory) ? directory : undefined
 }
 
 function defaultDirectory(terminal: Terminal, command: string | undefined): string {

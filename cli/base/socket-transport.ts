@@ -9,7 +9,6 @@ import { once } from 'node:events'
 import type { Agent } from 'node:http'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
-import { packagedDirectory } from '../../node/system/packaged-directory.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import {
   ConnectionLost,
@@ -22,6 +21,7 @@ import {
 import { CommandFailure, failure, isUnreachable, unreachable } from './failure.ts'
 import { identification, type SignRequest } from './identify.ts'
 import { hasConfig } from './site-selection.ts'
+import { packagedDirectory } from './site-selection.ts'
 
 interface SocketUser {
   /** Proves the user's login if the site requires it. */

@@ -10,7 +10,6 @@ import { isAbsolute } from 'node:path'
 import { parseArgs } from 'node:util'
 import { isAlive, readProcess } from '../scheduler/processes/process-table.ts'
 import { codeOf } from '../system/failure.ts'
-import { packagedDirectory } from '../system/packaged-directory.ts'
 import { describeLeader, readLeader, readStandby } from './failover/status-files.ts'
 import { holderProcess } from './failover/token-name.ts'
 import { lockHolder } from './lock.ts'
@@ -32,8 +31,11 @@ export interface SiteProcesses {
   readonly otherMachine: string | undefined
 }
 
-/** @throws EACCES unless the caller is root or the daemon's account */
-export function siteProcesses(directory: string): SiteProcesses {
+/**
+ * @param packaged the directory of a daemon that names none and has no ~/.gridnode
+ * @throws EACCES unless the caller is root or the daemon's account
+ */
+export function siteProcesses(directory: string, packaged?: string): SiteProcesses {
   const lock = lockHolder(directory)
   const token = readLeader(directory)
   const otherMachine = lock?.otherMachine ?? describeLeader(directory)?.otherMachine
@@ -45,13 +47,13 @@ export function siteProcesses(directory: string): SiteProcesses {
   ])
   const daemons = [...roles].flatMap(([pid, role]) => {
     const found = pid === undefined ? undefined : readProcess(pid)
-    if (!found || !isDaemonOf(found.pid, directory)) return []
+    if (!found || !isDaemonOf(found.pid, directory, packaged)) return []
     return [{ pid: found.pid, role, isRunning: () => isAlive(found.pid, found.born) }]
   })
   return { daemons, lockPid: lock?.pid, otherMachine }
 }
 
-function isDaemonOf(pid: number, directory: string): boolean {
+function isDaemonOf(pid: number, directory: string, packaged?: string): boolean {
   try {
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0')
     const at = words.indexOf('start')
@@ -62,7 +64,7 @@ function isDaemonOf(pid: number, directory: string): boolean {
       strict: false,
     })
     if (values['wait']) return false
-    const named = typeof values.dir === 'string' ? values.dir : defaultDirectoryOf(pid)
+    const named = typeof values.dir === 'string' ? values.dir : defaultDirectoryOf(pid, packaged)
     const path = isAbsolute(named) ? named : `/proc/${pid}/cwd/${named}`
     const [own, other] = [statSync(directory, { bigint: true }), statSync(path, { bigint: true })]
     return own.dev === other.dev && own.ino === other.ino
@@ -72,11 +74,11 @@ function isDaemonOf(pid: number, directory: string): boolean {
   }
 }
 
-function defaultDirectoryOf(pid: number): string {
+function defaultDirectoryOf(pid: number, packaged?: string): string {
   const entries = readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0')
   const variable = (name: string): string | undefined =>
     entries.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1)
   const personal = `${variable('HOME') ?? homedir()}/.gridnode`
-  const packaged = existsSync(`${personal}/gridnode.toml`) ? undefined : packagedDirectory()
-  return variable('GRIDNODE_DIR') ?? packaged ?? personal
+  const system = existsSync(`${personal}/gridnode.toml`) ? undefined : packaged
+  return variable('GRIDNODE_DIR') ?? system ?? personal
 }

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { formatDuration, parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
+import { packagedDirectory } from '../../base/site-selection.ts'
 import { systemdUnitOf } from './systemd-unit.ts'
 
 export const stop: Command = {
@@ -68,7 +69,7 @@ async function runStop(context: Context): Promise<number> {
 async function stopDaemons(context: Context, timeoutSeconds: number): Promise<number> {
   const { directory, terminal } = context
   const { siteProcesses } = await import('../../../node/site/local-daemons.ts')
-  const { daemons, lockPid, otherMachine } = siteProcesses(directory)
+  const { daemons, lockPid, otherMachine } = siteProcesses(directory, packagedDirectory())
   if (daemons.length === 0) return reportNoDaemon(context, lockPid, otherMachine)
   const units = await Promise.all(daemons.map(({ pid }) => systemdUnitOf(pid, terminal)))
   const managing = units.find((unit) => unit?.allowsExit === false)
