@@ -81,7 +81,8 @@ async function openSites(ctx: Context): Promise<[Site, Site]> {
   await b.run('root', 'install -d -o gridnode -g gridnode -m 711 /shared/gridnode')
   const printed = await b.run(
     'gridnode',
-    `gridnode init --job-accounts gridjob1,gridjob2,gridjob3 --set staging.jobs=/shared/gridnode ${settings} ${b.name}`,
+    `gridnode init --job-accounts gridjob1,gridjob2,gridjob3 --set scheduler.bubblewrap=true ` +
+      `--set staging.jobs=/shared/gridnode ${settings} ${b.name}`,
   )
   await b.run('root', `set -e\n${/run as root:\n([^]*)\nnext:/.exec(printed)![1]}`)
   await b.quietly('gridnode', `gridnode join ${await a.quietly('gridnode', 'gridnode invite')}`)
@@ -105,8 +106,8 @@ async function verifiedPayments(a: Site, b: Site): Promise<number> {
   await eventually(async () => {
     const write =
       'rm -rf ledgers && mkdir ledgers && gridnode ledger export ledgers/$HOSTNAME >/dev/null'
-    const other = await b.run('gridnode', `${write} && tar -cz ledgers | base64 -w0`)
-    const report = await a.run(
+    const other = await b.quietly('gridnode', `${write} && tar -cz ledgers | base64 -w0`)
+    const report = await a.quietly(
       'gridnode',
       `${write} && echo ${other} | base64 -d | tar -xz && gridnode verify --json ledgers`,
     )
