@@ -10,6 +10,7 @@ import { openSessionRouter } from './api/sessions.ts'
 import { openSockets } from './api/sockets.ts'
 import { openUploads } from './api/uploads.ts'
 import { configFileName, type Config } from './config/config.ts'
+import { configDigest } from './config/files/sources.ts'
 import { openReload, type Reload } from './config/reload.ts'
 import { openConsole } from './console/listener.ts'
 import { roleOf } from './console/sign-on/identity.ts'
@@ -109,6 +110,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
             leader: machineLabel(hostname()),
             takeover: parts.leadership?.takeover,
             read: () => readStandby(directory),
+            configDigest: () => configDigest(join(directory, configFileName)),
           }),
           (one) => one.stop(),
         )

@@ -66,6 +66,8 @@ export interface StandbyFacts {
   /** Time since a standby last reported, or since the daemon started. */
   readonly unseenMs: number
   readonly lastMachine: string | undefined
+  /** The standby's config files differ from this machine's. */
+  readonly hasOtherConfig?: true
 }
 
 interface BackupFacts {

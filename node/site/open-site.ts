@@ -9,7 +9,8 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { Takeover } from '../../protocol/api/health.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
-import type { Config } from '../config/config.ts'
+import { configFileName, type Config } from '../config/config.ts'
+import { configDigest } from '../config/files/sources.ts'
 import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
@@ -119,7 +120,13 @@ export async function holdSiteAsDaemon(options: DaemonOptions): Promise<HeldSite
   const announce = (): void => {
     counter += 1
     try {
-      writeStandby(directory, { machine: ownMachine(), version, counter, pid: process.pid })
+      writeStandby(directory, {
+        machine: ownMachine(),
+        version,
+        counter,
+        pid: process.pid,
+        configDigest: configDigest(join(directory, configFileName)),
+      })
     } catch (error) {
       log.warn(`cannot write the standby's status: ${messageOf(error)}`)
     }

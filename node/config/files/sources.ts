@@ -6,6 +6,7 @@
 
 import { lstatSync, readdirSync, readFileSync, realpathSync, readlinkSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { codeOf, messageOf, Problem } from '../../system/failure.ts'
 
 export const includeName = 'gridnode.d'
@@ -144,6 +145,15 @@ export function configStamp(path: string): string {
     return stamps.join('\n')
   } catch (error) {
     return messageOf(error)
+  }
+}
+
+/** Returns a hash of the files' contents, which two machines can compare; empty if one is unreadable. */
+export function configDigest(path: string): string {
+  try {
+    return sha256Hex(JSON.stringify(readSources(configFiles(path)).map(({ text }) => text)))
+  } catch {
+    return ''
   }
 }
 

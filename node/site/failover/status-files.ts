@@ -24,6 +24,8 @@ export interface StandbyStatus {
   /** Increases with each write of one process, so that readers need no common clock. */
   readonly counter: number
   readonly pid: number
+  /** Identifies the config that a takeover would apply. */
+  readonly configDigest?: string
 }
 
 /** Returns undefined if there is no token, or if this account may not list it. */
@@ -57,10 +59,19 @@ export function describeLeader(directory: string):
 export function readStandby(directory: string): StandbyStatus | undefined {
   try {
     const text = readFileSync(join(directory, standbyName), 'utf8')
-    const { machine, version, counter, pid } = JSON.parse(text) as Record<string, unknown>
+    const { machine, version, counter, pid, configDigest } = JSON.parse(text) as Record<
+      string,
+      unknown
+    >
     if (typeof machine !== 'string' || typeof version !== 'string') return undefined
     if (typeof counter !== 'number' || typeof pid !== 'number') return undefined
-    return { machine, version, counter, pid }
+    return {
+      machine,
+      version,
+      counter,
+      pid,
+      ...(typeof configDigest === 'string' && { configDigest }),
+    }
   } catch {
     return undefined
   }
