@@ -94,7 +94,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     )
 
   const configPath = join(directory, configFileName)
-  const names = openNameCheck({ ...parts, path: configPath, tables: loop.tables })
+  const names = openNameCheck({ ...parts, tables: loop.tables })
   let unknownNames: HealthFacts['unknownNames']
   const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
 

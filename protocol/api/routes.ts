@@ -162,7 +162,7 @@ export interface Routes {
   'GET /v1/acts': { query: Page & { sort?: string }; response: ActsPage }
   'GET /v1/bids': { query: { limit?: number; home?: string }; response: BidsResponse }
   'POST /v1/mail/test': { body: { to: string }; response: { readonly to: string } }
-  'POST /v1/reload': { body: { allow_unknown?: number }; response: ReloadResponse }
+  'POST /v1/reload': { body: Empty; response: ReloadResponse }
   'POST /v1/backup': { body: { directory: string }; response: BackupResponse }
   'POST /v1/drain': { body: { drain: number; reason: string; until_ms?: number }; response: Done }
   'GET /v1/view/promises': { response: readonly PromisesRow[] }

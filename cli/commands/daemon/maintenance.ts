@@ -18,9 +18,7 @@ export const reload: Command = {
     'Makes the running daemon reload gridnode.toml. An invalid configuration is rejected and ' +
     'changes nothing. Changed keys take effect immediately, except those that are listed as ' +
     'requiring a restart.',
-  options: {
-    'allow-unknown': { kind: 'flag', help: 'accept new names that resemble existing ones' },
-  },
+  options: {},
   examples: [['gridnode admin reload', 'apply changes to the configuration']],
   run: runReload,
 }
@@ -28,10 +26,9 @@ export const reload: Command = {
 async function runReload(context: Context): Promise<number> {
   const { args } = context
   rejectWords(args)
-  const body = args.flag('allow-unknown') ? { allow_unknown: 1 } : {}
-  const response = await context.client().call('POST /v1/reload', { body })
+  const response = await context.client().call('POST /v1/reload', { body: {} })
   const { live, restart, programs = [], unknown } = response
-  for (const { text } of unknown ?? []) await printNote(context.terminal, `note: ${text}`)
+  for (const { text } of unknown ?? []) await printNote(context.terminal, `warning: ${text}`)
   let text = ''
   if (live.length > 0) text += `applied: ${live.map(standardKey).join(', ')}\n`
   if (restart.length > 0)

@@ -24,7 +24,7 @@ import { count, json, noParams, oneOf, optional, query, stringParam } from '../.
 import { refused } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
-import { misspelledText, namesShownMax } from '../../monitoring/names/name-check.ts'
+import { namesShownMax } from '../../monitoring/names/name-check.ts'
 import { backUp } from '../../site/backup.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
@@ -210,12 +210,10 @@ export const siteEndpoints = [
       socket: 'admin',
       browser: 'admin',
       remote: 'admin',
-      log: ({ allow_unknown }) => ['reload', ...(allow_unknown === 1 ? ['--allow-unknown'] : [])],
+      log: () => ['reload'],
     },
-    json(record({ allow_unknown: optionalField(integer({ min: 0, max: 1 })) })),
-    async ({ reload, users, logins, health }, { allow_unknown }) => {
-      const misspelled = allow_unknown === 1 ? [] : await health.names.introduced()
-      if (misspelled.length > 0) return refused('malformed', misspelledText(misspelled))
+    json(record({})),
+    async ({ reload, users, logins, health }) => {
       const done = reload()
       if (!done.ok) return refused('malformed', done.refusal.detail)
       await Promise.all([logins.endLapsed(), users.recheckMembers()])

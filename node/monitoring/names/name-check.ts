@@ -1,10 +1,10 @@
-// Checks the names in the config of a running site: at startup, around a reload, and for `health`.
+// Checks the names in the config of a running site: at startup, after a reload, and for `health`.
+// A name never prevents a reload: `rob` may be a new user rather than a misspelling of `bob`.
 
 import type { UnknownName } from '../../../protocol/api/health.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { payerNames } from '../../../protocol/machine/model/payers.ts'
-import { readConfig, type Config } from '../../config/config.ts'
-import { referencesOf } from '../../config/names/references.ts'
+import type { Config } from '../../config/config.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import type { Logger } from '../../system/logger.ts'
@@ -14,8 +14,6 @@ import { unknownNames } from './unknown-names.ts'
 export interface NameCheck {
   /** Returns the unknown names of the config in effect, and logs them once for each config. */
   current(): Promise<readonly UnknownName[]>
-  /** Returns the misspelled names that a reload would introduce; none if the file is invalid. */
-  introduced(): Promise<readonly UnknownName[]>
 }
 
 interface Checked {
@@ -32,16 +30,7 @@ export function isWrong({ verdict }: UnknownName): boolean {
   return verdict === 'misspelled' || verdict === 'missing'
 }
 
-export function misspelledText(names: readonly UnknownName[]): string {
-  return [
-    'the config was not applied, because names in it appear to be misspelled:',
-    ...names.slice(0, namesShownMax).map(({ text }) => `  ${text}`),
-    "If they are correct, run 'gridnode admin reload --allow-unknown'.",
-  ].join('\n')
-}
-
 export function openNameCheck(parts: {
-  readonly path: string
   readonly tables: Tables
   readonly logger: Logger
   config(): Config
@@ -61,19 +50,6 @@ export function openNameCheck(parts: {
         logger[isWrong(one) ? 'warn' : 'info']('unknown name in the config', { detail: one.text })
       }
       return found
-    },
-    async introduced() {
-      let next: Config
-      try {
-        next = readConfig(parts.path)
-      } catch {
-        // The reload reports the error.
-        return []
-      }
-      const before = new Set(referencesOf(parts.config()).map(({ name }) => name))
-      if (referencesOf(next).every(({ name }) => before.has(name))) return []
-      const found = await unknownNames(next, knownNames(tables, next))
-      return found.filter(({ name, verdict }) => verdict === 'misspelled' && !before.has(name))
     },
   }
 }
