@@ -23,12 +23,14 @@ import {
   type ConfigFiles,
 } from './config/files/sources.ts'
 import { whyUnusable } from './config/files/usable.ts'
-import { initDefaults } from './config/text.ts'
+import { appliedDefaults, initDefaults } from './config/text.ts'
 import type { KnownNames } from './monitoring/names/lookups.ts'
 import { unknownNames } from './monitoring/names/unknown-names.ts'
 import { whyProgramUnusable, whyUnusableIn } from './open-driver.ts'
 import { becomeOwner } from './site/enrollment/directory-owner.ts'
+import { isSite } from './site/enrollment/existing-site.ts'
 import { readMembershipFile } from './site/enrollment/membership-file.ts'
+import { missingScheduler } from './site/enrollment/planned-config.ts'
 import { Problem } from './system/failure.ts'
 
 /** All paths are absolute. */
@@ -49,6 +51,8 @@ interface Checked {
   /** In the order in which they are merged. */
   readonly files: readonly string[]
   readonly ignored: readonly string[]
+  /** The values that come from init instead of these files, as `key = value`. */
+  readonly defaults: readonly string[]
   readonly warnings: readonly string[]
 }
 
@@ -72,8 +76,9 @@ export async function checkConfig(options: CheckOptions): Promise<Checked> {
   // Other users cannot read the site's files.
   const hasSite = uid !== undefined && [0, uid].includes(process.geteuid!())
   const sources = readSources(files, (one) => (one === except ? text : readText(one)))
-  const defaults = hasSite ? readInitDefaults(directory) : initDefaults()
-  const { config } = parseSources(sources, localMachine(), defaults)
+  const defaults = hasSite && isSite(directory) ? readInitDefaults(directory) : initDefaults()
+  const loaded = parseSources(sources, localMachine(), defaults)
+  const { config } = loaded
   requireProtected(files, { uid, directory, except })
   const why =
     whyUnusable(config) ??
@@ -82,11 +87,16 @@ export async function checkConfig(options: CheckOptions): Promise<Checked> {
   if (why !== undefined) throw new Problem('config', why)
   const isOwnName = readMembershipFile(directory)?.site === config.site.name
   const isUnused = isOwnName && isInstalled && uid === undefined
+  const noScheduler = missingScheduler(loaded)
+  // Another user cannot tell which defaults an existing site has.
+  const knowsDefaults = hasSite || uid === undefined
   return {
     site: config.site.name,
     files: sources.map((one) => one.file),
     ignored: files.ignored,
+    defaults: knowsDefaults ? appliedDefaults(sources, loaded.text) : [],
     warnings: [
+      ...(noScheduler === undefined ? [] : [noScheduler]),
       ...(isUnused
         ? [`the site in ${directory} does not use these files; see 'gridnode help init'`]
         : []),

@@ -167,7 +167,10 @@ export const aboutFiles: readonly string[] = [
     '1,000 files and 1 MiB in total. The files and their directories must belong to root or the ' +
     "daemon's account, and be writable only by their owner.",
   "A value that 'gridnode init' sets also applies to a site that was created from a deployed " +
-    'file that omits the key. init-defaults.toml in the data directory records these values.',
+    'file that omits the key. init-defaults.toml in the data directory records these values, and ' +
+    "'gridnode config check' lists them. They depend on the version and the machine's time zone, " +
+    'so set them in your files to make the site reproducible. A deployed file must set ' +
+    'scheduler.kind.',
 ]
 
 export const configFormat =

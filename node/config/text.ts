@@ -7,7 +7,7 @@ import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler
 import { Problem } from '../system/failure.ts'
 import { configFileName, ConfigProblem } from './config.ts'
 import type { Machine } from './fields.ts'
-import { mergeSources } from './files/merge.ts'
+import { mergeSources, treeText, valuesByKey } from './files/merge.ts'
 import { initDefaultsName, type ConfigSource } from './files/sources.ts'
 import { machineTimeZone } from './time-zone.ts'
 
@@ -47,6 +47,14 @@ export function chosenText(chosen: Partial<InitialConfig>): string {
 export function initDefaults(): ConfigSource {
   const text = fileText(defaultsHead, [...newSiteEntries(), ...embeddedEntries])
   return { file: initDefaultsName, text }
+}
+
+/** Lists the values in `merged` that come from init's defaults, as `key = value`. */
+export function appliedDefaults(sources: readonly ConfigSource[], merged: string): string[] {
+  const written = valuesByKey(treeText(mergeSources(sources).tree!))
+  return [...valuesByKey(merged)]
+    .filter(([key]) => !written.has(key))
+    .map(([key, value]) => `${key} = ${value}`)
 }
 
 /** The schema's defaults of these keys preserve the behavior of sites that are older than the keys. */

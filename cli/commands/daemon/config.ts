@@ -59,6 +59,7 @@ async function runConfig(context: Context): Promise<number> {
     `the configuration of ${checked.site} is valid`,
     ...checked.files.map((path) => `  read     ${path}`),
     ...checked.ignored.map((path) => `  ignored  ${path}`),
+    ...checked.defaults.map((entry) => `  default  ${entry}`),
     ...checked.warnings.map((warning) => `warning: ${warning}`),
   ]
   return printResult(context, checked, () => `${lines.join('\n')}\n`)

@@ -25,7 +25,13 @@ import {
   type ConfigSource,
 } from '../../config/files/sources.ts'
 import { whyUnusable } from '../../config/files/usable.ts'
-import { chosenText, configText, initDefaults, type InitialConfig } from '../../config/text.ts'
+import {
+  appliedDefaults,
+  chosenText,
+  configText,
+  initDefaults,
+  type InitialConfig,
+} from '../../config/text.ts'
 import { Problem } from '../../system/failure.ts'
 import { createFile } from '../../system/files.ts'
 import { advice, survey } from '../host-environment.ts'
@@ -90,13 +96,16 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
   const defaults = initDefaults()
   const loaded = loadDeployed({ file, directory }, defaults)
   requireChoices(choices, loaded)
-  const defaultsPath = join(directory, initDefaultsName)
+  // Detection would miss a scheduler that is down, or is installed later.
+  const why = choices.look ? missingScheduler(loaded) : undefined
+  if (why !== undefined) throw new Problem('config', why)
+  const applied = appliedDefaults(readSources(configFiles(file)), loaded.text)
   return {
     config: loaded.config,
     notes: [
       ...(await advice(loaded.config, localMachine())),
       ...(choices.look ? await detectionNotes(loaded) : []),
-      `The defaults of a new site, in ${defaultsPath}, apply to keys that the configuration omits.`,
+      ...listNote('These defaults apply, because the configuration omits the keys:', applied),
     ],
     deployed: isInPlace ? [configFileName, includeName] : [],
     write(building) {
@@ -130,21 +139,32 @@ export function requireChoices(choices: ConfigChoices, { file, text }: LoadedCon
   )
 }
 
-/** Reports the keys that init would have set for this machine. */
-async function detectionNotes({ config, file, text }: LoadedConfig): Promise<string[]> {
+/** Returns a message if a config selects the embedded executor only by omission. */
+export function missingScheduler({ file, text }: LoadedConfig): string | undefined {
+  if (valuesByKey(text).has('scheduler.kind')) return undefined
+  return (
+    `${file} names no scheduler, so jobs would run on this machine. Set kind in [scheduler], ` +
+    'for example to "slurm" or "embedded".'
+  )
+}
+
+/** Reports the state of the scheduler, and the keys that init would have set for this machine. */
+async function detectionNotes({ config, text }: LoadedConfig): Promise<string[]> {
+  const { kind } = config.scheduler
   const values = valuesByKey(text)
-  const kind = values.has('scheduler.kind') ? config.scheduler.kind : undefined
-  const { scheduler, set } = await survey(kind, Object.fromEntries(values))
-  if (scheduler !== config.scheduler.kind && kind === undefined) {
-    throw new Problem(
-      'config',
-      `${file} names no scheduler, so jobs would run on this machine, although ${scheduler} is ` +
-        `available. Add kind = "${scheduler}" or kind = "embedded" to [scheduler].`,
-    )
-  }
-  const lines = Object.entries(set)
-    .filter(([key]) => !values.has(key))
-    .map(([key, value]) => `  ${key} = ${value}`)
-  if (lines.length === 0) return []
-  return [`These keys were detected, but apply only if you add them:\n${lines.join('\n')}`]
+  const { set, notes } = await survey(kind, Object.fromEntries(values))
+  const omitted = Object.fromEntries(Object.entries(set).filter(([key]) => !values.has(key)))
+  const lines = chosenText({ set: omitted })
+    .split('\n')
+    .filter((line) => line !== '')
+  // `advice` covers these two kinds, and the survey searches only the PATH.
+  const isRelevant = kind !== 'slurm' && kind !== 'embedded' && !values.has('scheduler.bin')
+  return [
+    ...(isRelevant ? notes : []),
+    ...listNote('These keys were detected, but apply only if you add them:', lines),
+  ]
+}
+
+function listNote(heading: string, lines: readonly string[]): string[] {
+  return lines.length === 0 ? [] : [[heading, ...lines].join('\n  ')]
 }

@@ -15,6 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { checkConfig } from '../../../node/check-config.ts'
 import { readConfig } from '../../../node/config/config.ts'
 import { privatePaths } from '../../../node/config/files/permissions.ts'
 import {
@@ -86,6 +87,25 @@ t(
     assert.equal(stateOf(directory), before)
   },
 )
+
+t('init and check list every value that the deployed files do not determine', async (ctx) => {
+  const directory = ctx.tmp()
+  const { main, include } = deployConfig(ctx, { 'a.toml': 'data.from = []' })
+  const { notes } = await init({ directory, config: main })
+  const { defaults } = await checkConfig({ file: main, directory })
+  assert.ok(defaults.includes('credit.default_limit = "10000 cr"'))
+  assert.match(notes.join(), defaults.join('\n  '))
+  writeFileSync(join(include, 'b.toml'), defaults.join('\n'), { mode: 0o644 })
+  assert.equal((await checkConfig({ file: main, directory })).defaults, [])
+  assert.equal(readConfig(main), readConfig(configIn(directory)))
+})
+
+t('a deployed file must name its scheduler, even if none responds', async (ctx) => {
+  const [directory, { main }] = [ctx.tmp(), deployConfig(ctx)]
+  await assert.rejects(init({ directory, config: main, look: true }), /names no scheduler/)
+  assert.equal(readdirSync(directory), [])
+  assert.match((await checkConfig({ file: main, directory })).warnings.join(), 'names no scheduler')
+})
 
 t('a member accepts an expired token of its federation, and no token of another', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'a.example')
