@@ -67,7 +67,7 @@ function readLookalike(
   const isSpelled = (prefix === 'BSUB' ? written.replaceAll(/\s/g, '') : written) === option
   if (late !== undefined && prefix !== 'BSUB' && prefix !== '$') return { option, why: late, rest }
   if (!isSpelled) return { option, why: `it is written as '${written.slice(0, 40)}'`, rest }
-  return indent !== '' && (prefix === 'SBATCH' || prefix === '$')
+  return indent !== '' && prefix !== 'PBS' && prefix !== 'BSUB'
     ? { option, why: 'it does not start in the first column', rest }
     : undefined
 }

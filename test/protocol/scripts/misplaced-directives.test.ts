@@ -41,6 +41,7 @@ t('[SCRIPT-2] a restriction that would be ignored is an error, and another optio
 t('[SCRIPT-2] a line that its scheduler would skip is reported, but a comment is not', () => {
   const skipped = [
     ' #SBATCH -c 2',
+    ' #GRID -c 2',
     '#sbatch -c 2',
     '#SBTACH -c 2',
     'true\n#SBATCH -c 2',
