@@ -2,18 +2,15 @@
 // Everything runs in one virtual machine (User Mode Linux). Each head node has its own network,
 // mount and host name namespaces, and therefore its own NFS client and caches.
 
-import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { bundleProgram } from '../../cli/build/bundle.ts'
 import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'
-import { root } from '../docs/pages.ts'
 import { prepare } from '../e2e/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { bootVirtualMachine, type VirtualMachine } from '../manual/virtual-machine.ts'
+import { bootNfsServer, type NfsServer } from '../manual/nfs-server.ts'
 
 const t = suite('failover on NFS')
-let machine: VirtualMachine
+let machine: NfsServer
 
 const versions = (process.env['GRIDNODE_TEST_NFS_VERSIONS'] ?? '3,4.2').split(',')
 const settings = [
@@ -24,17 +21,6 @@ const settings = [
   'accounts.shared=true',
 ]
 const gridnode = 'env NODE_COMPILE_CACHE=/var/tmp/compiled /admin/shared/program/cli/gridnode'
-
-const startServer = `
-mkdir -p /run/modules/lib /var/lib/nfs/{v4recovery,sm,sm.bak} /run/rpcbind /srv/{export,nfs}
-ln -s /usr/lib/uml/modules /run/modules/lib/modules
-modprobe -d /run/modules -a veth nfsd nfsv3 nfsv4
-touch /var/lib/nfs/{etab,rmtab}
-mount -t nfsd none /proc/fs/nfsd
-mount -t tmpfs none /srv/export
-echo '/srv/export 10.0.0.0/16(rw,sync,fsid=0,no_root_squash,no_subtree_check)' >/etc/exports
-rpcbind && rpc.statd --no-notify && exportfs -r && rpc.mountd
-rpc.nfsd --grace-time 10 4`
 
 /** Creates the namespaces of a head node, and `/run/NAME`, which runs a command in them. */
 const startHead = (name: string, subnet: string, version: string): string => `
@@ -73,14 +59,8 @@ print('closed')
 `
 
 t.before(async (ctx) => {
-  if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
-  if (!existsSync('/usr/sbin/rpc.nfsd')) ctx.skip('needs nfs-kernel-server')
-  if (!existsSync('/sbin/modprobe')) ctx.skip('needs kmod')
-  machine = bootVirtualMachine(ctx)
-  mkdirSync(join(machine.shared, 'program'))
-  symlinkSync('/admin/checkout/node_modules', join(machine.shared, 'program/node_modules'))
+  machine = await bootNfsServer(ctx, '10.0.0.0/16')
   writeFileSync(join(machine.shared, 'late.py'), lateRequest)
-  await Promise.all([bundleProgram(root, join(machine.shared, 'program')), run(startServer)])
 })
 
 for (const [index, version] of versions.entries()) {
@@ -178,8 +158,6 @@ function readShared(name: string): string {
   return readFileSync(join(machine.shared, name), 'utf8')
 }
 
-async function run(script: string): Promise<string> {
-  const { code, out, err } = await machine.shell(`set -e\n${script}`)
-  assert.equal(code, 0, `${script}\n${out}${err}`)
-  return out
+function run(script: string): Promise<string> {
+  return machine.run(script)
 }
