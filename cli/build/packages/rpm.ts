@@ -29,7 +29,7 @@ export function writeRpm(plan: PackagePlan): string {
     _rpmfilename: name,
     _buildhost: 'localhost',
     _rpmformat: '4',
-    _binary_payload: plan.isCompressed ? 'w6.xzdio' : 'w0.gzdio',
+    _binary_payload: plan.isCompressed ? 'w2.xzdio' : 'w0.gzdio',
     // SHA-256; a system in FIPS mode rejects MD5.
     _binary_filedigest_algorithm: '8',
     // The links would conflict with every other package that bundles this build of Node.

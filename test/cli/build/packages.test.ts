@@ -134,6 +134,12 @@ for (const format of formats) {
     root.write('/etc/systemd/system/gridnode.service', `${unit}# edited\n`)
     for (const path of ['cli/gridnode', 'cli/stale', 'site/key'])
       root.write(`/opt/gridnode/${path}`, '')
+    if (format === 'deb') {
+      // dpkg notices the truncation only after the first script has run.
+      const { err } = await root.attempt('head -c 2M /admin/2/*.deb >cut.deb && dpkg -i cut.deb')
+      assert.match(err, /moved the previous installation[^]*error processing archive/)
+      assert.equal(await root.run('ls /opt/*/cli/stale'), '/opt/gridnode/cli/stale\n')
+    }
     assert.match(await install(2), 'gridnode.service overrides the packaged unit')
     assert.equal(
       await root.run('ls /opt/*/cli/stale /opt/*/site/key'),
