@@ -61,6 +61,24 @@ export function headersOf(
   })
 }
 
+/**
+ * Quotes the dates of the keys `start` and `end`, because the parser would silently read an unquoted
+ * February 30 as March 2. The text may be invalid.
+ */
+export function withQuotedDates(text: string): string {
+  const token =
+    /[#"']|(?<=\b(?:start|end)["']?[ \t]{0,80}=[ \t]{0,80})\d{4}-\d\d-\d\d(?![\w:]| \d)/g
+  if (!/=[ \t]*\d{4}-/.test(text)) return text
+  let [quoted, from] = ['', 0]
+  for (let found = token.exec(text); found; found = token.exec(text)) {
+    const { 0: word, index } = found
+    if (word === '#') token.lastIndex = until(text, index, '\n')
+    else if (word.length === 1) token.lastIndex = stringEnd(text, index)
+    else [quoted, from] = [`${quoted}${text.slice(from, index)}"${word}"`, token.lastIndex]
+  }
+  return quoted + text.slice(from)
+}
+
 function isAssignment(text: string): boolean {
   return !text.startsWith('[')
 }

@@ -5,7 +5,7 @@
 import { parse, TomlError } from 'smol-toml'
 import { standardPath, standardValue } from '../../protocol/api/config-aliases.ts'
 import { isTable } from './fields.ts'
-import { headersOf } from './toml-lines.ts'
+import { headersOf, withQuotedDates } from './toml-lines.ts'
 
 /**
  * @throws TomlError for invalid TOML, including a repeated section whose earlier occurrence has
@@ -23,7 +23,7 @@ export function parseTree(text: string): Record<string, unknown> {
 }
 
 function treeOf(text: string): Record<string, unknown> {
-  return parse(text, { integersAsBigInt: true })
+  return parse(withQuotedDates(text), { integersAsBigInt: true })
 }
 
 /** Removes the headers of empty sections that are repeated later. Line numbers are preserved. */

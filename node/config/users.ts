@@ -22,8 +22,7 @@ import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey } from './fields.ts'
 import { buildZone, type ZoneRead } from './queues.ts'
 
-/** The TOML parser would silently read an unquoted February 30 as March 2. */
-const date = fields.textAs('a date in quotes, such as "2027-03-31"', (text) =>
+const date = fields.textAs('a date such as 2027-03-31', (text) =>
   parseDate(text) === undefined ? undefined : text,
 )
 

@@ -280,7 +280,8 @@ t('the configuration requires a total and two valid dates together', () => {
     [section.replace('cr', 'cr a year'), /requires an allocation without a period/],
     [section.replace('2025-12', '2024-12'), /is before the start/],
     [section.replace('12-31', '02-30'), /expected a date/],
-    [section.replace('"2025-12-31"', '2025-12-31'), /expected a date in quotes/],
+    [section.replace('"2025-12-31"', '2025-02-30'), /expected a date.*2025-02-30/],
+    [section.replace('"2025-12-31"', '2025-12-31 12:00:00'), /expected a date/],
     [`${section}members = ["claim:hpc"]`, /sign_on.groups_claim/],
     [
       `${section}members = ["ada@b.example"]\nper_user_limit = "1 cr"`,
@@ -288,6 +289,16 @@ t('the configuration requires a total and two valid dates together', () => {
     ],
   ] as const) {
     assert.throws(() => rulesOf(text), message)
+  }
+})
+
+t('dates in the configuration need no quotes', () => {
+  const members = 'members = ["%end = 2025-01-01"]'
+  for (const text of [
+    section.replaceAll(/"(2025.*)"/g, "$1 # the grant's\r") + members,
+    `[project]\nPHYSICS = {allocation="5000 cr","start"=2025-01-01,${members},end=2025-12-31}`,
+  ]) {
+    assert.equal(rulesOf(text), rulesOf(section + members))
   }
 })
 
