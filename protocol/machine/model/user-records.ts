@@ -124,6 +124,8 @@ export interface StoredAllowance extends PayerName {
   readonly renewal?: DatedAllowance
   readonly members: readonly string[]
   readonly each?: Microcredits
+  /** The record follows a section of the configuration, which overrides it [ALLOW-14]. */
+  readonly isCopy?: true
 }
 
 export interface TermSpending {

@@ -270,6 +270,23 @@ t('[ALLOW-14] a project whose section is deleted is closed, and the API can cont
   assert.equal([spent === '0', site.row().spent, site.submit()], [false, spent, 'submitted'])
 })
 
+t('[ALLOW-14] a deleted section leaves its last values, and starts the grace period', () => {
+  const site = open(`${section}members = ["ada", "former"]`)
+  const configure = (text: string): void => {
+    site.home.self = { ...site.home.self, people: rulesOf(text) }
+    site.send({ kind: 'configured' })
+  }
+  configure(`${section.replace('5000', '70')}members = ["ada"]\nper_user_limit = "2 cr"`)
+  site.until(10)
+  configure('')
+  site.until(20)
+  configure('')
+  const { amount, members, perUserLimit } = site.row()
+  assert.equal([amount, members, perUserLimit], ['70000000', ['ada'], '2000000'])
+  const { term } = view(site.home).get('allowances', 'project/physics')!.allowance
+  assert.equal(term.removedEpochMs, startMs + 10_000)
+})
+
 t('the configuration requires a total and two valid dates together', () => {
   assert.equal(
     rulesOf(section)?.projects.get('PHYSICS')?.allowance?.term?.untilEpochMs,

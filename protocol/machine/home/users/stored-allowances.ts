@@ -56,9 +56,8 @@ export function onAllowanceRemoved(turn: Turn, event: EventOf<'allowanceRemoved'
   }
   if (isRemoved(known)) return answer(turn, request, { kind: 'done', detail: '' })
   // Nothing below can fail.
-  const { renewal: _, allowance, ...rest } = settled(known, now)
-  const term = { ...allowance.term, removedEpochMs: now }
-  view.put('allowances', key, { ...rest, allowance: { ...allowance, term } })
+  view.put('allowances', key, removedAt(settled(known, now), now))
+  if (isConfigured(turn.self.people, event)) recordConfigured(turn)
   wakeAll(turn)
   answer(turn, request, { kind: 'done', detail: key })
 }
@@ -68,15 +67,32 @@ export function onAllowanceRemoved(turn: Turn, event: EventOf<'allowanceRemoved'
  * once the section is deleted.
  */
 export function recordConfigured({ view, self, now }: Turn): void {
-  const record = (who: PayerName, { allowance, people: members }: Project): void => {
-    if (allowance?.period !== 'total' || view.get('allowances', payerKey(who))) return
-    const term = { ...allowance.term, removedEpochMs: now }
-    view.put('allowances', payerKey(who), { ...who, members, allowance: { ...allowance, term } })
+  for (const [key, stored] of Array.from(view.entries('allowances'))) {
+    if (!stored.isCopy || isConfigured(self.people, stored)) continue
+    // The grace period of pending jobs starts now.
+    view.put('allowances', key, removedAt(stored, now))
+  }
+  const record = (who: PayerName, { allowance, people: members, each }: Project): void => {
+    const known = view.get('allowances', payerKey(who))
+    if (known && !isRemoved(known)) return
+    const dated = allowance?.period === 'total' ? allowance : known?.allowance
+    if (!dated) return
+    const copy = removedAt(
+      { ...who, members, allowance: dated, ...(each !== undefined && { each }) },
+      known?.allowance.term.removedEpochMs ?? now,
+    )
+    if (known?.isCopy && valuesOf(known) === valuesOf(copy)) return
+    view.put('allowances', payerKey(who), { ...copy, isCopy: true })
   }
   for (const [name, project] of self.people?.projects ?? [])
     record({ payer: 'project', name }, project)
   for (const [name, allowance] of self.people?.people ?? [])
     record({ payer: 'user', name }, { allowance, people: [] })
+}
+
+function removedAt(stored: StoredAllowance, removedEpochMs: number): StoredAllowance {
+  const { renewal: _renewal, isCopy: _isCopy, allowance, ...rest } = stored
+  return { ...rest, allowance: { ...allowance, term: { ...allowance.term, removedEpochMs } } }
 }
 
 function whyConfigured({ self }: Turn, who: PayerName): string | undefined {
