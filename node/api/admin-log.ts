@@ -5,6 +5,8 @@ import type { ActsPage } from '../../protocol/api/console.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { quotedWord } from '../../protocol/base/shell-word.ts'
+import type { AdminAction } from '../../protocol/machine/model/user-records.ts'
+import { callerName, viewerOf, type Caller } from '../http/caller.ts'
 import type { Loop } from '../loop/loop.ts'
 import { sorted } from '../loop/tables.ts'
 import type { Store } from '../store/level.ts'
@@ -24,10 +26,12 @@ export function adminLogger({
   readonly loop: Loop
   readonly tables: Loop['tables']
   readonly store: Store
-}): (who: string, args: readonly unknown[], response: unknown) => void {
-  return (who, args, response) => {
+}): (caller: Caller, args: readonly unknown[], response: unknown) => void {
+  return (caller, args, response) => {
     // An idempotent request that has changed nothing has no command.
     if (args.length === 0) return
+    const who = callerName(caller)
+    if (viewerOf(caller)?.token) return logAdminAction(loop, who, args, { byToken: true })
     const { sid, sids = [] } = { ...(response as object) } as {
       sid?: string
       sids?: readonly string[]
@@ -39,7 +43,7 @@ export function adminLogger({
         ({ rows }) => rows.find((row) => row.sid === issuedSid)?.index,
         () => undefined,
       )
-      .then((entry) => logAdminAction(loop, who, args, entry))
+      .then((entry) => logAdminAction(loop, who, args, entry === undefined ? {} : { entry }))
   }
 }
 
@@ -47,14 +51,14 @@ export function logAdminAction(
   loop: Pick<Loop, 'push'>,
   who: string,
   args: readonly unknown[],
-  entry?: number,
+  details: Pick<AdminAction, 'entry' | 'byToken'> = {},
 ): void {
   const what = args.map((word) => quotedWord(String(word))).join(' ')
   loop.push({
     kind: 'acted',
     who,
     what: clip(what, whatBytesMax),
-    ...(entry !== undefined && { entry }),
+    ...details,
   })
 }
 
@@ -86,6 +90,6 @@ export function adminLogPage(
     )
     all.sort((a, b) => sign * compareBytes(shown.get(a)!, shown.get(b)!))
   }
-  const rows = all.slice(skip, skip + limit)
+  const rows = all.slice(skip, skip + limit).map(({ byToken: _, ...row }) => row)
   return { rows, more: all.length > skip + rows.length }
 }

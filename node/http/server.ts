@@ -17,7 +17,7 @@ import type { Logger } from '../system/logger.ts'
 import { orAborted, orTimeout } from '../system/waiting.ts'
 import type { Admitted, Gate } from './authentication.ts'
 import { borrowBodyBuffer } from './body-buffers.ts'
-import { authorize, callerName, viewerOf, type Caller } from './caller.ts'
+import { authorize, viewerOf, type Caller } from './caller.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
   isStream,
@@ -105,7 +105,7 @@ export type ApiServerOptions<Node> = ListenTarget & {
   /** Authenticates each request. */
   readonly gate: Gate
   /** Called after each successful request to an endpoint that has `log`. */
-  readonly logAction?: (user: string, args: readonly unknown[], response: unknown) => void
+  readonly logAction?: (caller: Caller, args: readonly unknown[], response: unknown) => void
 }
 
 export interface ApiServer {
@@ -299,7 +299,7 @@ async function callEndpoint(
   if (revoked.signal.aborted && request.method === 'GET') return keyRevoked
   borrowed?.recycle() // After a timeout, the handler may still be using the body.
   if (endpoint.log)
-    shared.logAction?.(callerName(caller), endpoint.log(params.value, result.value), result.value)
+    shared.logAction?.(caller, endpoint.log(params.value, result.value), result.value)
   const streams = isStream(result.value) || isUpgrade(result.value)
   if (streams) shared.counters.add('api_streams_open')
   try {

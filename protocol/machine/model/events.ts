@@ -210,7 +210,13 @@ export type Event = { readonly at: number } & (
   /** A user has signed in at the OpenID Connect provider. */
   | ({ readonly kind: 'groupsClaimed'; readonly user: string } & Omit<ClaimedGroups, 'epochMs'>)
   /** An administrative action was performed, to be recorded in the admin log. */
-  | { readonly kind: 'acted'; readonly who: string; readonly what: string; readonly entry?: number }
+  | {
+      readonly kind: 'acted'
+      readonly who: string
+      readonly what: string
+      readonly entry?: number
+      readonly byToken?: true
+    }
   | { readonly kind: 'userRemoved'; readonly request: string; readonly user: string }
   | {
       readonly kind: 'userErased'

@@ -98,6 +98,7 @@ export interface AdminAction {
   readonly what: string
   /** Index of the ledger entry that records the action, if any. */
   readonly entry?: number
+  readonly byToken?: true
 }
 
 export interface CachedProject {
