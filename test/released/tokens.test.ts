@@ -19,13 +19,13 @@ const t = suite('tokens with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
 /** Adds a token, and returns a function that runs commands with its key or the user's. */
-async function withToken(folder: string, home: Site) {
+async function withToken(folder: string, home: Site, scope = 'all') {
   const as = (key: 'own' | 'token', site: Site, command: string, ...args: string[]) =>
     run(site.program, [command, '--dir', site.directory, ...args], {
       env: { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, key) },
       cwd: folder,
     })
-  const added = await as('own', home, 'token', 'add', 'portal', '--may', 'all')
+  const added = await as('own', home, 'token', 'add', 'portal', '--may', scope)
   const { seed } = assert.accepted(decodeToken(added.out.trim()))
   writeFileSync(join(folder, 'token'), toHex(seed), { mode: 0o600 })
   return as
@@ -101,6 +101,22 @@ for (const version of available(latest)) {
           assert.equal(out, 'inside\n', err)
         }
       }
+    },
+  )
+
+  t(
+    `version ${version.name} refuses a token of scope allocations after a downgrade`,
+    async (ctx) => {
+      const { folder, earlier, today } = await oneSite(ctx, version)
+      await today.start()
+      const as = await withToken(folder, today, 'allocations')
+      const job = (await as('own', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
+      await today.stop()
+      assert.match((await as('own', today, 'downgrade')).out, 'token portal of ada')
+      await earlier.start()
+      assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /revoked/)
+      assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
+      assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
     },
   )
 
