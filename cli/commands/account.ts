@@ -17,6 +17,7 @@ import { allowanceTable } from '../jobs/allowance-table.ts'
 import { allowanceWarning } from '../jobs/allowance-text.ts'
 import { requestValue } from '../jobs/job-home.ts'
 import { addLogin } from '../jobs/key-requests.ts'
+import { hangingText } from '../submit/notes.ts'
 
 export const account: Command = {
   usage: [
@@ -129,7 +130,9 @@ function accountText(context: Context, response: AccountResponse, isAboutKeys: b
   if (!isAboutKeys && allowances.length > 0) {
     const nearly = allowances
       .filter(needsAttention)
-      .map((row) => `${printable(allowanceWarning(row, user))}\n`)
+      .map((row) =>
+        hangingText(printable(allowanceWarning(row, user)), context.terminal.out.columns()),
+      )
     return text + allowanceTable(context, allowances) + nearly.join('')
   }
   return keys.length > 0 ? text + keyTable(context, keys) : text

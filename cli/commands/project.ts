@@ -14,6 +14,7 @@ import { failure, usageFailure } from '../base/failure.ts'
 import { itemTable, table } from '../base/output.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 import { allowanceWarning } from '../jobs/allowance-text.ts'
+import { hangingText } from '../submit/notes.ts'
 
 export const project: Command = {
   usage: ['[options] [NAME]'],
@@ -73,7 +74,9 @@ function allocationsText(context: Context, rows: readonly ProjectRow[]): string 
   const free = rows
     .filter(({ allowance }) => !allowance)
     .map(({ project: name }) => `${name} has no limit\n`)
-  const warnings = limited.filter(needsAttention).map((row) => `${allowanceWarning(row, '')}\n`)
+  const warnings = limited
+    .filter(needsAttention)
+    .map((row) => hangingText(allowanceWarning(row, ''), context.terminal.out.columns()))
   return (
     (limited.length > 0 ? allowanceTable(context, limited) : '') + [...warnings, ...free].join('')
   )
