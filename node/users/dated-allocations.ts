@@ -3,6 +3,7 @@
 
 import type { AllocationsPage, DatedAllocation } from '../../protocol/api/users.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
+import { monthOf } from '../../protocol/base/months.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { balanceOf } from '../../protocol/machine/home/users/allowances.ts'
 import {
@@ -32,7 +33,7 @@ export function listAllocations(context: AccountingContext, selection: Selection
   const { month, after = '', limit } = selection
   const payers = (selection.payer ? [selection.payer] : (['project', 'user'] as const))
     .flatMap((payer) =>
-      (selection.name === undefined ? payerNames(context, payer) : [selection.name]).map(
+      (selection.name === undefined ? namesOf(context, payer, month) : [selection.name]).map(
         (name) => ({ payer, name, key: payerKey({ payer, name }) }),
       ),
     )
@@ -46,6 +47,20 @@ export function listAllocations(context: AccountingContext, selection: Selection
     allocations.push(month === undefined ? row : { ...row, usage: usageIn(context, row, month) })
   }
   return { allocations }
+}
+
+/** A month's report must not omit the usage of an allocation that has been removed since. */
+function namesOf(context: AccountingContext, payer: PayerName['payer'], month?: string): string[] {
+  const names = payerNames(context, payer)
+  if (month === undefined) return names
+  for (const [, stored] of context.view.entries('allowances')) {
+    if (stored.payer !== payer || !isRemoved(stored) || isConfigured(context.self.people, stored))
+      continue
+    // A user's later usage belongs to the site's default allowance.
+    if (payer === 'user' && monthOf(stored.allowance.term.removedEpochMs!) < month) continue
+    if (usageIn(context, stored, month).length > 0) names.push(stored.name)
+  }
+  return names
 }
 
 /** Returns undefined unless the project or user has a dated allowance of its own. */

@@ -191,7 +191,8 @@ export const operations = {
     parameters: {
       payer: 'Selects the allocations of projects, or those of users.',
       name: 'Selects one project or user, even if its allocation was removed.',
-      month: 'Adds the usage by user in this month (UTC), such as `2027-03`.',
+      month:
+        'Adds the usage by user in this month (UTC), such as `2027-03`, and the removed allocations that have any.',
       after: 'Selects the next page: `next` of the preceding one.',
       limit: 'Maximum number of allocations.',
     },

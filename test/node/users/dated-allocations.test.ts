@@ -8,7 +8,7 @@ import {
   allocationOf,
   listAllocations,
 } from '../../../node/users/dated-allocations.ts'
-import { isoTime } from '../../../protocol/base/months.ts'
+import { isoTime, monthOf } from '../../../protocol/base/months.ts'
 import { dayMs, microcredits } from '../../../protocol/base/units.ts'
 import type { PayerName } from '../../../protocol/machine/model/user-records.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
@@ -317,6 +317,20 @@ t('dates in the configuration need no quotes', () => {
   ]) {
     assert.equal(rulesOf(text), rulesOf(section + members))
   }
+})
+
+t("a month's report includes the usage of a removed allocation", () => {
+  const site = open()
+  site.set(dated(-9, 900))
+  site.submit()
+  site.finish()
+  site.remove()
+  const all = { payer: undefined, name: undefined, after: undefined, limit: 9 }
+  const spentIn = (month: string | undefined) =>
+    listAllocations(site.context(), { ...all, month }).allocations.map(
+      ({ usage }) => usage?.[0]?.spent,
+    )
+  assert.equal([monthOf(startMs), '2020-01', undefined].map(spentIn), [[site.row().spent], [], []])
 })
 
 t('5,000 allocations are listed in pages, each once', () => {
