@@ -106,6 +106,12 @@ const probes: Readonly<Record<BatchKind, Probe>> = {
   },
 }
 
+/** The config keys that replace the PATH and the variables by which a scheduler was found. */
+export const locationKeys: readonly string[] = [
+  'bin',
+  ...Object.values(probes).flatMap(({ variables }) => Object.keys(variables)),
+].map((key) => `scheduler.${key}`)
+
 const timeoutMs = 30_000
 
 /** Returns all schedulers whose commands are found. */

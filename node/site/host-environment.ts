@@ -31,6 +31,10 @@ function expanded(address: string): string[] {
     .map((one) => `/${kind}/${one.address}/tcp/${port}`)
 }
 
+export function hasAdvice(kind: SchedulerKind): boolean {
+  return kind === 'embedded' || kind === 'slurm'
+}
+
 /**
  * Returns notes on whether Slurm responds and whether the executor exceeds the machine. A scheduler
  * can be configured even if it does not respond.

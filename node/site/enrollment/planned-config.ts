@@ -4,6 +4,7 @@
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import {
   configFileName,
   localMachine,
@@ -34,7 +35,7 @@ import {
 } from '../../config/text.ts'
 import { Problem } from '../../system/failure.ts'
 import { createFile } from '../../system/files.ts'
-import { advice, survey } from '../host-environment.ts'
+import { advice, hasAdvice, survey } from '../host-environment.ts'
 import { differingKeys } from './existing-site.ts'
 
 /** `scheduler` defaults to the detected one if `look` is set, and otherwise to the embedded executor. */
@@ -148,17 +149,26 @@ export function missingScheduler({ file, text }: LoadedConfig): string | undefin
   )
 }
 
-/** Reports the state of the scheduler, and the keys that init would have set for this machine. */
-async function detectionNotes({ config, text }: LoadedConfig): Promise<string[]> {
-  const { kind } = config.scheduler
+/**
+ * Reports the state of the scheduler, and the keys that init would have set for this machine.
+ * @throws Problem if the config omits the scheduler's location
+ */
+async function detectionNotes({ config, file, text }: LoadedConfig): Promise<string[]> {
   const values = valuesByKey(text)
-  const { set, notes } = await survey(kind, Object.fromEntries(values))
+  const { scheduler, set, notes } = await survey(config.scheduler.kind, Object.fromEntries(values))
   const omitted = Object.fromEntries(Object.entries(set).filter(([key]) => !values.has(key)))
   const lines = chosenText({ set: omitted })
     .split('\n')
     .filter((line) => line !== '')
-  // `advice` covers these two kinds, and the survey searches only the PATH.
-  const isRelevant = kind !== 'slurm' && kind !== 'embedded' && !values.has('scheduler.bin')
+  const { locationKeys } = await import('../detect-scheduler.ts')
+  if (traitsOf(scheduler).hasSchedulerCommands && locationKeys.some((key) => key in omitted)) {
+    const heading =
+      "the scheduler was found through this shell's environment, which a service does not " +
+      `have; add these keys to ${file}:`
+    throw new Problem('config', listNote(heading, lines).join(''))
+  }
+  // The survey searches only the PATH.
+  const isRelevant = !hasAdvice(scheduler) && !values.has('scheduler.bin')
   return [
     ...(isRelevant ? notes : []),
     ...listNote('These keys were detected, but apply only if you add them:', lines),

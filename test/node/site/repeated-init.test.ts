@@ -107,6 +107,18 @@ t('a deployed file must name its scheduler, even if none responds', async (ctx) 
   assert.match((await checkConfig({ file: main, directory })).warnings.join(), 'names no scheduler')
 })
 
+t('a deployed file must locate a scheduler that only the shell finds', async (ctx) => {
+  const [directory, bin, path] = [ctx.tmp(), ctx.tmp(), process.env['PATH']]
+  writeFileSync(join(bin, 'lsid'), '#!/bin/sh\necho LSF 10.1\n', { mode: 0o755 })
+  process.env['PATH'] = `${bin}:${path}`
+  ctx.after(() => void (process.env['PATH'] = path))
+  const { main, include } = deployConfig(ctx, { 'a.toml': 'scheduler.kind = "lsf"' })
+  const options = { directory, config: main, look: true }
+  await assert.rejects(init(options), /add these keys .*\n {2}\[scheduler\]\n {2}bin = /)
+  writeFileSync(join(include, 'b.toml'), `scheduler.bin = "${bin}"`, { mode: 0o644 })
+  assert.equal((await init(options)).created, true)
+})
+
 t('a member accepts an expired token of its federation, and no token of another', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'a.example')
   const directory = ctx.tmp()
