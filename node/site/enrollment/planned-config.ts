@@ -4,7 +4,6 @@
 import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
-import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import {
   configFileName,
   localMachine,
@@ -161,7 +160,7 @@ async function detectionNotes({ config, file, text }: LoadedConfig): Promise<str
     .split('\n')
     .filter((line) => line !== '')
   const { locationKeys } = await import('../detect-scheduler.ts')
-  if (traitsOf(scheduler).hasSchedulerCommands && locationKeys.some((key) => key in omitted)) {
+  if (locationKeys.some((key) => key in omitted)) {
     const heading =
       "the scheduler was found through this shell's environment, which a service does not " +
       `have; add these keys to ${file}:`

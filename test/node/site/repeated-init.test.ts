@@ -181,7 +181,11 @@ t('a backup contains the whole config, and a restore keeps the link', async (ctx
   await init({ directory, config, found: 'grid' })
   const expected = readConfig(configIn(directory))
   const store = await openStore(join(directory, 'db'))
-  await backUp({ directory, store, target: backup }).finally(() => store.close())
+  try {
+    await backUp({ directory, store, target: backup })
+  } finally {
+    await store.close()
+  }
   assert.equal((await restore({ directory, backup, replace: true })).keptConfig, config)
   await restore({ directory: fresh, backup, rootKey: { path: join(directory, 'keys/root.key') } })
   assert.equal(readConfig(configIn(fresh)), expected)
