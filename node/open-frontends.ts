@@ -129,8 +129,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     network,
     config: () => current.config,
     restartKeys: () => current.restartKeys,
-    configRefusal: (next) =>
-      checkConfigUsable(next, driver, directory) ?? allocationConflict(loop.tables, next.people),
+    configRefusal: (next) => checkConfigUsable(next, driver, directory),
   })
   void health.names.current()
   current.reloaded.add(() => void health.names.current())

@@ -50,6 +50,7 @@ export interface HealthFacts {
   readonly restartKeys: readonly string[]
   /** Why the daemon would not start with the config file as it is on disk. */
   readonly configError?: string | undefined
+  readonly allocationConflict?: string | undefined
   readonly unknownNames?: readonly UnknownName[] | undefined
   /** Commands that would give users the access that they lack. */
   readonly accessFixes?: readonly string[]

@@ -137,6 +137,11 @@ const checks: Readonly<Checks> = {
   config_names: checkWrongNames,
   pending_names: checkPendingNames,
 
+  allocation_conflict({ allocationConflict: text }) {
+    const todo = 'remove one of them; until then, a reload fails and a restart applies the section'
+    return text === undefined ? undefined : { text, todo }
+  },
+
   config_file({ configError }) {
     return configError === undefined
       ? undefined

@@ -23,6 +23,7 @@ import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
 import type { Measurements } from '../system/measurements.ts'
 import { orTimeout } from '../system/waiting.ts'
+import { allocationConflict } from '../users/dated-allocations.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
 import { checkConfigFile } from './config-check.ts'
 import type { HealthFacts } from './health-facts.ts'
@@ -116,6 +117,11 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
     unknownNames = (await orTimeout(names.current(), namesWaitMs)) ?? unknownNames
+    let onDisk = parts.config()
+    const configError = checkConfigFile(configPath, self.site, (next) => {
+      onDisk = next
+      return parts.configRefusal(next)
+    })
     return healthOf({
       tables: loop.tables,
       self: { ...self, draining, keepResultsSeconds, billing, accounts },
@@ -135,7 +141,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       rootKeyEpochMs,
       standby: parts.standby?.facts(),
       restartKeys: parts.restartKeys(),
-      configError: checkConfigFile(configPath, self.site, parts.configRefusal),
+      configError,
+      allocationConflict: allocationConflict(loop.tables, onDisk.people),
       unknownNames,
       accessFixes: accessFixes(directory, {
         mode: api.socketMode | parts.config().console.socketMode,

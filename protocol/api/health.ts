@@ -19,6 +19,7 @@ export const healthChecks = {
   account_pool: 'warning',
   data: 'warning',
   config_file: 'warning',
+  allocation_conflict: 'warning',
   config_names: 'warning',
   permissions: 'warning',
   bidder: 'warning',

@@ -24,10 +24,12 @@ import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { zoneOf } from '../../../protocol/rules/market/prices.ts'
 import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import { memberIssues } from '../../config/users.ts'
+import { viewerOf, type Caller } from '../../http/caller.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import * as params from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
+import { namesShownMax } from '../../monitoring/names/name-check.ts'
 import { allocationOf, listAllocations } from '../../users/dated-allocations.ts'
 import type { Services } from '../services.ts'
 import { reason } from './billing.ts'
@@ -98,16 +100,21 @@ export const allocationEndpoints = [
       log: (request, { changed }) => (changed ? commandOf('remove', request) : []),
     },
     params.json(record(nameFields)),
-    async (node, { payer, name }) =>
+    async (node, { payer, name }, caller) =>
       changeOf(
         node,
         { payer, name },
         await node.watchers.request(node.loop, { kind: 'allowanceRemoved', payer, name }),
+        caller,
       ),
   ),
 ]
 
-async function setAllocation(node: Services, request: SetRequest): Reply<AllocationChange> {
+async function setAllocation(
+  node: Services,
+  request: SetRequest,
+  caller: Caller,
+): Reply<AllocationChange> {
   const { payer, name, members = [], perUserLimit: each, onExhaustion = 'stop' } = request
   const invalid = whyInvalid(node, request)
   if (invalid !== undefined) return refused('malformed', invalid)
@@ -128,7 +135,7 @@ async function setAllocation(node: Services, request: SetRequest): Reply<Allocat
       ...(each !== undefined && { each }),
     },
   })
-  return changeOf(node, request, response)
+  return changeOf(node, request, response, caller)
 }
 
 function whyInvalid({ users }: Services, request: SetRequest): string | undefined {
@@ -158,6 +165,7 @@ async function changeOf(
   node: Services,
   who: PayerName,
   response: MachineResponse,
+  caller: Caller,
 ): Reply<AllocationChange> {
   if (response.kind !== 'done') return refusalOf(response)
   const { site, people: rules } = node.self
@@ -171,9 +179,14 @@ async function changeOf(
   ]
   // The response describes the stored record, even if the configuration overrides it.
   const allocation = allocationOf({ ...accountingOf(node), self: { site } }, who)
-  return allocation
-    ? ok({ changed: response.detail !== '', allocation, notes })
-    : refused('not_found', `${who.name} has been erased`)
+  if (!allocation) return refused('not_found', `${who.name} has been erased`)
+  const changed = response.detail !== ''
+  // A portal sends thousands of requests, and must not enumerate the directory for each.
+  const isBrief = viewerOf(caller)?.token !== undefined
+  const unknown = changed ? await node.health.names.changed(allocation, { isBrief }) : []
+  if (allocation.state !== 'removed')
+    notes.unshift(...unknown.slice(0, namesShownMax).map((one) => one.text))
+  return ok({ changed, allocation, notes })
 }
 
 /** The members come last, because the admin log shortens long entries. */

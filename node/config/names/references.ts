@@ -52,15 +52,19 @@ function* siteReferences(config: Config): Iterable<Reference> {
     yield* named('site', `dataset.${name}.homes`, homes)
 }
 
+export function memberReferences(site: string, key: string, all: readonly string[]): Reference[] {
+  return all.flatMap((entry) => {
+    if (entry.startsWith('%')) return named('group', key, [entry.slice(1)])
+    const [, project] = /^-?project:(.*)$/.exec(entry) ?? []
+    if (project !== undefined) return named('project', key, [project])
+    const [, user = '', home = site] = /^-?([\w.-]+)(?:@(.*))?$/.exec(entry) ?? []
+    return home === site ? named('user', key, [user]) : named('site', key, [home])
+  })
+}
+
 function* userReferences({ site, people, queues, signOn }: Config): Iterable<Reference> {
   const entries = (key: string, all: readonly string[]): Reference[] =>
-    all.flatMap((entry) => {
-      if (entry.startsWith('%')) return named('group', key, [entry.slice(1)])
-      const [, project] = /^-?project:(.*)$/.exec(entry) ?? []
-      if (project !== undefined) return named('project', key, [project])
-      const [, user = '', home = site.name] = /^-?([\w.-]+)(?:@(.*))?$/.exec(entry) ?? []
-      return home === site.name ? named('user', key, [user]) : named('site', key, [home])
-    })
+    memberReferences(site.name, key, all)
   yield* named('user', 'user.NAME', people?.people.keys())
   for (const [name, project] of people?.projects ?? []) {
     yield* named('site', `project.${name}.authority`, [project.of ?? ''])

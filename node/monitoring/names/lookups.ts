@@ -13,6 +13,8 @@ export interface KnownNames {
   readonly sites?: readonly string[] | undefined
   readonly projects?: readonly string[] | undefined
   readonly users?: readonly string[] | undefined
+  /** Do not enumerate the name service for suggestions. */
+  readonly isBrief?: boolean
 }
 
 const timeoutMs = 5_000
@@ -38,12 +40,12 @@ export async function existingNames(
     case 'user': {
       const users = new Set(known.users)
       const others = names.filter((name) => !users.has(name))
-      return [...users, ...(await fromNameService('passwd', others))]
+      return [...users, ...(await fromNameService('passwd', others, known))]
     }
     case 'job account':
-      return await fromNameService('passwd', names)
+      return await fromNameService('passwd', names, known)
     case 'group':
-      return await fromNameService('group', names)
+      return await fromNameService('group', names, known)
     case 'project':
       return [...(config.people?.projects.keys() ?? []), ...(known.projects ?? [])]
     case 'partition':
@@ -59,6 +61,7 @@ export async function existingNames(
 async function fromNameService(
   database: 'passwd' | 'group',
   names: readonly string[],
+  { isBrief }: KnownNames,
 ): Promise<string[]> {
   if (names.length === 0) return []
   const entries = async (keys: readonly string[]): Promise<string[][]> => {
@@ -69,7 +72,7 @@ async function fromNameService(
   }
   const found = await entries(names)
   // A directory service may list only some of its entries, so the list only provides suggestions.
-  const listed = found.length === names.length ? [] : await entries([]).catch(() => [])
+  const listed = isBrief || found.length === names.length ? [] : await entries([]).catch(() => [])
   // System accounts have short names that resemble those of users: adm, bin, man.
   const regular = listed.filter(([, , id]) => id === '0' || Number(id) >= userUidMin)
   return [...found, ...regular].flatMap(([name = '']) =>

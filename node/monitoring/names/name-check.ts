@@ -1,10 +1,14 @@
 // Checks the names in the config of a running site: at startup, after a reload, and for `health`.
 // A name never prevents a reload: `rob` may be a new user rather than a misspelling of `bob`.
+// The allocations that commands and the API have set are also checked.
 
 import type { UnknownName } from '../../../protocol/api/health.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { payerNames } from '../../../protocol/machine/model/payers.ts'
+import { currentOf, payerNames } from '../../../protocol/machine/model/payers.ts'
+import type { StoredAllowance } from '../../../protocol/machine/model/user-records.ts'
+import { isOver, termState } from '../../../protocol/rules/jobs/users/term.ts'
 import type { Config } from '../../config/config.ts'
+import { memberReferences, referencesOf, type Reference } from '../../config/names/references.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import type { Logger } from '../../system/logger.ts'
@@ -14,7 +18,14 @@ import { unknownNames } from './unknown-names.ts'
 export interface NameCheck {
   /** Returns the unknown names of the config in effect, and logs them once for each config. */
   current(): Promise<readonly UnknownName[]>
+  /** Returns the unknown names of an allocation that has changed, and discards the cached result. */
+  changed(
+    allocation: Grantees,
+    options: Pick<KnownNames, 'isBrief'>,
+  ): Promise<readonly UnknownName[]>
 }
+
+type Grantees = Pick<StoredAllowance, 'payer' | 'name' | 'members'>
 
 interface Checked {
   readonly config: Config
@@ -42,7 +53,10 @@ export function openNameCheck(parts: {
       const [config, members] = [parts.config(), tables.get('members')?.size ?? 0]
       const [isNew, nowMs] = [last?.config !== config, clock.monotonicMs()]
       if (!isNew && last?.members === members && nowMs < last.untilMs) return await last.names
-      const names = unknownNames(config, knownNames(tables, config))
+      const names = unknownNames(config, knownNames(tables, config), [
+        ...referencesOf(config),
+        ...storedReferences(tables, config),
+      ])
       const checked = (last = { config, members, names, untilMs: nowMs + cacheMs.usual })
       const found = await names
       if (found.some(isWrong)) checked.untilMs = nowMs + cacheMs.faulty
@@ -51,14 +65,39 @@ export function openNameCheck(parts: {
       }
       return found
     },
+    changed(allocation, options) {
+      // A copy, because a check in progress still updates the original.
+      last &&= { ...last, untilMs: 0 }
+      const config = parts.config()
+      return unknownNames(
+        config,
+        { ...sitesAndUsers(tables), ...options },
+        granteeReferences(config, allocation),
+      )
+    },
   }
 }
 
+function storedReferences(tables: Tables, config: Config): Reference[] {
+  const now = clock.now()
+  return Array.from(viewOf(tables).entries('allowances')).flatMap(([, stored]) =>
+    isOver(termState(currentOf(stored, now).term, now)) ? [] : granteeReferences(config, stored),
+  )
+}
+
+function granteeReferences({ site }: Config, { payer, name, members }: Grantees): Reference[] {
+  return memberReferences(site.name, `allocation of ${name}`, payer === 'user' ? [name] : members)
+}
+
 function knownNames(tables: Tables, { people }: Config): KnownNames {
+  const projects = payerNames({ view: viewOf(tables), self: { people } }, 'project')
+  return { ...sitesAndUsers(tables), projects }
+}
+
+function sitesAndUsers(tables: Tables): KnownNames {
   const view = viewOf(tables)
   return {
     sites: Array.from(view.entries('members'), ([site]) => site),
-    projects: payerNames({ view, self: { people } }, 'project'),
     users: Array.from(view.entries('keys'), ([, { user }]) => user),
   }
 }

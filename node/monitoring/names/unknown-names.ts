@@ -31,8 +31,12 @@ const absences: Readonly<Record<NameKind, string>> = {
 }
 
 /** Returns the most serious first. Never rejects. */
-export async function unknownNames(config: Config, known: KnownNames = {}): Promise<UnknownName[]> {
-  const byKind = [...Map.groupBy(referencesOf(config), ({ kind }) => kind)]
+export async function unknownNames(
+  config: Config,
+  known: KnownNames = {},
+  all = referencesOf(config),
+): Promise<UnknownName[]> {
+  const byKind = [...Map.groupBy(all, ({ kind }) => kind)]
   const found = await Promise.all(
     byKind.map(([kind, references]) =>
       existingNames(kind, [...new Set(references.map(({ name }) => name))], { config, known }).then(

@@ -53,6 +53,9 @@ export const allocationChange = named(
   object({
     changed: boolean('False if the request was already in effect.'),
     allocation: datedAllocation,
-    notes: list(string(), 'Settings of the site that let jobs run without a limit.'),
+    notes: list(
+      string(),
+      'Unknown members of a changed allocation, and settings that let jobs run without a limit.',
+    ),
   }),
 )

@@ -177,6 +177,11 @@ t('[ALLOW-12] a portal manages allocations with a token that permits nothing els
   ] as const) {
     assert.match((await put(change)).error.message, message)
   }
+  const typo = { ...wanted, members: ['ada', '%no-such-group'] }
+  const { notes } = await site.client.call('PUT /v1/allocations', {
+    body: { ...typo, payer: 'project' },
+  })
+  assert.match(notes[0]!, 'allocation of physics: group no-such-group was not found')
   const { allocations } = await call<AllocationsPage>(token, 'GET /v1/allocations?month=2026-01')
   assert.equal(
     allocations.map(({ name, left, usage }) => [name, left, usage]),

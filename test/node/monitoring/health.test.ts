@@ -172,6 +172,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
       ]),
     )
   },
+  allocation_conflict: () => ({ allocationConflict: '[project.optics] conflicts' }),
   config_file: () => ({ configError: 'line 3: colour: unknown key' }),
   permissions: () => ({ accessFixes: ['chmod g+x /srv'] }),
   unreachable({ home, host, world }) {
