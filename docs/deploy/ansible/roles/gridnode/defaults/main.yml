@@ -14,6 +14,8 @@ gridnode_jobs_directory: /shared/gridnode
 # are named NAME.toml or NAME.toml.j2. Other fragments are deleted.
 gridnode_config: gridnode.toml
 gridnode_fragments: []
+# Options of `gridnode config check`, such as --allow-unknown for users who have no local account.
+gridnode_check_options: ""
 
 # Set either the name of a new federation, or a member's token. The token is read only until the
 # site has joined. gridnode_via is the URL for `gridnode join --via`.

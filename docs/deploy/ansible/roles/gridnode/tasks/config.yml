@@ -43,7 +43,7 @@
             src: "{{ gridnode_config }}"
             dest: "{{ gridnode_trial.path }}/gridnode.toml"
             mode: "0600"
-            validate: /usr/bin/gridnode config check %s --as {{ gridnode_trial.path | quote }}/gridnode.toml
+            validate: /usr/bin/gridnode config check {{ gridnode_check_options }} %s --as {{ gridnode_trial.path | quote }}/gridnode.toml
           changed_when: false
 
     - name: Install the configuration
@@ -84,7 +84,7 @@
 
         # A new site name, for example, is an error only here.
         - name: Check the configuration against the site
-          ansible.builtin.command: /usr/bin/gridnode config check /etc/gridnode/gridnode.toml
+          ansible.builtin.command: /usr/bin/gridnode config check {{ gridnode_check_options }} /etc/gridnode/gridnode.toml
           changed_when: false
       rescue:
         - name: Restore the previous files
