@@ -23,7 +23,7 @@ export const orders: Readonly<Record<string, string>> = {
   node:
     'start | service-manager | check-config | downgrade → ' +
     'open-frontends → open-core → open-storage | open-network → ' +
-    'self | open-driver | perform → console → remote-api → api → notify | monitoring | users → ' +
+    'self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → attachments | config | ledger → ' +
     'loop → data → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
