@@ -5,14 +5,14 @@
 // is complete. It cannot be started until `restore` or `ledger recover` has opened a new epoch,
 // because the site has signed more statements since and would contradict itself.
 
-import { existsSync } from 'node:fs'
-import { chmod, copyFile, mkdir, open, readdir, stat } from 'node:fs/promises'
+import { existsSync, readFileSync, readlinkSync } from 'node:fs'
+import { chmod, copyFile, mkdir, open, readdir, stat, writeFile } from 'node:fs/promises'
 import { basename, join, resolve, sep } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { ownTemplatesDirectory, templatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import { configFileName } from '../config/config.ts'
-import { configFiles, includeName, initDefaultsName } from '../config/files/sources.ts'
+import { configFiles, includeName, initDefaultsName, isLink } from '../config/files/sources.ts'
 import { openDiskReserve } from '../staging/disk-reserve.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
@@ -45,6 +45,9 @@ export const backedUpFiles: readonly string[] = [
   preferencesDirectory,
   subjectsDirectory,
 ]
+
+/** A file in a backup with the path of the config, if the site's config was a link. */
+const configOriginName = 'config-origin'
 
 interface BackupOptions {
   readonly directory: string
@@ -99,6 +102,8 @@ async function createBackup(
     count.set(commits + 1)
     count.close()
     await copyBackedUpFiles({ from: directory, to: building })
+    const origin = linkTarget(directory)
+    if (origin !== undefined) await writeFile(join(building, configOriginName), `${origin}\n`)
     await protectAndSync(building)
     return records
   }).catch((error: unknown) => {
@@ -112,6 +117,17 @@ async function createBackup(
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: destination })
   return copied
+}
+
+/** Returns the config that the site was linked to. A file system snapshot has the link itself. */
+export function configOrigin(backup: string): string | undefined {
+  const path = join(backup, configOriginName)
+  return existsSync(path) ? readFileSync(path, 'utf8').trimEnd() : linkTarget(backup)
+}
+
+function linkTarget(directory: string): string | undefined {
+  const path = join(directory, configFileName)
+  return isLink(path) ? resolve(directory, readlinkSync(path)) : undefined
 }
 
 export async function copyBackedUpFiles({

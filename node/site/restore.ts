@@ -4,7 +4,8 @@
 // Invariants: no key is removed or overwritten, and the new epoch follows every epoch that the
 // directory has keys for. The database is moved into place last: until then the site does not
 // start, and the command can be repeated. Replaced files are preserved. The root key is not stored.
-// A link to a config outside the directory stays, because the administrator manages that file.
+// A link to a config outside the directory stays or is recreated, because the administrator manages
+// that file.
 
 import {
   chmodSync,
@@ -16,23 +17,32 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
 } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import { isoTime } from '../../protocol/base/months.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
+import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { ledgerHead, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { configFileName } from '../config/config.ts'
-import { hasEntry, includeName, isLink } from '../config/files/sources.ts'
+import { hasEntry, includeName, isLink, readInitDefaults } from '../config/files/sources.ts'
 import { commitCountPath, parseCommitCount } from '../store/commit-count.ts'
 import { markName } from '../store/high-water-mark.ts'
 import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 import { syncDirectory } from '../system/files.ts'
-import { backedUpFiles, copyBackedUpFiles, copyEntries, protectAndSync } from './backup.ts'
+import {
+  backedUpFiles,
+  configOrigin,
+  copyBackedUpFiles,
+  copyEntries,
+  protectAndSync,
+} from './backup.ts'
 import { requireOwner } from './directory-access.ts'
+import { loadDeployed } from './enrollment/planned-config.ts'
 import { readLeader } from './failover/status-files.ts'
 import {
   databaseOf,
@@ -69,6 +79,8 @@ export interface Restored extends Recovered {
   readonly replaced?: string
   /** The linked config that remains in use instead of the backup's. */
   readonly keptConfig?: string
+  /** The config that the site was linked to, if the backup's copy is used instead. */
+  readonly unusedConfig?: { readonly path: string; readonly reason: string }
 }
 
 const workName = '.restoring'
@@ -101,6 +113,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     const commits = parseCommitCount(
       readFileSync(join(work, commitCountPath(databaseName)), 'latin1'),
     )
+    const unusedConfig = relinkConfig({ directory, backup }, recovered.site)
     const replaced = await moveIntoPlace(work, directory, held)
     await held.adopt(commits)
     const keys = join(directory, 'keys', `e${recovered.epoch}`)
@@ -109,6 +122,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
       ...recovered,
       keys,
       ...(keptConfig !== undefined && { keptConfig }),
+      ...(unusedConfig && { unusedConfig }),
       ...(replaced === undefined ? {} : { replaced }),
     }
   } finally {
@@ -260,6 +274,28 @@ async function moveIntoPlace(
     syncDirectory(directory)
   }
   return existsSync(replaced) ? replaced : undefined
+}
+
+/** Recreates the link to a deployed config. An unusable file must not prevent the recovery. */
+function relinkConfig(
+  { directory, backup }: RestoreOptions,
+  site: string,
+): Restored['unusedConfig'] {
+  const path = configOrigin(backup)
+  if (path === undefined || linkedConfig(directory) !== undefined) return undefined
+  if ([directory, backup].some((outer) => isInside(path, outer))) return undefined
+  try {
+    const { name } = loadDeployed({ file: path, directory }, readInitDefaults(backup)).config.site
+    if (name !== site) return { path, reason: `it configures the site ${name}` }
+  } catch (error) {
+    if (!(error instanceof Problem)) throw error
+    return { path, reason: error.message }
+  }
+  if ([configFileName, includeName].some((name) => hasEntry(join(directory, name)))) {
+    return { path, reason: 'the data directory had its own configuration' }
+  }
+  symlinkSync(path, join(directory, configFileName))
+  return undefined
 }
 
 /** Returns the target of the config's link, unless the link is broken. */

@@ -60,11 +60,21 @@ async function runRestore(context: Context): Promise<number> {
     rootKey: rootKeyOf(context),
     replace: args.flag('replace'),
   })
+  const unused = done.unusedConfig
   return await printRecovered(context, done, [
     ...(done.replaced === undefined ? [] : [`the replaced files are in ${done.replaced}`]),
     ...(done.keptConfig === undefined
       ? []
       : [`the site still uses ${done.keptConfig}, not the backup's configuration`]),
+    ...(unused
+      ? [
+          ...wrap(
+            `warning: the site uses the backup's configuration, not ${unused.path}: ${unused.reason}`,
+            80,
+          ),
+          `to use that file again: ${context.suggest('init', '--config', unused.path)}`,
+        ]
+      : []),
   ])
 }
 

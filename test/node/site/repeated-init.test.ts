@@ -175,8 +175,8 @@ t('an existing site adopts a copied or moved config, but loses no key', async (c
   }
 })
 
-t('a backup contains the whole config, and a restore keeps the link', async (ctx) => {
-  const [directory, backup, fresh] = [ctx.tmp(), ctx.tmp(), ctx.tmp()]
+t('a backup contains the whole config, and a restore keeps or recreates the link', async (ctx) => {
+  const [directory, backup, empty, fresh] = [ctx.tmp(), ctx.tmp(), ctx.tmp(), ctx.tmp()]
   const { main: config } = deployConfig(ctx, { 'a.toml': 'tariff.task = "3 cr"' })
   await init({ directory, config, found: 'grid' })
   const expected = readConfig(configIn(directory))
@@ -187,10 +187,21 @@ t('a backup contains the whole config, and a restore keeps the link', async (ctx
     await store.close()
   }
   assert.equal((await restore({ directory, backup, replace: true })).keptConfig, config)
-  await restore({ directory: fresh, backup, rootKey: { path: join(directory, 'keys/root.key') } })
+  const restoreTo = (target: string): ReturnType<typeof restore> =>
+    restore({ directory: target, backup, rootKey: { path: join(directory, 'keys/root.key') } })
+  assert.equal((await restoreTo(empty)).keptConfig, config)
+  const text = readFileSync(config, 'utf8')
+  writeFileSync(config, text.replace(site, 'other.example'))
+  assert.equal((await restoreTo(ctx.tmp())).unusedConfig, {
+    path: config,
+    reason: 'it configures the site other.example',
+  })
+  rmSync(config)
+  assert.match((await restoreTo(fresh)).unusedConfig!.reason, 'no such file')
+  writeFileSync(config, text, { mode: 0o644 })
   assert.equal(readConfig(configIn(fresh)), expected)
   await init({ directory: fresh, config, found: 'grid' })
-  for (const one of [directory, fresh]) {
+  for (const one of [directory, empty, fresh]) {
     assert.equal([readlinkSync(configIn(one)), readConfig(configIn(one))], [config, expected])
   }
 })
