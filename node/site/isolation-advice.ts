@@ -9,7 +9,9 @@ import { clusterSettingsOf, whyMisplaced } from '../config/cluster.ts'
 import type { Config } from '../config/config.ts'
 import { unisolatedUse, whyFailoverUnsafe } from '../config/isolation.ts'
 import { setupFaults, type ClusterSettings } from '../scheduler/kubernetes/checks/setup-check.ts'
+import { run } from '../scheduler/processes/exec.ts'
 import { sudoersText, usesSudo } from '../scheduler/processes/switch-account.ts'
+import { clock } from '../system/clock.ts'
 import { Problem } from '../system/failure.ts'
 
 interface IsolationAdvice {
@@ -17,6 +19,8 @@ interface IsolationAdvice {
   /** The content of /etc/sudoers.d/gridnode, if the site needs it. */
   readonly sudoers?: string
 }
+
+const probeMs = 30_000
 
 export async function isolationAdvice(config: Config, directory: string): Promise<IsolationAdvice> {
   const { scheduler, accounts } = config
@@ -114,7 +118,7 @@ function unisolatedNotes(config: Config, cause: string, fix: string): string[] {
   ]
 }
 
-function accountAdvice(config: Config, directory: string): IsolationAdvice {
+async function accountAdvice(config: Config, directory: string): Promise<IsolationAdvice> {
   const names = namedAccounts(config.accounts)
   const jobsPath = relative(directory, resolve(directory, config.staging.jobsDirectory))
   const notes =
@@ -142,8 +146,29 @@ function accountAdvice(config: Config, directory: string): IsolationAdvice {
   const dropIn = sudoers === undefined ? 'accounts.conf' : 'setuid.conf'
   notes.push(
     'Tasks run under job accounts, which must also exist on the compute nodes. Under systemd, ' +
-      `install the drop-in ${dropIn}. Before starting the daemon, run as root:\n` +
-      commands.join('\n'),
+      `install the drop-in ${dropIn}.` +
+      ((await areSetUp(names))
+        ? ''
+        : ` Before starting the daemon, run as root:\n${commands.join('\n')}`),
   )
   return { notes, ...(sudoers !== undefined && { sudoers }) }
+}
+
+/** Returns whether root has already prepared the accounts; false if that cannot be determined. */
+async function areSetUp(names: readonly string[]): Promise<boolean> {
+  const options = { timeoutMs: probeMs, signal: clock.deadline(probeMs), cwd: '/' }
+  const outputOf = async (...argv: string[]): Promise<string | undefined> => {
+    const result = await run(argv, options).catch(() => undefined)
+    return result?.code === 0 ? result.stdout : undefined
+  }
+  for (const name of names) {
+    const gid = await outputOf('id', '-g', '--', name)
+    if (gid === undefined) return false
+    if (!usesSudo()) continue
+    // The group is checked first, because sudo reports a refusal to root.
+    if (!process.getgroups?.().includes(Number(gid))) return false
+    if ((await outputOf('sudo', '-n', '-E', '-u', name, '/bin/sh', '-c', ':')) === undefined)
+      return false
+  }
+  return true
 }

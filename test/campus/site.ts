@@ -213,7 +213,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   if (id === 'released') await service.run(`chmod 750 ${dataDirectory}`)
   if (hasJobAccounts) {
     await root.run(`set -e
-${/run as root:\n([^]*)\nnext:/.exec(printed)![1]}
+${/run as root:\n([^]*)\nnext:/.exec(printed)?.[1] ?? ''}
       for name in ${jobAccounts.join(' ')}; do
         install -d -o $name -g $name -m 700 ${layout.scratch}/$name
       done`)

@@ -2,6 +2,7 @@
 // and upgrade, and then checks what a guest's job and a second user can access. It runs on the
 // campus and under a real systemd.
 
+import { sudoersText } from '../../node/scheduler/processes/switch-account.ts'
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
@@ -33,9 +34,12 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
   await site.follow('Create the site')
   await site.quietly('root', `echo ${shellWord(await member.invite())} >token`)
   const printed = await site.follow('Join the federation')
-  for (const line of (await site.quietly('root', 'cat /etc/sudoers.d/gridnode')).split('\n')) {
-    assert.ok(printed.includes(line), `init prints the manual's sudo rule: ${line}`)
-  }
+  assert.ok(!printed.includes('useradd'), `init omits the steps that are done: ${printed}`)
+  const pool = Array.from({ length: 8 }, (_, at) => `gridjob${at + 1}`)
+  assert.equal(
+    await site.quietly('root', 'cat /etc/sudoers.d/gridnode'),
+    sudoersText('gridnode', pool),
+  )
   await site.follow('Remove the root key')
   await site.follow('Start the service')
   await linked(site)
@@ -62,7 +66,10 @@ export async function loseAndRestore(site: Terminal, member: Member): Promise<vo
   transcribe('\n## The disk is replaced\n')
   await site.run('root', 'systemctl stop gridnode && umount --lazy /srv/gridnode')
   await site.run('root', `${mountDisk} && chown gridnode /srv/gridnode`)
-  assert.match(await site.follow('Restore a backup'), /b\.example is now in epoch 2/)
+  assert.match(
+    await site.follow('Restore a backup'),
+    /b\.example is now in epoch 2[^]*still uses \/etc\/gridnode/,
+  )
   await eventually(async () => (await pairOf(site))?.balance === owed, {
     what: 'the balance is back',
   })
