@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
+import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
@@ -72,7 +73,7 @@ async function runRestore(context: Context): Promise<number> {
             `warning: the site uses the backup's configuration, not ${unused.path}: ${unused.reason}`,
             80,
           ),
-          `to use that file again: ${context.suggest('init', '--config', unused.path)}`,
+          `to use that file again: ${context.suggest('init', '--config', shellWord(unused.path))}`,
         ]
       : []),
   ])
