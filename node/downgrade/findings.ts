@@ -46,6 +46,10 @@ const kinds = {
     text: '0.3.0 rejects these parts of the config',
     remedy: 'change the config',
   },
+  job_defaults: {
+    text: '0.3.0 rejects or misreads these options in job-defaults, which affects every submission',
+    remedy: 'change that file',
+  },
   config_limits: {
     text: '0.3.0 does not enforce these settings, so they are omitted from its config',
     remedy: 'enforce them by other means and remove them',

@@ -8,6 +8,7 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { keepingPlatform, platformOf } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import { processVariable } from '../../protocol/rules/jobs/process-settings.ts'
+import { readDefaultDirectives, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import type { JobSecrets } from '../home/secret-files.ts'
 import type { Store } from '../store/level.ts'
 import { ignoreAbsent } from '../system/failure.ts'
@@ -28,6 +29,15 @@ const [secretsMax, usageRecordsMax] = [256, 50_000]
 const finishedJobsMax = 100_000
 const newAttributes =
   /\b(?:capabilities|cpu_features|distribution|libc|licenses|memory_enforcement|programs)\b/g
+/** Job options that 0.3.0 lacks, in the form `--NAME=VALUE`. */
+const newOptions = [
+  /^--(nodes|ntasks-per-node|share|no-share)=/,
+  /^--sites=(anywhere|home|remote)$/,
+  /^--image=(https?|s3|oras):\/\//,
+  /^--(in|out-to)=s3:.*,(profile|payer)=/,
+  // Any time except the common forms of Slurm.
+  /^--(begin|deadline|start-by)=(?!(now(\+\d+[a-z]*)?|noon|midnight|tomorrow|\d{4}-\d\d-\d\d(T[\d:]+)?|[\d:]+)$)/i,
+]
 
 export async function* inspectRecords(site: Site): AsyncIterable<Found> {
   const { store } = site
@@ -44,6 +54,22 @@ export async function* inspectRecords(site: Site): AsyncIterable<Found> {
   yield* inspectTranches(site)
   yield* inspectUsers(site)
   yield* inspectSite(site)
+  yield* inspectDefaults(site)
+}
+
+async function* inspectDefaults({ directory }: Site): AsyncIterable<Found> {
+  const text = await readFile(join(directory, siteDefaultsFile), 'utf8').catch(ignoreAbsent)
+  const read = readDefaultDirectives(text ?? '')
+  if (!read.ok) {
+    yield ['job_defaults', read.refusal]
+    return
+  }
+  for (const { option, value } of read.value.settings) {
+    const name = option.replace('#GRID ', '')
+    if (newOptions.some((pattern) => pattern.test(`${name}=${value}`))) yield ['job_defaults', name]
+  }
+  const { requirements = '', rank = '' } = read.value.options
+  for (const feature of newFeatures({ requirements, rank })) yield ['job_defaults', feature]
 }
 
 async function* inspectJob(site: Site, job: Job, signed: JobDocument): AsyncIterable<Found> {
@@ -66,7 +92,12 @@ async function* inspectJob(site: Site, job: Job, signed: JobDocument): AsyncIter
   }
 }
 
-function newFeatures({ roots, data, requirements, rank = '' }: JobDocument): string[] {
+function newFeatures({
+  roots,
+  data,
+  requirements,
+  rank = '',
+}: Pick<JobDocument, 'roots' | 'data' | 'requirements' | 'rank'>): string[] {
   const expressions = `${requirements} ${rank}`.replaceAll(
     /"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/g,
     '',

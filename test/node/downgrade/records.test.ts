@@ -175,6 +175,64 @@ t('what 0.3.0 would misread is named, and ordinary jobs are not', async (ctx) =>
   ])
 })
 
+async function findings(ctx: Context, site: pair.Site, nowEpochMs: number): Promise<string[]> {
+  const items = inspectRecords({ ...(await storeOf(ctx, site)), name: site.name, nowEpochMs })
+  return (await listOf(items)).map((item) => item.join(': '))
+}
+
+t('an announced downtime or a silent host blocks until the wait ends', async (ctx) => {
+  const { world, home, host, submit } = scene()
+  const blocked = [`downtime: ${submit()} at ${host.name}`]
+  const end = world.nowMs + dayMs
+  const at = (...moments: number[]): Promise<string[][]> =>
+    Promise.all(moments.map((ms) => findings(ctx, home, ms)))
+  change(home, 'homeTranches', { downUntilEpochMs: end })
+  assert.equal(await at(world.nowMs, end), [blocked, []])
+  const [, { state }] = [...pair.view(home).entries('homeTranches')][0]!
+  change(home, 'homeTranches', { downUntilEpochMs: 0, state: { ...state, waitsUntilEpochMs: end } })
+  pair.commit(home, [{ table: 'pulsesHeard', key: host.name, value: world.nowMs + 60_000 }])
+  assert.equal(await at(world.nowMs, end - 1, end), [[], blocked, []])
+})
+
+t('an image from a URL, a recall and an assigned machine block', async (ctx) => {
+  const { world, home, submit } = scene()
+  const id = submit()
+  const { document } = pair.view(home).get('jobNotes', id)!
+  const { state } = pair.view(home).get('jobs', id)!
+  change(home, 'jobNotes', { document: { ...document, data: { image: { unpullable: 'url' } } } })
+  change(home, 'jobs', { state: { ...state, assignments: [{ task: 0, user: 'bob' }] } })
+  pair.commit(home, [{ table: 'jobOrders', key: id, value: { recalled: [[0, 0]] } }])
+  assert.equal(await findings(ctx, home, world.nowMs), [
+    `jobs: ${id} of ${document.user} (image from a URL)`,
+    `in_progress: recall of tasks of ${id}`,
+    `assignments: ${id}`,
+  ])
+})
+
+t('a lack of disk space blocks', async (ctx) => {
+  const site = { ...(await storeOf(ctx)), name: 'a.example', nowEpochMs: 0 }
+  await site.store.commit([{ table: 'spoolTotals', key: 'totals', value: { isImported: true } }])
+  assert.equal(await listOf(inspectRecords(site)), [])
+  await site.store.commit([{ table: 'archivedTables', key: 'jobs', value: { records: 2 ** 42 } }])
+  assert.match((await listOf(inspectRecords(site))).join(), /^disk,.*iB more needed$/)
+})
+
+t('job defaults that 0.3.0 lacks block', async (ctx) => {
+  const site = { ...(await storeOf(ctx)), name: 'a.example', nowEpochMs: 0 }
+  for (const [text, ...names] of [
+    ['# --no-share\n--time 30 --sites home.example --deadline now+2days --image docker://a'],
+    ['\ufeff--no-share\r\n--sites home --nodes=2\r\n', '--no-share', '--sites', '--nodes'],
+    ["--image oras://a.example/b --begin 'fri 18:00'", '--image', '--begin'],
+    [`--require 'libc >= "2.28"'`, 'attribute libc'],
+  ] as const) {
+    writeFileSync(join(site.directory, 'job-defaults'), text)
+    assert.equal(
+      await listOf(inspectRecords(site)),
+      names.map((name) => ['job_defaults', name] as const),
+    )
+  }
+})
+
 t('the chunks of an owner with several pages survive a downgrade and an upgrade', async (ctx) => {
   const { store, directory } = await storeOf(ctx)
   const options = {
