@@ -190,6 +190,12 @@ campus('a new price is shown in check mode, and applied without a restart', asyn
 
 testRestart(campus)
 
+campus('a site that has lost its data is not created again', async () => {
+  await asRoot('systemctl stop gridnode; rm -rf /srv/gridnode/* && touch gridnode-root.key')
+  assert.match((await play(head, { fails: true })).output, 'restore a backup')
+  await asRoot('test ! -e /srv/gridnode/keys')
+})
+
 const systemd = suite('Ansible role under systemd')
 
 systemd.before(async (ctx) => {

@@ -34,6 +34,22 @@
     cmd: install -d -o gridnode -g gridnode -m 700 /backup/gridnode
     creates: /backup/gridnode
 
+# After a disk failure, init would create another site with the same name, and prevent a restore.
+- name: Protect a site that has lost its data
+  when: gridnode_root_key_file | length > 0
+  block:
+    - name: Look for the site's keys
+      ansible.builtin.stat:
+        path: /srv/gridnode/keys
+      register: gridnode_keys
+
+    - name: Refuse to create the site a second time
+      ansible.builtin.fail:
+        msg: >-
+          {{ gridnode_root_key_file }} exists, but /srv/gridnode contains no site. Mount its disk or
+          restore a backup, and repeat the play. For a new site, choose another gridnode_root_key_file.
+      when: not gridnode_keys.stat.exists and gridnode_root_key_file | expanduser is exists
+
 # init and join switch to the owner of the data directory.
 - name: Create the site
   ansible.builtin.command: >-
