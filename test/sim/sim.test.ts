@@ -100,8 +100,10 @@ t('[TOKEN-3] the jobs of a token stay within its budget', () => {
 })
 
 t('[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has its modules', () => {
-  // With the first seed, a site bids before a restarted home has its offer.
-  runAll(sampled([221_817_409, 1, 2], 1).map((seed) => profileOf(seed, { kind: 'platforms' })))
+  // With the first seed, a site bids before a restarted home has its offer. With the second, a site
+  // that the job names does so.
+  const seeds = sampled([221_817_409, 833_594_942, 1, 2], 1)
+  runAll(seeds.map((seed) => profileOf(seed, { kind: 'platforms' })))
 })
 
 t(

@@ -288,8 +288,7 @@ export function isRuledOut(
 ): boolean {
   const cached = turn.view.get('offers', site)
   // [PLATFORM-5] A bidder does not check the platform, and only its offer states it.
-  if (!cached)
-    return platformOf(document.requirements) !== undefined && !document.sites.includes(site)
+  if (!cached) return platformOf(document.requirements) !== undefined
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
