@@ -103,6 +103,8 @@ export function bootVirtualMachine(ctx: Context): VirtualMachine {
     renameSync(`${base}.new`, `${base}.sh`)
     await eventually(() => existsSync(`${base}.code`), {
       what: `the virtual machine runs ${script.slice(-150)}`,
+      // A playbook can take more than ten minutes, because system calls are slow here.
+      timeoutSeconds: 1_150,
       unless: () => exited() && `${exited()}: ${log.slice(-3_000)}`,
     })
     const [code = '', out = '', err = ''] = ['code', 'out', 'err'].map((name) =>
