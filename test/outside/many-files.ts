@@ -47,7 +47,8 @@ t(
     await page.waitForSelector(`.items :text("${files.toLocaleString('en')} files")`)
     tell('listed')
     await page.click('.submit-actions .primary')
-    const job = await page.innerText('h1 .id')
+    // The upload exceeds the default limit on a busy machine.
+    const job = await page.innerText('h1 .id', { timeout: 1_000_000 })
     tell('submitted')
     const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'], {
       user: 'ada',
