@@ -49,7 +49,7 @@ interface Case {
 }
 
 const dayMs = 86_400_000
-const today = Date.now() - (Date.now() % dayMs)
+const today = Math.floor(Date.now() / dayMs) * dayMs
 const dateIn = (days: number): string => new Date(today + days * dayMs).toISOString().slice(0, 10)
 const after = (kind: string, ...jobs: readonly string[]): Job => ({
   after: jobs.map((job) => ({ kind, job, delay_seconds: 0 })),

@@ -155,7 +155,7 @@ t('the members page lists the sites that run another gridnode version', () => {
 
 t("the summary of today's earnings and tasks states that the day starts at midnight UTC", () => {
   const today = {
-    fromEpochMs: Date.now() - (Date.now() % 86_400_000),
+    fromEpochMs: Math.floor(Date.now() / 86_400_000) * 86_400_000,
     earned: '41200000',
     spent: '18050000',
     tasksOwn: 1_204,
