@@ -41,7 +41,7 @@ export function checkPartitions(facts: HealthFacts): Found | undefined {
 }
 
 function isBatch({ scheduler }: HealthFacts['self']): boolean {
-  return traitsOf(scheduler).hasSchedulerCommands
+  return traitsOf(scheduler).tasksRun === 'cluster'
 }
 
 /** A home reports a lapse until the host returns or is retired, and a host its losses for a day. */
