@@ -103,10 +103,13 @@ t(
   async (ctx) => {
     const set = { 'sign_on.groups_claim': '"groups"', 'api.remote': 'true' }
     const signOn = await openSignOn(ctx, site, { method: 'oidc', set })
+    // The previous test has bound the name ada to another provider.
+    const bob = { user: 'bob', folder: ctx.tmp() }
+    const asBob = (...words: string[]) => gridnodeAs(site, words, bob)
     const group = 'urn:example:group:physics@uni.example'
     const grant =
       'allocation set --project physics --amount 5000 --start 2020-01-01 --end 2999-12-31'
-    const granted = await gridnode(
+    const granted = await asBob(
       ...grant.split(' '),
       '--member',
       `claim:${group}`,
@@ -115,7 +118,7 @@ t(
     )
     assert.equal(granted.code, 0, granted.err)
     const env = {
-      GRIDNODE_TOKEN: (await gridnode('token', 'add', 'ci', '--scope', 'submit')).out.trim(),
+      GRIDNODE_TOKEN: (await asBob('token', 'add', 'ci', '--scope', 'submit')).out.trim(),
     }
     const submit = [
       'submit',
@@ -129,11 +132,11 @@ t(
     ]
     const withToken = () => run(site.program, submit, { env, cwd: ctx.tmp() })
     const signIn = async (groups: unknown): Promise<void> => {
-      signOn.groups.set('ada', groups)
+      signOn.groups.set('bob', groups)
       await page.goto(`${signOn.url}#/money`)
-      await signOn.signIn(page, 'ada')
+      await signOn.signIn(page, 'bob')
     }
-    assert.match((await gridnode(...submit)).err, /not a member[^]*sign\s+in/)
+    assert.match((await asBob(...submit)).err, /not a member[^]*sign\s+in/)
     await signIn(['staff', group, 7])
     await page.getByText('in total; ends on 2999-12-31').waitFor()
     await logOut()
@@ -146,7 +149,7 @@ t(
 
     await signIn(group)
     await logOut()
-    const job = (await gridnode(...submit)).out.trim()
+    const job = (await asBob(...submit)).out.trim()
     await reconfigure(ctx, { 'sign_on.groups_lifetime': '"1s"' })
     await eventually(async () => {
       await site.client.post('/v1/reload', {})
