@@ -101,8 +101,8 @@ t('[TOKEN-3] the jobs of a token stay within its budget', () => {
 
 t('[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has its modules', () => {
   // With the first seed, a site bids before a restarted home has its offer. With the second, a site
-  // that the job names does so.
-  const seeds = sampled([221_817_409, 833_594_942, 1, 2], 1)
+  // that the job names does so. With the third, a site bids while the home writes a snapshot.
+  const seeds = sampled([221_817_409, 833_594_942, 391_850_658, 1, 2], 1)
   runAll(seeds.map((seed) => profileOf(seed, { kind: 'platforms' })))
 })
 

@@ -15,13 +15,13 @@ import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import { originsMax } from '../../rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
-import { platformOf } from '../../rules/jobs/platform/platform-term.ts'
 import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
 import { mayExport } from '../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import {
   compareCandidates,
   ineligibilityOf,
+  unmetRequirement,
   sealAnnouncement,
   type Candidate,
   type Ineligibility,
@@ -280,25 +280,29 @@ function lotOf({ lot }: AuctionRequest, site: SiteName): string {
   return sha256Hex(`gridnode/v1/lot\n${lot} ${site}`)
 }
 
-/** Returns whether the job's own requirements exclude a site, based on its cached offer. */
+/** Returns whether the export rules or the job exclude a site, based on its cached offer. */
 export function isRuledOut(
   turn: Turn,
   { document, budgetLeft }: AuctionRequest,
   site: SiteName,
 ): boolean {
   const cached = turn.view.get('offers', site)
-  // [PLATFORM-5] A bidder does not check the platform, and only its offer states it.
-  if (!cached) return platformOf(document.requirements) !== undefined
+  if (!isExportAllowed(turn, document, site)) return true
+  // [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer.
+  if (!cached) return document.requirements !== ''
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
-  const why = ineligibilityOf(
-    document,
-    compiled?.value,
-    budgetLeft,
-    candidateOf(turn, document, cached),
-  )
+  // Only the first reason is reported, so a temporary one would hide those of the job.
+  const candidate = { ...candidateOf(turn, document, cached), up: true, apart: undefined }
+  const why =
+    unmetRequirement(document, compiled?.value, candidate) ??
+    ineligibilityOf(document, undefined, budgetLeft, candidate)
   return why !== undefined && ruledOutByJob.has(why.reason)
+}
+
+function isExportAllowed(turn: Turn, { user, project }: JobDocument, site: SiteName): boolean {
+  return mayExport(turn.self.accounts, { user, project: project ?? '' }, site)
 }
 
 /** Reasons that follow from the job's request. Others may have changed since the cached offer. */
@@ -371,16 +375,7 @@ export function candidateOf(turn: Turn, document: JobDocument, cached: StoredOff
     rank: rankOf(turn, document, offer),
     attributes: attributesOf(turn, document, offer, document.requirements),
     mismatch: mismatchAt(turn, document, offer),
-    mayGo:
-      own ||
-      mayExport(
-        turn.self.accounts,
-        {
-          user: document.user,
-          project: document.project ?? '',
-        },
-        offer.site,
-      ),
+    mayGo: own || isExportAllowed(turn, document, offer.site),
     taskCap: own
       ? ownTaskCap(turn, document)
       : taskCapOf(document, price.rates, price.factorPermille),

@@ -210,6 +210,15 @@ export function ineligibilityOf(
   }
   const combination = checkResourceCombination({ ...task, walltime_seconds }, has)
   if (!combination.ok) return combination.refusal
+  return unmetRequirement(job, requirement, candidate) ?? unaffordable(budgetLeft, candidate)
+}
+
+/** Checks the job's requirement expression and platform, whatever the state of the site. */
+export function unmetRequirement(
+  job: JobDocument,
+  requirement: Requirement | undefined,
+  candidate: Candidate,
+): Ineligibility | undefined {
   const met = requirement === undefined ? ok(true) : requirement(candidate.attributes)
   if (!met.ok) return { reason: 'requirements', detail: met.refusal.detail }
   if (!met.value) {
@@ -222,8 +231,7 @@ export function ineligibilityOf(
     const here = values === '' ? '' : `; ${values}`
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
   }
-  if (candidate.mismatch) return { reason: 'requirements', detail: candidate.mismatch.detail }
-  return unaffordable(budgetLeft, candidate)
+  return candidate.mismatch && { reason: 'requirements', detail: candidate.mismatch.detail }
 }
 
 /** [GUEST-4] Explains why a site is closed, which may be because of its guest hours. */

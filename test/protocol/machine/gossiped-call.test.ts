@@ -1,0 +1,46 @@
+// Tests that a site which the shortlist would exclude cannot win by responding to a gossiped call.
+
+import { applyWrites } from '../../../protocol/base/tables.ts'
+import { coldTables } from '../../../protocol/machine/model/tables.ts'
+import { assert, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import { carry, dispatch, federation, hostTranches, pass, view } from './pair.ts'
+
+const t = suite('bids for a gossiped call')
+
+const isDirectCall = ({ kind }: { kind: string }): boolean => kind === 'announce'
+
+/** Only `bidder` hears the call. The restriction allows only the other host. */
+function tranchesWon(restriction: string, offer: string): number {
+  const [world, home, allowed, bidder] = federation(3)
+  if (restriction === 'export rule') {
+    const rule = { user: '*', project: '*', site: allowed!.name }
+    home!.self = { ...home!.self, accounts: { map: [], pool: [], export: [rule] } }
+  }
+  const tables = view(home!)
+  const cached = tables.get('offers', bidder!.name)!
+  if (offer === 'missing') tables.remove('offers', bidder!.name)
+  if (offer === 'draining') {
+    const draining = { ...cached.offer, cores_per_task_max: 0 }
+    tables.put('offers', bidder!.name, { ...cached, offer: draining })
+  }
+  applyWrites(home!.tables, tables.writes(), coldTables)
+  const requirements = restriction === 'requirement' ? `site == "${allowed!.name}"` : ''
+  const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, requirements })
+  dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  carry(world, isDirectCall)
+  pass(world, 1_000, isDirectCall)
+  const { note } = home!.effects.find((effect) => effect.kind === 'publishCall')!
+  dispatch(world, bidder!, { kind: 'callReceived', from: home!.name, note })
+  carry(world, isDirectCall)
+  pass(world, 2_000, isDirectCall)
+  return hostTranches(bidder!).length
+}
+
+for (const offer of ['current', 'draining', 'missing']) {
+  for (const restriction of ['export rule', 'requirement']) {
+    t(`[ANNOUNCE-12] the ${restriction} excludes a bidder whose offer is ${offer}`, () => {
+      assert.equal([tranchesWon('none', offer), tranchesWon(restriction, offer)], [1, 0])
+    })
+  }
+}
