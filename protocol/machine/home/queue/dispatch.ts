@@ -81,11 +81,9 @@ export function dispatch(turn: Turn): void {
   const isDue = (['jobs', 'jobClasses', 'openRounds', 'dispatcher'] as const).some(
     (table) => view.changes(table).length > 0,
   )
+  if (!isDue && view.changes('queuedTranches').length === 0) return
+  if (isQueueEmpty(turn)) return setTimer(turn, 'dispatch/own', undefined)
   if (!isDue) return
-  const isEmpty = (['jobClasses', 'queuedTranches', 'openRounds'] as const).every(
-    (table) => view.entries(table)[Symbol.iterator]().next().done,
-  )
-  if (isEmpty) return setTimer(turn, 'dispatch/own', undefined)
   const { notBeforeEpochMs } = dispatcherOf(turn)
   if (now < notBeforeEpochMs) return scheduleBy(turn, notBeforeEpochMs)
   const pass = makePass(turn)
@@ -96,7 +94,14 @@ export function dispatch(turn: Turn): void {
     const pauseMs = Math.min(pauseMsMax, Math.ceil(pass.cost / 100))
     changeDispatcher(turn, { notBeforeEpochMs: now + pauseMs })
   }
-  scheduleBy(turn, pass.nextEpochMs)
+  if (isQueueEmpty(turn)) setTimer(turn, 'dispatch/own', undefined)
+  else scheduleBy(turn, pass.nextEpochMs)
+}
+
+function isQueueEmpty({ view }: Turn): boolean {
+  return (['jobClasses', 'queuedTranches', 'openRounds'] as const).every(
+    (table) => view.entries(table)[Symbol.iterator]().next().done,
+  )
 }
 
 /** An earlier timer is left alone: a needless pass costs less than a write for every pass. */
