@@ -283,11 +283,11 @@ function lotOf({ lot }: AuctionRequest, site: SiteName): string {
 /** Returns whether the export rules or the job exclude a site, based on its cached offer. */
 export function isRuledOut(
   turn: Turn,
-  { document, budgetLeft }: AuctionRequest,
+  { document, budgetLeft, avoid }: AuctionRequest,
   site: SiteName,
 ): boolean {
   const cached = turn.view.get('offers', site)
-  if (!isExportAllowed(turn, document, site)) return true
+  if (avoid.includes(site) || !isExportAllowed(turn, document, site)) return true
   // [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer.
   if (!cached) return document.requirements !== ''
   const compiled =

@@ -1,6 +1,7 @@
 // Tests that a site which the shortlist would exclude cannot win by responding to a gossiped call.
 
 import { applyWrites } from '../../../protocol/base/tables.ts'
+import { emptyJobControl } from '../../../protocol/machine/model/control-records.ts'
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
@@ -30,6 +31,11 @@ function tranchesWon(restriction: string, offer: string): number {
   dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, isDirectCall)
   pass(world, 1_000, isDirectCall)
+  if (restriction === 'move request') {
+    const moved = view(home!)
+    moved.put('jobOrders', job.id, { ...emptyJobControl, avoid: [bidder!.name] })
+    applyWrites(home!.tables, moved.writes(), coldTables)
+  }
   const { note } = home!.effects.find((effect) => effect.kind === 'publishCall')!
   dispatch(world, bidder!, { kind: 'callReceived', from: home!.name, note })
   carry(world, isDirectCall)
@@ -38,7 +44,7 @@ function tranchesWon(restriction: string, offer: string): number {
 }
 
 for (const offer of ['current', 'draining', 'missing']) {
-  for (const restriction of ['export rule', 'requirement']) {
+  for (const restriction of ['export rule', 'requirement', 'move request']) {
     t(`[ANNOUNCE-12] the ${restriction} excludes a bidder whose offer is ${offer}`, () => {
       assert.equal([tranchesWon('none', offer), tranchesWon(restriction, offer)], [1, 0])
     })
