@@ -3,7 +3,7 @@
 // It writes the same records as the job script of other schedulers (batch/job-script.ts), but
 // cannot rely on GNU programs, because it runs in the job's image. It needs a POSIX shell, sleep,
 // mkdir, mv and rm. As the first process of its PID namespace, it reaches all processes of the task
-// with `kill -1`, and the task cannot kill or stop it. Without awk, it takes no samples.
+// with `kill -1`, and the task cannot kill or stop it. Samples require awk and grep.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { claimedElsewhereCode, jobNameOf, noDirectoryCode } from '../batch/job-script.ts'

@@ -35,7 +35,7 @@ export const firstSampleMs = 2_000
  */
 export function sampleFunction(resources: Resources): string {
   const gpus = chunksOf(resources)[0]!.gpusPerNode
-  const program = [readTotals, sumProcesses, gpus > 0 ? sumGpus(gpus) : '', writeTotals].join('\n')
+  const program = [readTotals, readProc, sumProcesses, gpus > 0 ? sumGpus(gpus) : '', writeTotals]
   return `gn_sampled= gn_sampler= gn_cpu_file=
 gn_sample() {
   [ "$1" = "$gn_sampled" ] || gn_sampled=$1 gn_due=${firstSampleMs / 10}
@@ -47,22 +47,36 @@ gn_sample() {
   fi
   [ ! -h "$2.usage" ] && { [ -f "$2.usage" ] || [ ! -e "$2.usage" ]; } || return 0
   LC_ALL=C GN_RECORD="$2.usage" GN_CPU="$gn_cpu_file" awk -v root="$1" -v elapsed="$3" \\
-    -v task="$GRIDNODE_TASK_ID" ${quotedWord(program)} /proc/[0-9]* </dev/null 1<>"$2.usage" &
+    -v task="$GRIDNODE_TASK_ID" ${quotedWord(program.join('\n'))} /proc/[0-9]* </dev/null 1<>"$2.usage" &
   gn_sampler=$!
 } 2>/dev/null`
 }
 
 const readTotals = `function first(file,  line) { getline line <file; close(file); return line }
-function kib(file, key,  line, word, value) {
-  while ((getline line <file) > 0) if (split(line, word) && word[1] == key) value = word[2]
-  close(file)
-  return value + 0
-}
 function max(a, b) { return a + 0 > b + 0 ? a + 0 : b + 0 }
 BEGIN {
   split(first(ENVIRON["GN_RECORD"]), old)
   steps = old[5] + 0; peak = old[9]
   gpu_time = old[10]; gpu_sum = old[11]; gpu_peak = old[12] + 0; gpu_size = old[13]
+}`
+
+/**
+ * `fetch` stores the matching lines of a file of each process in `proc`. grep reads them, because
+ * mawk exits on the read error that occurs if a process ends while its file is open.
+ */
+const readProc = `function fetch(pids, file, pattern,  list, n, command, line, key) {
+  for (n = split(pids, list); n > 0; close(command)) {
+    command = "unset GREP_OPTIONS; exec grep -s " pattern " /dev/null"
+    do { command = command " /proc/" list[n] "/" file } while (--n % 1000)
+    while ((command | getline line) > 0) {
+      key = substr(line, 7, index(line, ":") - 7)
+      proc[key] = proc[key] " " substr(line, length(key) + 8)
+    }
+  }
+}
+function kib(file, key,  word, n) {
+  for (n = split(proc[file], word); n > 1; n--) if (word[n - 1] == key) return word[n] + 0
+  return 0
 }`
 
 /**
@@ -75,7 +89,7 @@ BEGIN {
  */
 const sumProcesses = String.raw`function add(pid, kind,  list, n) {
   if (pid in member) return
-  member[pid] = kind
+  member[pid] = kind; members = members " " pid
   for (n = split(children[pid], list); n > 0; n--) add(list[n], kind)
 }
 function in_task(file,  line, found, tag) {
@@ -87,19 +101,23 @@ function in_task(file,  line, found, tag) {
   RS = "\n"
   return found == 2
 }
-function scan(p,  text, head, f) {
-  if (p in born) return
-  text = first("/proc/" p "/stat"); split(text, head)
-  if (!sub(/^.*\) /, "", text) || split(text, f) < 20) return
-  name[p] = head[2]; state[p] = f[1]; parent[p] = f[2]; group[p] = f[3]; born[p] = f[20] + 0
-  ticks[p] = f[12] + f[13] + f[14] + f[15]
-  children[f[2]] = children[f[2]] " " p
-  if (p + 0 >= lowest && lowest) scan(f[2])
+function scan(pids,  list, n, p, text, head, f, parents) {
+  fetch(pids, "stat", ".")
+  for (n = split(pids, list); n > 0; n--) {
+    p = list[n]; text = proc[p "/stat"]; split(text, head)
+    if (!sub(/^.*\) /, "", text) || split(text, f) < 20) continue
+    name[p] = head[2]; state[p] = f[1]; parent[p] = f[2]; group[p] = f[3]; born[p] = f[20] + 0
+    ticks[p] = f[12] + f[13] + f[14] + f[15]
+    if (p + 0 >= lowest && f[2] + 0 < lowest && !(f[2] in children)) parents = parents " " f[2]
+    children[f[2]] = children[f[2]] " " p
+  }
+  if (parents != "") scan(parents)
 }
 BEGIN {
   split(first("/proc/loadavg"), f)
   if (f[5] + 0 >= root && elapsed * 50 < first("/proc/sys/kernel/pid_max") + 0) lowest = root + 0
-  for (i = 1; i < ARGC; i++) if (substr(ARGV[i], 7) + 0 >= lowest) scan(substr(ARGV[i], 7))
+  for (i = 1; i < ARGC; i++) if (substr(ARGV[i], 7) + 0 >= lowest) recent = recent " " substr(ARGV[i], 7)
+  scan(recent)
   if (!(root in born)) exit
   add(root, "tree")
   for (p in born)
@@ -110,14 +128,15 @@ BEGIN {
     if ((parent[p] in born) && name[parent[p]] != "(slurmstepd)") continue
     if (in_task("/proc/" p "/environ")) { add(p, "step"); steps = 2 }
   }
+  fetch(members, "status", "^Vm")
   for (p in member) {
     cpu[member[p]] += ticks[p]
-    size[p] = kib("/proc/" p "/status", "VmRSS:")
+    size[p] = kib(p "/status", "VmRSS:")
     memory += size[p]; largest = max(largest, size[p])
-    peak = max(peak, kib("/proc/" p "/status", "VmHWM:"))
+    peak = max(peak, kib(p "/status", "VmHWM:"))
   }
-  if (memory > 1.1 * largest) for (p in member)
-    if (size[p] && (exact = kib("/proc/" p "/smaps_rollup", "Pss:"))) memory += exact - size[p]
+  if (memory > 1.1 * largest) fetch(members, "smaps_rollup", "^Pss:")
+  for (p in member) if (size[p] && (exact = kib(p "/smaps_rollup", "Pss:"))) memory += exact - size[p]
   if (!memory) exit
   if (ENVIRON["GN_CPU"] != "")
     group_ms = split(first(ENVIRON["GN_CPU"]), f) == 2 ? f[2] / 1000 : f[1] / 1000000

@@ -64,6 +64,17 @@ for (const awk of ['awk', 'mawk', 'busybox'].filter((one) => existsSync(`/usr/bi
       '--query-gpu=index,uuid,utilization.gpu,memory.used,memory.total --format=csv,noheader,nounits\n',
     )
   })
+
+  t(`${awk} loses no sample to processes that end while it reads them`, async (ctx) => {
+    const script = `: >lost; : >churn
+      for i in $(seq 30); do while [ -e churn ]; do sleep 0.01; done & done
+      for second in $(seq 1000 30 2800); do
+        at $second; read -r word elapsed rest <task.usage
+        [ "$elapsed" = \${second}00 ] || echo $second >>lost
+      done
+      rm churn`
+    assert.equal((await sampled(ctx, script, { awk })).read('lost'), '')
+  })
 }
 
 t('[METRIC-1] GPUs that cannot be identified or measured are unknown', async (ctx) => {
