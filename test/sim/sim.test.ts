@@ -121,7 +121,8 @@ t('[FAILOVER-10] failovers to a standby daemon maintain the invariants', () => {
 t(
   '[QUEUE-8] [AWARD-4] jobs stay in queue order when an array fills a host or an award moves to the next bid',
   () => {
-    for (const seed of [98_869_838, 98_879_839]) run(profileOf(seed, { kind: 'queues' }))
+    for (const seed of [98_869_838, 98_879_839, 281_046_486])
+      run(profileOf(seed, { kind: 'queues' }))
   },
 )
 

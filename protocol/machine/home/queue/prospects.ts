@@ -93,7 +93,12 @@ function needsAnotherContract(
 ): boolean {
   const isFull = (one: HomeContract): boolean =>
     one.outstanding >= one.slots + one.queueSlots && !hasQueuedTasks(turn, one)
-  const slots = contracts.reduce((sum, one) => sum + one.slots + one.queueSlots, 0)
+  // A queue slot reserves no cores, so those of its task are free before the result arrives.
+  const hasFreeCores = offer.cores_free >= jobClass.cores
+  const slots = contracts.reduce(
+    (sum, one) => sum + one.slots + (hasFreeCores ? 0 : one.queueSlots),
+    0,
+  )
   return (
     (slots + 1) * jobClass.cores <= offer.cores_total &&
     contracts.every(isFull) &&
