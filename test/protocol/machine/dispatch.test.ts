@@ -258,6 +258,23 @@ t('[QUEUE-10] an array that has used all its slots at a host asks that host for 
   assert.equal(placements(home, array), [`${host.name} 1`, `${host.name} 2-3`])
 })
 
+t('[QUEUE-8] an array claims the cores that its queue slot frees before the result arrives', () => {
+  const [world, home, host] = federation(2, [fair])
+  setFree(world, host!, 0)
+  const array = submitted(world, home!, { tasks: '1-3', array: 1, cores: 8 })
+  const [first] = submitAll(world, host!)
+  const startedEpochMs = world.nowMs
+  observe(world, host!, first!, { kind: 'running', startedEpochMs })
+  const later = submitted(world, home!, { cores: 8 })
+  pass(world, 5_000)
+  const placed = () => [array, later].map((job) => placements(home!, job).length)
+  assert.equal(placed(), [1, 0])
+  const times = { startedEpochMs, endedEpochMs: world.nowMs }
+  observe(world, host!, first!, { kind: 'ended', how: 'exited', exitCode: 0, ...times })
+  setFree(world, host!, 8)
+  assert.equal(placed(), [2, 0])
+})
+
 t('[QUEUE-11] a user may queue fewer tasks at a busy host while another user also has jobs', () => {
   const queuedWith = (others: number): number => {
     const [world, home, host] = federation(2, [fair])

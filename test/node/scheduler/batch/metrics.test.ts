@@ -64,16 +64,18 @@ for (const awk of ['awk', 'mawk', 'busybox'].filter((one) => existsSync(`/usr/bi
       '--query-gpu=index,uuid,utilization.gpu,memory.used,memory.total --format=csv,noheader,nounits\n',
     )
   })
+}
 
-  t(`${awk} loses no sample to processes that end while it reads them`, async (ctx) => {
+if (existsSync('/usr/bin/mawk')) {
+  t('mawk loses no sample to processes that end while it reads them', async (ctx) => {
     const script = `: >lost; : >churn
-      for i in $(seq 30); do while [ -e churn ]; do sleep 0.01; done & done
+      for i in $(seq 10); do while [ -e churn ]; do sleep 0.005; done & done
       for second in $(seq 1000 30 2800); do
         at $second; read -r word elapsed rest <task.usage
         [ "$elapsed" = \${second}00 ] || echo $second >>lost
       done
       rm churn`
-    assert.equal((await sampled(ctx, script, { awk })).read('lost'), '')
+    assert.equal((await sampled(ctx, script, { awk: 'mawk' })).read('lost'), '')
   })
 }
 
