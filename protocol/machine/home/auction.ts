@@ -25,7 +25,15 @@ import { noteRound } from './queue/rounds.ts'
 import { abandonQuotes, onQuoteResponse, sendWaitingQuotes } from './quotes.ts'
 import { changeJob, documentOf, openContracts } from './records.ts'
 import { bookRental } from './rentals/booking.ts'
-import { callFor, callsFor, callTo, isRuledOut, shortlist, type Entries } from './shortlist.ts'
+import {
+  callFor,
+  callsFor,
+  callTo,
+  isExportAllowed,
+  isRuledOut,
+  shortlist,
+  type Entries,
+} from './shortlist.ts'
 import { whyNoAllowance, type Unpaid } from './users/allowances.ts'
 
 /** Number of rounds retained: the first and the latest three. */
@@ -277,7 +285,10 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const { view, self, now } = turn
   const job = view.get('jobs', auction.job)
   if (auction.gossiped || auction.isRevision || job?.state.kind !== 'open') return false
-  const { place, data, may_submit: maySubmit } = documentOf(turn, job.id)
+  const document = documentOf(turn, job.id)
+  // Every member reads a gossiped call, which may name the user and the project.
+  if (!isExportAllowed(turn, document, '*')) return false
+  const { place, data, may_submit: maySubmit } = document
   // [ANNOUNCE-13] Released sites treat a call with these requirements as malformed gossip.
   if (place === 'home' || data || maySubmit || job.rental) return false
   const others = [...view.entries('offers')].some(([site]) => site !== self.site)

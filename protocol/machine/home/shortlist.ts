@@ -293,7 +293,7 @@ export function isRuledOut(
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
-  // Only the first reason is reported, so a temporary one would hide those of the job.
+  // Only the first reason is reported, so a missing link would hide those of the job.
   const candidate = { ...candidateOf(turn, document, cached), up: true, apart: undefined }
   const why =
     unmetRequirement(document, compiled?.value, candidate) ??
@@ -301,7 +301,11 @@ export function isRuledOut(
   return why !== undefined && ruledOutByJob.has(why.reason)
 }
 
-function isExportAllowed(turn: Turn, { user, project }: JobDocument, site: SiteName): boolean {
+export function isExportAllowed(
+  turn: Turn,
+  { user, project }: JobDocument,
+  site: SiteName | '*',
+): boolean {
   return mayExport(turn.self.accounts, { user, project: project ?? '' }, site)
 }
 

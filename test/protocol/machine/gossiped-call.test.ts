@@ -5,19 +5,20 @@ import { emptyJobControl } from '../../../protocol/machine/model/control-records
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import { carry, dispatch, federation, hostTranches, pass, view } from './pair.ts'
+import { carry, dispatch, federation, hostTranches, pass, view, type Site } from './pair.ts'
 
 const t = suite('bids for a gossiped call')
 
 const isDirectCall = ({ kind }: { kind: string }): boolean => kind === 'announce'
 
+function exportTo(home: Site, site: string): void {
+  const rule = { user: '*', project: '*', site }
+  home.self = { ...home.self, accounts: { map: [], pool: [], export: [rule] } }
+}
+
 /** Only `bidder` hears the call. The restriction allows only the other host. */
 function tranchesWon(restriction: string, offer: string): number {
   const [world, home, allowed, bidder] = federation(3)
-  if (restriction === 'export rule') {
-    const rule = { user: '*', project: '*', site: allowed!.name }
-    home!.self = { ...home!.self, accounts: { map: [], pool: [], export: [rule] } }
-  }
   const tables = view(home!)
   const cached = tables.get('offers', bidder!.name)!
   if (offer === 'missing') tables.remove('offers', bidder!.name)
@@ -31,6 +32,7 @@ function tranchesWon(restriction: string, offer: string): number {
   dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, isDirectCall)
   pass(world, 1_000, isDirectCall)
+  if (restriction === 'export rule') exportTo(home!, allowed!.name)
   if (restriction === 'move request') {
     const moved = view(home!)
     moved.put('jobOrders', job.id, { ...emptyJobControl, avoid: [bidder!.name] })
@@ -50,3 +52,18 @@ for (const offer of ['current', 'draining', 'missing']) {
     })
   }
 }
+
+t('[ANNOUNCE-13] the call for a job that export rules restrict is not gossiped', () => {
+  for (const isRestricted of [false, true]) {
+    const [world, home, allowed] = federation(3)
+    exportTo(home!, isRestricted ? allowed!.name : '*')
+    const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
+    dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+    carry(world, isDirectCall)
+    pass(world, 1_000, isDirectCall)
+    assert.equal(
+      home!.effects.some(({ kind }) => kind === 'publishCall'),
+      !isRestricted,
+    )
+  }
+})

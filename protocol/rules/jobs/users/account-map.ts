@@ -115,11 +115,11 @@ function bad(expected: string, got: string): Outcome<never, BadRule> {
   return refuse({ reason: 'bad_rule', detail: `expected ${expected}, got ${JSON.stringify(got)}` })
 }
 
-/** [ACCOUNT-2] Checks whether the home's export rules allow this user's job to run at the site. */
+/** [ACCOUNT-2] Checks whether export rules allow a job at the site, or for `*`, everywhere. */
 export function mayExport(
   rules: AccountRules | undefined,
   { user, project }: { readonly user: string; readonly project: string },
-  site: SiteName,
+  site: SiteName | '*',
 ): boolean {
   if (!rules) return true
   const rule = rules.export.find(
