@@ -4,7 +4,7 @@
 import { parseRanges, rangesHave, rangesSize } from '../../../protocol/base/ranges.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
 import type { Auction, HomeTranche, Job } from '../../../protocol/machine/model/home-records.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { auctionKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { remaining } from '../actors/liars.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
@@ -137,6 +137,14 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
       wanted.walltime_seconds <= slot.walltime_seconds
     requireThat(!fits || now - since < roundMs, 'order', () => `${what} and fits the same slot`)
     if (queuedMs !== undefined) continue
+    // [QUEUE-8] The job may wait behind another wide job, which narrower tasks are allowed to pass.
+    const isBehindWideJob = rows(home, 'jobs').some((other) => {
+      if (rangesSize(other.waiting) === 0 || goesFirst(world, job, other)) return false
+      const { cores } = world.jobs.get(other.id)!.signed.document
+      if (cores <= slot.cores || cores > wanted.cores) return false
+      return longestQueuedMs(world, home, other.user, award.host) !== undefined
+    })
+    if (isBehindWideJob) continue
     const key = `${id} ${award.host}`
     const cores = (state.overtaken.get(key) ?? 0) + rangesSize(award.tasks) * slot.cores
     state.overtaken.set(key, cores)
@@ -187,7 +195,11 @@ function watchIdleSites(world: World): void {
       const isDrained = host.draining || host.disk.has('drained', 'own')
       if (tasksQueued > 0 || host.profile.maintenanceMs || isDrained) continue
       for (const home of honest) {
-        for (const { id } of jobsThatCouldMove(world, home, host)) {
+        for (const { id, round } of jobsThatCouldMove(world, home, host)) {
+          // Slow commits add to the delay. The home must still call again after a late bid.
+          const latest = home.disk.get('auctions', auctionKey(id, round)) as Auction | undefined
+          const ageMs = world.time.now() + home.skewMs - (latest?.closedEpochMs ?? 0)
+          if (latest?.entries[site]?.kind === 'late' && ageMs < 2 * sampleMs) continue
           if ((world.jobs.get(id)?.signed.document.cores ?? Infinity) > coresFree) continue
           const ms = (before.get(`${id} ${site}`) ?? 0) + sampleMs
           idleMs.set(`${id} ${site}`, ms)
