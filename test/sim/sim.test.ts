@@ -126,6 +126,10 @@ t(
   },
 )
 
+t("[QUEUE-8] an array does not fill a host's queue during the round of an earlier job", () => {
+  run(profileOf(1_009, { kind: 'queues' }))
+})
+
 t(
   "[LAW-9] busy sites run three users' jobs in queue order, and tasks are recalled from a site in maintenance",
   () => {

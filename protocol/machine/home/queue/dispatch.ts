@@ -31,7 +31,7 @@ import {
   wasRefusedAsBusy,
 } from './parking.ts'
 import { beginPass, claimRound, dueAt, storeVerdicts, type Contender, type Pass } from './pass.ts'
-import { compareRanks, ranker, type Rank } from './priority.ts'
+import { compareRanks, type Rank } from './priority.ts'
 import { prospectsOf, type Occasion, type Prospects } from './prospects.ts'
 import { displaceLowerPriority, revisableJobs, revise, type Revisable } from './recall.ts'
 import { refill } from './refill.ts'
@@ -130,7 +130,7 @@ function makePass(turn: Turn): Pass {
   const { view } = turn
   const pass = beginPass(turn)
   for (const [id] of Array.from(view.entries('openRounds'))) followRound(pass, id as JobId)
-  const rank = ranker(turn)
+  const { rank } = pass
   const slow = new Map<string, boolean>()
   const itemOf = (jobClass: JobClass): Item | undefined => {
     for (const job of jobsOf(turn, jobClass)) {
@@ -145,8 +145,8 @@ function makePass(turn: Turn): Pass {
   }
   const classes = [...view.entries('jobClasses')].map(([, jobClass]) => jobClass)
   pass.cost += classes.length * classCost
-  findUrgent(pass, classes, rank)
-  displaceLowerPriority(pass, rank)
+  findUrgent(pass, classes)
+  displaceLowerPriority(pass)
   const retried = classesToRetry(pass, classes)
   const byRank = (a: Item, b: Item): number => compareRanks(a.rank, b.rank)
   const items: Item[] = [
@@ -280,7 +280,7 @@ function serve(pass: Pass, known: JobClass, rank: Rank, isRetry: boolean): boole
     explainClass(turn, key, barrier)
     return false
   }
-  if (key === id) refill(pass, known, rank.job)
+  if (key === id) refill(pass, known, rank)
   const job = view.get('jobs', id)!
   if (!hasWaiting(job) || (key === id && atOnceLeft(turn, job) === 0)) return false
   if (view.get('openRounds', id)) return false

@@ -12,7 +12,9 @@ import { auctionRequestFor } from '../auction-request.ts'
 import { openContracts } from '../records.ts'
 import { siteJudge } from '../shortlist.ts'
 import { backlogKey, backlogOf, overdueMs } from './backlog.ts'
+import { classOf } from './classes.ts'
 import { exclude, hasRefused, isExcluded, siteStateOf } from './parking.ts'
+import { compareRanks, ranker, type Rank } from './priority.ts'
 
 /** A class that still has pending tasks after its turn in the pass. */
 export interface Contender {
@@ -41,6 +43,8 @@ export interface Host {
   claimedCores: number
   /** Number of open rounds that have called the site. */
   calls: number
+  /** The first of the pending jobs whose rounds are still collecting bids from the site. */
+  firstCaller?: Rank
   /** Number of contenders that `blockerAt` has examined. */
   examined: number
   /** For tasks without and with GPUs. */
@@ -50,6 +54,7 @@ export interface Host {
 
 export interface Pass {
   readonly turn: Turn
+  readonly rank: ReturnType<typeof ranker>
   /** In order of priority. */
   readonly contenders: Contender[]
   readonly hosts: ReadonlyMap<SiteName, Host>
@@ -82,6 +87,7 @@ export function beginPass(turn: Turn): Pass {
   const cost = hosts.size
   return {
     turn,
+    rank: ranker(turn),
     contenders: [],
     hosts,
     overdue,
@@ -116,7 +122,10 @@ export function dueAt(pass: Pass, epochMs: number): void {
 export function claimRound(pass: Pass, id: JobId): void {
   const { view } = pass.turn
   const round = view.get('openRounds', id)!
-  const auction = view.get('auctions', auctionKey(id, view.get('jobs', id)!.round))!
+  const job = view.get('jobs', id)!
+  const auction = view.get('auctions', auctionKey(id, job.round))!
+  const jobClass = auction.closedEpochMs === 0 ? classOf(pass.turn, id) : undefined
+  const rank = jobClass && pass.rank(job, jobClass)
   pass.rounds++
   if (round.limitedBy !== undefined && auction.closedEpochMs === 0) {
     pass.limitsInUse.set(round.limitedBy, id)
@@ -126,6 +135,7 @@ export function claimRound(pass: Pass, id: JobId): void {
     if (!host || (kind !== 'asked' && kind !== 'bid')) continue
     host.claimedCores += round.tasks * round.cores
     if (!round.hasRecalled) host.calls++
+    if (rank && compareRanks(rank, host.firstCaller ?? rank) <= 0) host.firstCaller = rank
   }
 }
 

@@ -16,7 +16,7 @@ import { termBarrier } from '../users/terms.ts'
 import { overdueMs, settlingMs, taskSecondsOf } from './backlog.ts'
 import { dispatcherOf, hasRefused } from './parking.ts'
 import { blockerAt, claimRound, dueAt, freeSlotsAt, type Host, type Pass } from './pass.ts'
-import type { Rank, ranker } from './priority.ts'
+import type { Rank } from './priority.ts'
 import { recallableTasks, recallTasksAt } from './recalled-tasks.ts'
 import { isDistant } from './revision-bids.ts'
 
@@ -159,8 +159,8 @@ function released({ view }: Turn, tranches: readonly QueuedTranche[]): bigint {
 }
 
 /** [RECALL-3] Recalls the tasks that are queued ahead of a newly queued job with more points. */
-export function displaceLowerPriority(pass: Pass, rank: ReturnType<typeof ranker>): void {
-  const { turn } = pass
+export function displaceLowerPriority(pass: Pass): void {
+  const { turn, rank } = pass
   const { view, now, self } = turn
   if (!self.queues) return
   // Points change with age and with every placement, so small differences are ignored.

@@ -3,7 +3,7 @@
 import { limits } from '../../../base/limits.ts'
 import { rangesSize } from '../../../base/ranges.ts'
 import { tasksPerSlot, tasksToCommit } from '../../../rules/market/contract.ts'
-import type { HomeContract, Job } from '../../model/home-records.ts'
+import type { HomeContract } from '../../model/home-records.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { isSpreading } from '../auction-request.ts'
@@ -13,6 +13,7 @@ import { isBrief, sharedOut } from '../sharing.ts'
 import { commitTasks, prefersFewTranches } from '../tranches.ts'
 import { queueRoom } from './backlog.ts'
 import { blockerAt, idleCores, type Pass } from './pass.ts'
+import { compareRanks, type Rank } from './priority.ts'
 
 const contractCost = 25
 
@@ -21,8 +22,9 @@ export function hasQueuedTasks({ view }: Turn, { tranches }: HomeContract): bool
 }
 
 /** [AWARD-5] Assigns each task to the first free slot, unless it would finish sooner elsewhere. */
-export function refill(pass: Pass, jobClass: JobClass, job: Job): void {
+export function refill(pass: Pass, jobClass: JobClass, rank: Rank): void {
   const { turn } = pass
+  const { job } = rank
   leavePlan(turn, job)
   const contracts = openContracts(turn, job).filter((one) => !yields(pass, jobClass, one))
   pass.cost += contracts.length * contractCost
@@ -34,7 +36,7 @@ export function refill(pass: Pass, jobClass: JobClass, job: Job): void {
   const capacity = (contract: HomeContract, waiting: number): number =>
     Math.min(
       awaitsFirstResult(turn, contract) ? 0 : shareOfBacklog(pass, jobClass, contract),
-      !usesQueues
+      !usesQueues || awaitsEarlierRound(pass, rank, contract)
         ? Math.max(0, Math.min(waiting, contract.slots - contract.outstanding))
         : tasksToCommit({
             waiting,
@@ -54,6 +56,13 @@ export function refill(pass: Pass, jobClass: JobClass, job: Job): void {
     const count = Math.min(wanted, atOnceLeft(turn, now), share, leftInPlan(turn, now, contract))
     if (count > 0 && commitTasks(turn, contract.id, count) > 0) turn.toPlace.add(job.id)
   }
+}
+
+/** [QUEUE-8] A contract needs no round, so its tasks would enter the host's queue first. */
+function awaitsEarlierRound(pass: Pass, rank: Rank, { host, planned }: HomeContract): boolean {
+  const first = pass.hosts.get(host)?.firstCaller
+  if (!first || first.job.id === rank.job.id || planned !== undefined) return false
+  return compareRanks(first, rank) < 0
 }
 
 /**

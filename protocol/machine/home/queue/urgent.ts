@@ -10,15 +10,11 @@ import { ownQueueCapacity } from '../users/queues.ts'
 import { termBarrier } from '../users/terms.ts'
 import { changeDispatcher, dispatcherOf, isLastingReason } from './parking.ts'
 import { dueAt, type Pass } from './pass.ts'
-import { compareRanks, type Rank, type ranker } from './priority.ts'
+import { compareRanks, type Rank } from './priority.ts'
 
 /** A job that could not use a slot is skipped, because it would block all others in vain. */
-export function findUrgent(
-  pass: Pass,
-  classes: readonly JobClass[],
-  rank: ReturnType<typeof ranker>,
-): void {
-  const { turn } = pass
+export function findUrgent(pass: Pass, classes: readonly JobClass[]): void {
+  const { turn, rank } = pass
   const { view, now } = turn
   const rules = turn.self.queues
   const hasUrgency =
