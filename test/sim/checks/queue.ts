@@ -194,13 +194,14 @@ function watchIdleSites(world: World): void {
       const { coresFree, tasksQueued } = host.scheduler.capacity(world.time.now())
       const isDrained = host.draining || host.disk.has('drained', 'own')
       if (tasksQueued > 0 || host.profile.maintenanceMs || isDrained) continue
+      const available = coresFree - coresBidToLiars(host)
       for (const home of honest) {
         for (const { id, round } of jobsThatCouldMove(world, home, host)) {
           // Slow commits add to the delay. The home must still call again after a late bid.
           const latest = home.disk.get('auctions', auctionKey(id, round)) as Auction | undefined
           const ageMs = world.time.now() + home.skewMs - (latest?.closedEpochMs ?? 0)
           if (latest?.entries[site]?.kind === 'late' && ageMs < 2 * sampleMs) continue
-          if ((world.jobs.get(id)?.signed.document.cores ?? Infinity) > coresFree) continue
+          if ((world.jobs.get(id)?.signed.document.cores ?? Infinity) > available) continue
           const ms = (before.get(`${id} ${site}`) ?? 0) + sampleMs
           idleMs.set(`${id} ${site}`, ms)
           requireThat(
@@ -213,6 +214,14 @@ function watchIdleSites(world: World): void {
     }
   }
   world.time.after(sampleMs, sample)
+}
+
+/** A bid is binding, even if its home never uses it. */
+function coresBidToLiars({ world, process }: Machine): number {
+  const bids = [...(process?.loop.tables.get('openBids')?.values() ?? [])]
+  return (bids as CoreTables['openBids'][])
+    .filter(({ home }) => world.machine(home)?.lie)
+    .reduce((sum, { slots, cores }) => sum + slots * cores, 0)
 }
 
 /** A task is recalled at most three times, and a silent host keeps its tasks until the lease ends. */
