@@ -127,6 +127,10 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
     // A job whose tasks were returned waits by backoff, and avoids the site that returned them.
     if (job.refusedBy || (job.contracts.length > 0 && job.idleRounds > 0)) continue
     if (now - (state.failedAt.get(id) ?? -Infinity) < retryMs) continue
+    // A dishonest host may ignore the job's award, and bid the same slot again.
+    const isIgnored = (one: HomeTranche): boolean =>
+      one.job === id && one.host === award.host && one.state.kind === 'awarded'
+    if (host.lie && rows(home, 'homeTranches').some(isIgnored)) continue
     const queuedMs = longestQueuedMs(world, home, job.user, award.host)
     // The host's scheduler holds back the user's tasks, so other users may pass.
     if ((queuedMs ?? 0) > overdueMs) continue
@@ -196,6 +200,7 @@ function watchIdleSites(world: World): void {
       if (tasksQueued > 0 || host.profile.maintenanceMs || isDrained) continue
       const available = coresFree - coresBidToLiars(host)
       for (const home of honest) {
+        if (awaitsOperator(home, host)) continue
         for (const { id, round } of jobsThatCouldMove(world, home, host)) {
           // Slow commits add to the delay. The home must still call again after a late bid.
           const latest = home.disk.get('auctions', auctionKey(id, round)) as Auction | undefined
@@ -214,6 +219,11 @@ function watchIdleSites(world: World): void {
     }
   }
   world.time.after(sampleMs, sample)
+}
+
+/** [RECOVER-4] [EXPOSURE-2] A host refuses a restored home until its open claims are resolved. */
+function awaitsOperator({ identity, restores }: Machine, host: Machine): boolean {
+  return restores > 0 && rows(host, 'exposed').some(({ home }) => home === identity.site)
 }
 
 /** A bid is binding, even if its home never uses it. */
