@@ -118,6 +118,8 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
   const now = world.time.now()
   const host = world.machines.find(({ identity }) => identity.site === award.host)!
   if (now - (state.failedAt.get(award.host) ?? -Infinity) < retryMs) return
+  // After a reconnection, only an open contract can use a site whose offer has not arrived.
+  if (!home.process?.loop.tables.get('offers')?.has(award.host)) return
   const winner = home.disk.get('jobs', award.job) as Job
   const slot = world.jobs.get(winner.id)!.signed.document
   for (const [id, since] of state.unservedSince) {
