@@ -23,7 +23,9 @@ import {
   meet,
   pass,
   restart,
+  runAll,
   submitJob,
+  takeAll,
   tell,
   view,
   within,
@@ -273,6 +275,24 @@ t('[QUEUE-8] an array claims the cores that its queue slot frees before the resu
   observe(world, host!, first!, { kind: 'ended', how: 'exited', exitCode: 0, ...times })
   setFree(world, host!, 8)
   assert.equal(placed(), [2, 0])
+})
+
+t('[QUEUE-8] an array waits only for the round of an earlier job that may need the queue', () => {
+  const refills = (points: number, coresFree: number): boolean => {
+    const queues = { ...rules, fairPoints: 0, owners: new Map([['bob', points]]) }
+    const [world, home, host, silent] = federation(3, [{ ...fair, queues }])
+    setFree(world, host!, 0)
+    const array = submitted(world, home!, { tasks: '1-200', array: 1, sites: [host!.name] })
+    setFree(world, host!, coresFree)
+    const before = placements(home!, array).length
+    const isLost = (_: Message, from: Site): boolean => from === silent
+    dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job: away({ user: 'bob' }) })
+    carry(world, isLost)
+    for (const tranche of hostTranches(host!)) runAll(world, host!, 100, isLost, tranche)
+    takeAll(world, home!, isLost)
+    return placements(home!, array).length > before
+  }
+  assert.equal([refills(100, 0), refills(0, 0), refills(100, 8)], [false, true, true])
 })
 
 t('[QUEUE-11] a user may queue fewer tasks at a busy host while another user also has jobs', () => {

@@ -15,7 +15,7 @@ import { followsPlan, wantsPlan } from '../job-plan.ts'
 import { placeMarked } from '../placing.ts'
 import { atOnceLeft, openContracts } from '../records.ts'
 import { hasAllSites } from '../site-limit.ts'
-import { isSlow, whyNoAllowance } from '../users/allowances.ts'
+import { whyNoAllowance } from '../users/allowances.ts'
 import { hasWaiting, limitKeyOf, queueCapacity } from '../users/queues.ts'
 import { termOfJob } from '../users/terms.ts'
 import { trackTranche } from './backlog.ts'
@@ -30,7 +30,15 @@ import {
   wakeByChanges,
   wasRefusedAsBusy,
 } from './parking.ts'
-import { beginPass, claimRound, dueAt, storeVerdicts, type Contender, type Pass } from './pass.ts'
+import {
+  beginPass,
+  claimRound,
+  dueAt,
+  pendingRank,
+  storeVerdicts,
+  type Contender,
+  type Pass,
+} from './pass.ts'
 import { compareRanks, type Rank } from './priority.ts'
 import { prospectsOf, type Occasion, type Prospects } from './prospects.ts'
 import { displaceLowerPriority, revisableJobs, revise, type Revisable } from './recall.ts'
@@ -130,16 +138,11 @@ function makePass(turn: Turn): Pass {
   const { view } = turn
   const pass = beginPass(turn)
   for (const [id] of Array.from(view.entries('openRounds'))) followRound(pass, id as JobId)
-  const { rank } = pass
-  const slow = new Map<string, boolean>()
   const itemOf = (jobClass: JobClass): Item | undefined => {
     for (const job of jobsOf(turn, jobClass)) {
       // The open contracts of an array take tasks during its rounds too.
       if (view.get('openRounds', job.id) && jobClass.key !== job.id) continue
-      const ranked = rank(job, jobClass)
-      const isLast = slow.get(jobClass.family) ?? isSlow(turn, job)
-      slow.set(jobClass.family, isLast)
-      return { key: jobClass.key, rank: isLast ? { ...ranked, tier: -1 } : ranked }
+      return { key: jobClass.key, rank: pendingRank(pass, job, jobClass) }
     }
     return undefined
   }
@@ -153,7 +156,7 @@ function makePass(turn: Turn): Pass {
     ...classes.flatMap((jobClass) => itemOf(jobClass) ?? []),
     ...revisableJobs(pass, classes).map((queued) => ({
       queued,
-      rank: rank(queued.job, queued.first, queued.first.cores),
+      rank: pass.rank(queued.job, queued.first, queued.first.cores),
     })),
   ].sort(byRank)
   for (let at = 0; at < items.length; at++) {

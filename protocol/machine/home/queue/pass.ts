@@ -11,6 +11,7 @@ import type { Turn } from '../../model/turn.ts'
 import { auctionRequestFor } from '../auction-request.ts'
 import { openContracts } from '../records.ts'
 import { siteJudge } from '../shortlist.ts'
+import { isSlow } from '../users/allowances.ts'
 import { backlogKey, backlogOf, overdueMs } from './backlog.ts'
 import { classOf } from './classes.ts'
 import { exclude, hasRefused, isExcluded, siteStateOf } from './parking.ts'
@@ -43,8 +44,8 @@ export interface Host {
   claimedCores: number
   /** Number of open rounds that have called the site. */
   calls: number
-  /** The first of the pending jobs whose rounds are still collecting bids from the site. */
-  firstCaller?: Rank
+  /** For tasks without and with GPUs: the first job whose open round may need the site's queue. */
+  readonly firstCallers: [Rank | undefined, Rank | undefined]
   /** Number of contenders that `blockerAt` has examined. */
   examined: number
   /** For tasks without and with GPUs. */
@@ -55,6 +56,8 @@ export interface Host {
 export interface Pass {
   readonly turn: Turn
   readonly rank: ReturnType<typeof ranker>
+  /** By family: the result of `isSlow`. */
+  readonly slow: Map<string, boolean>
   /** In order of priority. */
   readonly contenders: Contender[]
   readonly hosts: ReadonlyMap<SiteName, Host>
@@ -88,6 +91,7 @@ export function beginPass(turn: Turn): Pass {
   return {
     turn,
     rank: ranker(turn),
+    slow: new Map(),
     contenders: [],
     hosts,
     overdue,
@@ -108,6 +112,7 @@ function hostOf(turn: Turn, stored: StoredOffer): Host {
     state: siteStateOf(turn, site),
     claimedCores: 0,
     calls: 0,
+    firstCallers: [undefined, undefined],
     examined: 0,
     blockers: [undefined, undefined],
     hasActiveContender: false,
@@ -125,18 +130,34 @@ export function claimRound(pass: Pass, id: JobId): void {
   const job = view.get('jobs', id)!
   const auction = view.get('auctions', auctionKey(id, job.round))!
   const jobClass = auction.closedEpochMs === 0 ? classOf(pass.turn, id) : undefined
-  const rank = jobClass && pass.rank(job, jobClass)
   pass.rounds++
   if (round.limitedBy !== undefined && auction.closedEpochMs === 0) {
     pass.limitsInUse.set(round.limitedBy, id)
   }
-  for (const [site, { kind }] of Object.entries(auction.entries)) {
+  for (const [site, entry] of Object.entries(auction.entries)) {
     const host = pass.hosts.get(site as SiteName)
-    if (!host || (kind !== 'asked' && kind !== 'bid')) continue
+    if (!host || (entry.kind !== 'asked' && entry.kind !== 'bid')) continue
     host.claimedCores += round.tasks * round.cores
     if (!round.hasRecalled) host.calls++
-    if (rank && compareRanks(rank, host.firstCaller ?? rank) <= 0) host.firstCaller = rank
+    const slots = entry.kind === 'bid' ? entry.bid.slots : freeSlotsAt(host, round)
+    const mayQueue = slots < round.tasks && round.limits[site]?.mayQueue !== false
+    if (jobClass && mayQueue) claimQueue(pass, host, job, jobClass)
   }
+}
+
+function claimQueue(pass: Pass, { site, firstCallers }: Host, job: Job, jobClass: JobClass): void {
+  if (jobClass.declinedBy?.includes(site)) return
+  const kind = jobClass.gpus > 0 ? 1 : 0
+  const rank = pendingRank(pass, job, jobClass)
+  if (compareRanks(rank, firstCallers[kind] ?? rank) <= 0) firstCallers[kind] = rank
+}
+
+/** [ALLOW-6] Ranks a pending job. Jobs beyond their allowance follow all others. */
+export function pendingRank({ turn, rank, slow }: Pass, job: Job, jobClass: JobClass): Rank {
+  const ranked = rank(job, jobClass)
+  const isLast = slow.get(jobClass.family) ?? isSlow(turn, job)
+  slow.set(jobClass.family, isLast)
+  return isLast ? { ...ranked, tier: -1 } : ranked
 }
 
 /** Returns the cores that run no task. A released site states only those that are not reserved. */

@@ -36,7 +36,7 @@ export function refill(pass: Pass, jobClass: JobClass, rank: Rank): void {
   const capacity = (contract: HomeContract, waiting: number): number =>
     Math.min(
       awaitsFirstResult(turn, contract) ? 0 : shareOfBacklog(pass, jobClass, contract),
-      !usesQueues || awaitsEarlierRound(pass, rank, contract)
+      !usesQueues || awaitsEarlierRound(pass, jobClass, rank, contract)
         ? Math.max(0, Math.min(waiting, contract.slots - contract.outstanding))
         : tasksToCommit({
             waiting,
@@ -59,8 +59,13 @@ export function refill(pass: Pass, jobClass: JobClass, rank: Rank): void {
 }
 
 /** [QUEUE-8] A contract needs no round, so its tasks would enter the host's queue first. */
-function awaitsEarlierRound(pass: Pass, rank: Rank, { host, planned }: HomeContract): boolean {
-  const first = pass.hosts.get(host)?.firstCaller
+function awaitsEarlierRound(
+  pass: Pass,
+  { gpus }: JobClass,
+  rank: Rank,
+  { host, planned }: HomeContract,
+): boolean {
+  const first = pass.hosts.get(host)?.firstCallers[gpus > 0 ? 1 : 0]
   if (!first || first.job.id === rank.job.id || planned !== undefined) return false
   return compareRanks(first, rank) < 0
 }
