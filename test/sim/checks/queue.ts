@@ -1,6 +1,7 @@
 // Checks the home's queue in runs of the kind `queues`, from stored records and from the simulated
 // schedulers only: order, no starvation, no idle site beside waiting work, and safe recalls.
 
+import { trancheIdOf } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, rangesSize } from '../../../protocol/base/ranges.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
 import type { Auction, HomeTranche, Job } from '../../../protocol/machine/model/home-records.ts'
@@ -119,7 +120,8 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
   const host = world.machines.find(({ identity }) => identity.site === award.host)!
   if (now - (state.failedAt.get(award.host) ?? -Infinity) < retryMs) return
   // After a reconnection, only an open contract can use a site whose offer has not arrived.
-  if (!home.process?.loop.tables.get('offers')?.has(award.host)) return
+  const offer = home.process?.loop.tables.get('offers')?.get(award.host)
+  if (!offer || (offer as CoreTables['offers']).expiresEpochMs <= now + home.skewMs) return
   const winner = home.disk.get('jobs', award.job) as Job
   const slot = world.jobs.get(winner.id)!.signed.document
   for (const [id, since] of state.unservedSince) {
@@ -148,7 +150,12 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
       if (rangesSize(other.waiting) === 0 || goesFirst(world, job, other)) return false
       const { cores } = world.jobs.get(other.id)!.signed.document
       if (cores <= slot.cores || cores > wanted.cores) return false
-      return longestQueuedMs(world, home, other.user, award.host) !== undefined
+      return [...(home.process?.loop.tables.get('queuedTranches')?.values() ?? [])].some((one) => {
+        const { user, host: site, dueEpochMs } = one as CoreTables['queuedTranches']
+        return (
+          user === other.user && site === award.host && now + home.skewMs < dueEpochMs + overdueMs
+        )
+      })
     })
     if (isBehindWideJob) continue
     const key = `${id} ${award.host}`
@@ -207,9 +214,9 @@ function watchIdleSites(world: World): void {
           // Slow commits add to the delay. The home must still call again after a late bid.
           const latest = home.disk.get('auctions', auctionKey(id, round)) as Auction | undefined
           const ageMs = world.time.now() + home.skewMs - (latest?.closedEpochMs ?? 0)
-          if (latest?.entries[site]?.kind === 'late' && ageMs < 2 * sampleMs) continue
+          const isPaused = latest?.entries[site]?.kind === 'late' && ageMs < retryMs
           if ((world.jobs.get(id)?.signed.document.cores ?? Infinity) > available) continue
-          const ms = (before.get(`${id} ${site}`) ?? 0) + sampleMs
+          const ms = (before.get(`${id} ${site}`) ?? 0) + (isPaused ? 0 : sampleMs)
           idleMs.set(`${id} ${site}`, ms)
           requireThat(
             ms <= idleMsMax,
@@ -224,15 +231,21 @@ function watchIdleSites(world: World): void {
 }
 
 /** [RECOVER-4] [EXPOSURE-2] A host refuses a restored home until its open claims are resolved. */
-function awaitsOperator({ identity, restores }: Machine, host: Machine): boolean {
-  return restores > 0 && rows(host, 'exposed').some(({ home }) => home === identity.site)
+function awaitsOperator({ identity, restores, disk }: Machine, host: Machine): boolean {
+  const isLost = ({ sid, state, contract }: CoreTables['ledgerHolds']): boolean =>
+    state === 'held' &&
+    (host.disk.get('exposed', contract) as CoreTables['exposed'] | undefined)?.home ===
+      identity.site &&
+    !disk.has('homeTranches', trancheIdOf(sid))
+  return restores > 0 && rows(host, 'ledgerHolds').some(isLost)
 }
 
 /** A bid is binding, even if its home never uses it. */
-function coresBidToLiars({ world, process }: Machine): number {
+function coresBidToLiars({ world, process, skewMs }: Machine): number {
   const bids = [...(process?.loop.tables.get('openBids')?.values() ?? [])]
   return (bids as CoreTables['openBids'][])
     .filter(({ home }) => world.machine(home)?.lie)
+    .filter(({ expiresEpochMs }) => expiresEpochMs > world.time.now() + skewMs)
     .reduce((sum, { slots, cores }) => sum + slots * cores, 0)
 }
 
