@@ -44,7 +44,9 @@ export function checkAdoptionSent(home: Machine, to: SiteName, message: Message)
   if (message.kind !== 'acks') return
   for (const ack of message.acks) {
     const tranche = stored(home, 'homeTranches', ack.tranche)
-    if (!tranche || tranche.state.kind === 'settled' || !isCovered(home, tranche)) continue
+    // A site that reports on another host's tranche receives `lapsed`, which ends nothing.
+    if (tranche?.host !== to) continue
+    if (tranche.state.kind === 'settled' || !isCovered(home, tranche)) continue
     for (const task of endedBy(ack, tranche)) {
       requireThat(
         !isOnlyRun(home, tranche, task),
