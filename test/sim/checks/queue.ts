@@ -1,5 +1,5 @@
-// Checks the home's queue in runs of the kind `queues`, from stored records and from the simulated
-// schedulers only: order, no starvation, no idle site beside waiting work, and safe recalls.
+// Checks the home's queue in runs of the kind `queues`, from the sites' tables and the simulated
+// schedulers: order, no starvation, no idle site beside waiting work, and safe recalls.
 
 import { trancheIdOf } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, rangesSize } from '../../../protocol/base/ranges.ts'
