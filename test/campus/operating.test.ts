@@ -1,5 +1,5 @@
 // Runs the commands of docs/OPERATING.md verbatim on three machines. b.example has Slurm and the
-// current DEB. a.example runs the archive of the last release, and is upgraded to the DEB. c.example
+// current DEB. a.example runs the archive of release 0.3.0, and is upgraded to the DEB. c.example
 // uses the current archive. test/manual/systemctl applies the shipped unit.
 // full suite only
 // takes 80 s
@@ -19,7 +19,7 @@ import {
 } from '../manual/walk.ts'
 import { readableTree } from '../readable-tree.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
-import { checkout, latest, programOf } from '../released/versions.ts'
+import { checkout, lastBefore, programOf } from '../released/versions.ts'
 import { bootMachine } from './machine.ts'
 import { checkoutMount } from './software.ts'
 
@@ -40,7 +40,7 @@ t.before(async (ctx) => {
   requireNamespaces(ctx)
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
   const network = openStar(ctx, ['a', 'b', 'c'])
-  const release = dirname(dirname(programOf(ctx, latest)))
+  const release = dirname(dirname(programOf(ctx, lastBefore('4'))))
   const packages = ctx.tmp()
   await buildReleases(ctx, packages, ['archive'])
   const mounts = {

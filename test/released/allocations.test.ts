@@ -9,12 +9,12 @@ import { ended } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openPair } from './pair.ts'
-import { available, latest } from './versions.ts'
+import { available, lastBefore } from './versions.ts'
 
 const t = suite('dated allocations with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
-for (const version of available(latest)) {
+for (const version of available(lastBefore('4'))) {
   t(
     `[ALLOW-13] a home of version ${version.name} spends only an active allocation`,
     async (ctx) => {

@@ -1,4 +1,4 @@
-// A site of the latest release is upgraded, downgraded and upgraded again while it has own and guest
+// A site of the previous release is upgraded, downgraded and upgraded again while it has own and guest
 // jobs in every state. test/outside/downgrade.ts follows the manual on Slurm.
 // full suite only
 // takes 50 s

@@ -3,7 +3,7 @@
 // verify. A site is upgraded while a job runs there, and the current program reads what the earlier
 // one stored.
 // full suite only
-// takes 150 s
+// takes 200 s
 // time limit: 1800 s
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-// The latest release leaves a long history. The current daemon archives it although it is killed
+// Release 0.3.0 leaves a long history. The current daemon archives it although it is killed
 // during the conversion, and the commands show the same jobs and results, also after a downgrade.
 // full suite only
 // takes 25 s
@@ -15,7 +15,7 @@ import { assert, suite } from '../harness.ts'
 import { newIdentity } from '../node/api/revoked-callers.ts'
 import { randomBytes } from '../seed.ts'
 import { jobWith } from '../sim/actors/users.ts'
-import { available, latest, programOf } from './versions.ts'
+import { available, lastBefore, programOf } from './versions.ts'
 
 const t = suite('job history of released gridnode versions')
 const name = 'a.example' as SiteName
@@ -50,7 +50,7 @@ async function allJobs({ client }: Site): Promise<JobSummary[]> {
   return found
 }
 
-for (const version of available(latest)) {
+for (const version of available(lastBefore('4'))) {
   t(
     '[ARCHIVE-2] no job is lost if the daemon is killed while it archives finished jobs after an upgrade',
     async (ctx) => {

@@ -12,7 +12,7 @@ import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { addSite, openPair } from './pair.ts'
-import { available, lastBefore, latest, programOf } from './versions.ts'
+import { available, lastBefore, programOf, since } from './versions.ts'
 
 const t = suite('relays with released gridnode versions')
 const small = ['--scheduler', 'embedded', '--cores', '1']
@@ -47,7 +47,7 @@ for (const version of available(lastBefore('3'))) {
   })
 }
 
-for (const version of available(latest)) {
+for (const version of since('3')) {
   for (const relay of ['released', 'current']) {
     t(
       `version ${version.name} without a listening port exchanges jobs through a ${relay}-version relay`,

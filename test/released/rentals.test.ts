@@ -1,5 +1,5 @@
 // A site of a version without rentals and interruptible capacity keeps trading, as home and as
-// host, with a site that offers them. The latest release buys and sells both.
+// host, with a site that offers them. Later releases buy and sell both.
 // full suite only
 // takes 35 s
 
@@ -11,7 +11,7 @@ import { rent, startingIn } from '../e2e/rentals/renter.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { available, latest, predates, released } from './versions.ts'
+import { predates, released, since } from './versions.ts'
 
 const t = suite('rentals with released gridnode versions')
 
@@ -76,7 +76,7 @@ for (const version of released.filter((one) => predates(one, '3'))) {
   )
 }
 
-for (const version of available(latest)) {
+for (const version of since('3')) {
   t(
     `[RENT-4] [SPARE-1] version ${version.name} trades rentals and interruptible jobs at the listed prices`,
     async (ctx) => {

@@ -1,5 +1,5 @@
 // Tokens and released versions. The last version without tokens admits only the job's own key as a
-// host, and refuses a token's key after a downgrade. Tokens of the latest release keep working.
+// host, and refuses a token's key after a downgrade. Tokens of later releases keep working.
 // full suite only
 // takes 35 s
 
@@ -13,7 +13,7 @@ import { siteAt, type Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { openPair, type Pair } from './pair.ts'
-import { available, lastBefore, latest, programOf, type Released } from './versions.ts'
+import { available, lastBefore, programOf, since, type Released } from './versions.ts'
 
 const t = suite('tokens with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
@@ -80,7 +80,7 @@ for (const version of available(lastBefore('3'))) {
   )
 }
 
-for (const version of available(latest)) {
+for (const version of since('3')) {
   t(
     `[LOGIN-4] a token's owner can exec in the token's job, with version ${version.name} as home or host`,
     async (ctx) => {
@@ -103,7 +103,9 @@ for (const version of available(latest)) {
       }
     },
   )
+}
 
+for (const version of available(lastBefore('4'))) {
   t(
     `version ${version.name} refuses a token of scope allocations after a downgrade`,
     async (ctx) => {
@@ -119,7 +121,9 @@ for (const version of available(latest)) {
       assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
     },
   )
+}
 
+for (const version of since('3')) {
   t(
     `a token of version ${version.name} works after an upgrade, until it is revoked`,
     async (ctx) => {

@@ -16,6 +16,7 @@ export const allReleased: readonly Released[] = [
   { name: '1', commit: '7157bef451623133532340d8b6e84931361c9d0e' },
   { name: '2', commit: '0dbea28e27af301df03fe08c80c7dd22505acfc6' },
   { name: '3', commit: '6a1114ee348a5d1c626dcdba58af9b8978777828' },
+  { name: '4', commit: 'a4255c5a6c250f6b227af5b1b6f1cb9a4bbe0f01' },
 ]
 
 export const checkout = join(import.meta.dirname, '..', '..')
@@ -35,7 +36,11 @@ export function lastBefore(name: string): Released {
   return allReleased[indexOf(name) - 1]!
 }
 
-/** The latest release, for tests of features that it shares with the current version. */
+/** Returns the installable versions that have what the version called `name` added. */
+export function since(name: string): Released[] {
+  return released.filter((version) => !predates(version, name))
+}
+
 export const latest = allReleased.at(-1)!
 
 /** Omits the versions that CI cannot install. */
