@@ -15,7 +15,7 @@ import {
   statSync,
   type Stats,
 } from 'node:fs'
-import { open, realpath, type FileHandle } from 'node:fs/promises'
+import { open, realpath } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, normalize, resolve } from 'node:path'
 import { bundledBytesMax } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -30,6 +30,7 @@ import {
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
+  chunkLength,
   describeStageRefusal,
   manifestOf,
   packedSizeOf,
@@ -44,6 +45,7 @@ import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
+import { hashChunks } from './hash-chunks.ts'
 import { readLink } from './links.ts'
 import { isLink, resolveLinks, withDirectoriesAbove } from './local-paths.ts'
 
@@ -365,51 +367,18 @@ function hashSmall(
 }
 
 async function hashFile(
-  file: FoundFile,
+  { source, ...file }: FoundFile,
   locations: Map<Hash, ChunkLocation>,
   onBytes: (bytes: number) => void,
 ): Promise<ManifestFile> {
-  const handle = await open(file.source, 'r')
-  try {
-    const chunks: Hash[] = []
-    const buffers: Buffer[] = []
-    const read = async (index: number): Promise<Buffer> => {
-      const start = index * limits.chunkBytes
-      const bytes = Math.max(0, Math.min(limits.chunkBytes, file.sizeBytes - start))
-      const content = (buffers[index % 2] ??= Buffer.allocUnsafe(bytes)).subarray(0, bytes)
-      await readFully(handle, content, start, file.source)
-      return content
-    }
-    for (let content = await read(0); content.length > 0;) {
-      const [start, bytes] = [chunks.length * limits.chunkBytes, content.length]
-      // The next chunk is read while this one is hashed.
-      const ahead = read(chunks.length + 1)
-      const hash = sha256Hex(content)
-      if (!locations.has(hash))
-        locations.set(hash, { kind: 'file', path: file.source, start, bytes })
-      chunks.push(hash)
-      onBytes(bytes)
-      content = await ahead
-    }
-    const { source: _, ...rest } = file
-    return { ...rest, chunks }
-  } finally {
-    await handle.close()
+  await using handle = await open(source, 'r')
+  const chunks = await hashChunks(handle, file.sizeBytes, onBytes)
+  if (!chunks) throw inputChangedError(source)
+  for (const [index, hash] of chunks.entries()) {
+    const [start, bytes] = [index * limits.chunkBytes, chunkLength(file.sizeBytes, index)]
+    if (!locations.has(hash)) locations.set(hash, { kind: 'file', path: source, start, bytes })
   }
-}
-
-export async function readFully(
-  handle: FileHandle,
-  into: Buffer,
-  start: number,
-  shown: string,
-): Promise<void> {
-  let done = 0
-  while (done < into.length) {
-    const { bytesRead } = await handle.read(into, done, into.length - done, start + done)
-    if (bytesRead === 0) throw inputChangedError(shown)
-    done += bytesRead
-  }
+  return { ...file, chunks }
 }
 
 export function inputChangedError(path: string): Error {

@@ -2,6 +2,7 @@
 // since they were hashed.
 
 import { open } from 'node:fs/promises'
+import { readAll } from '../../node/staging/confined.ts'
 import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../node/web/chunk-upload.ts'
 import { bundledBytesMax, encodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -11,7 +12,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
-import { inputChangedError, readFully, type ChunkLocation, type Snapshot } from './inputs.ts'
+import { inputChangedError, type ChunkLocation, type Snapshot } from './inputs.ts'
 
 type FileLocation = Extract<ChunkLocation, { kind: 'file' }>
 
@@ -116,11 +117,7 @@ async function readAgain(hash: Hash, snapshot: Snapshot): Promise<Uint8Array> {
 }
 
 async function readInto(content: Buffer, { path, start }: FileLocation): Promise<Buffer> {
-  const handle = await open(path, 'r')
-  try {
-    await readFully(handle, content, start, path)
-    return content
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(path, 'r')
+  if ((await readAll(handle, content, start)) < content.length) throw inputChangedError(path)
+  return content
 }

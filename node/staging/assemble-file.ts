@@ -5,10 +5,10 @@
 // attempt has left is verified again, and only the rest is fetched.
 
 import { constants, open, type FileHandle } from 'node:fs/promises'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { chunkLength, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
+import { hashChunk } from '../system/chunk-hash.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { readAll, writeAll } from './confined.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
@@ -74,7 +74,9 @@ async function pendingChunks(
       offset + length <= size &&
       (await store.buffers.lend(async (buffer) => {
         const bytes = buffer.subarray(0, length)
-        return (await readAll(handle, bytes, offset)) === length && sha256Hex(bytes) === hash
+        return (
+          (await readAll(handle, bytes, offset)) === length && (await hashChunk(bytes)) === hash
+        )
       }))
     if (isPresent) continue
     const indexes = pending.get(hash)
@@ -94,7 +96,7 @@ function sinkOf(
     // The caller has reserved the space.
     requireSpace: async () => undefined,
     async put(hash, bytes) {
-      if (sha256Hex(bytes) === hash) return write(hash, bytes)
+      if ((await hashChunk(bytes)) === hash) return write(hash, bytes)
       throw new StagingError('CHUNK_MISMATCH', `the data does not match chunk ${hash}`)
     },
   }

@@ -19,6 +19,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { ChunkRecord } from '../../protocol/machine/model/spool-records.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { openStore } from '../store/level.ts'
+import { hashChunk } from '../system/chunk-hash.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, ignoreAbsent, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
@@ -94,8 +95,15 @@ export interface ChunkStore {
   requireSpace(sizeBytes: number): Promise<void>
   /** Stores a chunk. @throws CHUNK_MISMATCH, SPOOL_FULL */
   put(hash: Hash, bytes: Uint8Array): Promise<void>
-  /** Stores a regular file's chunks. @throws FILE_CHANGED, SPOOL_FULL, PATH_REFUSED */
-  addFile(source: string | FileHandle, path: string): Promise<ManifestFile>
+  /**
+   * Stores a regular file's chunks, which is faster if they are the `likely` ones.
+   * @throws FILE_CHANGED, SPOOL_FULL, PATH_REFUSED
+   */
+  addFile(
+    source: string | FileHandle,
+    path: string,
+    likely?: readonly Hash[],
+  ): Promise<ManifestFile>
   /** Retains chunks for the owner until `release`. Returns the size of those that had no owner. */
   retain(owner: string, hashes: Iterable<Hash>): Promise<number>
   /** Releases all of the owner's chunks except these. */
@@ -235,7 +243,11 @@ class Spool implements ChunkStore {
   }
 
   async put(hash: Hash, bytes: Uint8Array): Promise<void> {
-    if (bytes.length === 0 || bytes.length > limits.chunkBytes || sha256Hex(bytes) !== hash) {
+    if (
+      bytes.length === 0 ||
+      bytes.length > limits.chunkBytes ||
+      (await hashChunk(bytes)) !== hash
+    ) {
       const expected = `1 to ${limits.chunkBytes} bytes with hash ${hash}`
       throw new StagingError(
         'CHUNK_MISMATCH',
@@ -245,9 +257,14 @@ class Spool implements ChunkStore {
     await this.#putChecked(hash, bytes)
   }
 
-  addFile(source: string | FileHandle, path: string): Promise<ManifestFile> {
+  addFile(
+    source: string | FileHandle,
+    path: string,
+    likely?: readonly Hash[],
+  ): Promise<ManifestFile> {
     return splitFile(source, path, {
       buffers: this.buffers,
+      hashOf: (bytes, index) => this.#parts.files.hashOf(bytes, likely?.[index]),
       put: (hash, bytes) => this.#putChecked(hash, bytes),
     })
   }

@@ -2,7 +2,6 @@
 // while it is being read.
 
 import { constants, open, type FileHandle } from 'node:fs/promises'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { divUp, formatBytes } from '../../protocol/base/units.ts'
@@ -18,12 +17,13 @@ import { StagingError } from './staging-error.ts'
 
 /** Up to this size, allocating a buffer is cheaper than waiting for one from the pool. */
 export const smallChunkBytes = 64 * 1024
-/** One chunk is read and one is written while a third is hashed. */
+/** One chunk is read or written while two are hashed. */
 const chunkConcurrency = 3
 const { O_NOCTTY, O_NOFOLLOW, O_NONBLOCK, O_RDONLY } = constants
 
 interface ChunkSink {
   readonly buffers: BufferPool
+  hashOf(bytes: Buffer, index: number): Promise<Hash>
   /** Stores a chunk whose hash was computed from `bytes`. */
   put(hash: Hash, bytes: Uint8Array): Promise<void>
 }
@@ -63,7 +63,7 @@ async function splitHandle(file: FileHandle, path: string, sink: ChunkSink): Pro
   const add = async (index: number, buffer: Buffer): Promise<void> => {
     const bytes = buffer.subarray(0, chunkLength(sizeBytes, index))
     if ((await readAll(file, bytes, index * limits.chunkBytes)) < bytes.length) throw changed
-    const hash = sha256Hex(bytes)
+    const hash = await sink.hashOf(bytes, index)
     await sink.put(hash, bytes)
     chunks[index] = hash
   }

@@ -107,12 +107,13 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     problem,
     stored,
     async file(path, handle, stats) {
-      // A file with the size of its input must be hashed to determine whether it has changed.
-      const mayBeInput = inputs.get(path)?.sizeBytes === stats.size
+      // A file with the size of its input must be read to determine whether it has changed.
+      const input = inputs.get(path)
+      const mayBeInput = input?.sizeBytes === stats.size
       if (!mayBeInput && !admit(path, stats.size)) return
       try {
         await using open = await reopenForReading(handle)
-        const file = withAttributes(await store.addFile(open, path), stats)
+        const file = withAttributes(await store.addFile(open, path, input?.chunks), stats)
         if (mayBeInput) stored(file)
         else files.set(path, file)
       } catch (error) {

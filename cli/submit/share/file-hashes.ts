@@ -9,10 +9,10 @@ import { homedir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import { limits } from '../../../protocol/base/limits.ts'
 import { failure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { hashChunks } from '../hash-chunks.ts'
 
 /** A file modified more recently could change again within the same file system timestamp. */
 export const quietMs = 2_000
@@ -56,25 +56,10 @@ export async function hashOf(
  * it was listed. Returns undefined if it is truncated while being read.
  */
 export async function readHashes(path: string, bytesMax = Infinity): Promise<Hashed | undefined> {
-  const handle = await open(path, 'r')
-  try {
-    const stats = await handle.stat({ bigint: true })
-    const sizeBytes = Math.min(Number(stats.size), bytesMax)
-    const hashes: Hash[] = []
-    const buffer = Buffer.allocUnsafe(Math.min(limits.chunkBytes, Math.max(1, sizeBytes)))
-    for (let start = 0; start < sizeBytes; start += limits.chunkBytes) {
-      const length = Math.min(limits.chunkBytes, sizeBytes - start)
-      for (let done = 0; done < length;) {
-        const { bytesRead } = await handle.read(buffer, done, length - done, start + done)
-        if (bytesRead === 0) return undefined
-        done += bytesRead
-      }
-      hashes.push(sha256Hex(buffer.subarray(0, length)))
-    }
-    return { hashes, stats }
-  } finally {
-    await handle.close()
-  }
+  await using handle = await open(path, 'r')
+  const stats = await handle.stat({ bigint: true })
+  const hashes = await hashChunks(handle, Math.min(Number(stats.size), bytesMax))
+  return hashes && { hashes, stats }
 }
 
 /** Returns the digest of a file's content, as the daemon computes it for results. */

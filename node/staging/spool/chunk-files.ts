@@ -4,14 +4,24 @@
 // reading, unless this process did so minutes ago and the file is unchanged. A power failure
 // therefore costs a transfer but never yields wrong data, and the files need no sync.
 
-import { constants, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises'
+import {
+  constants,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  type FileHandle,
+} from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { hashChunk } from '../../system/chunk-hash.ts'
 import { ignoreAbsent } from '../../system/failure.ts'
 import { withGeneration } from '../../system/generation.ts'
 import { inParallel } from '../../system/parallel.ts'
+import { openBufferPool } from '../buffer-pool.ts'
 import { readAll, writeAll } from '../confined.ts'
 import type { ReadChunk, WriteChunk } from '../small-chunks.ts'
 import { smallChunkBytes } from '../split-file.ts'
@@ -34,9 +44,17 @@ export interface ChunkFiles {
   readonly directory: string
   pathOf(hash: Hash): string
   read(hash: Hash, allocate: (sizeBytes: number) => Buffer): Promise<FileContents>
+  /**
+   * Returns the hash of `bytes`. They are compared with the `likely` chunk first if that was verified
+   * recently, because it is then in the page cache, and reading it is faster than hashing.
+   */
+  hashOf(bytes: Buffer, likely: Hash | undefined): Promise<Hash>
   /** @throws SPOOL_FULL */
   write(hash: Hash, bytes: Uint8Array, worker: SmallChunkWorker | undefined): Promise<void>
 }
+
+const readFlags = constants.O_RDONLY | constants.O_NOFOLLOW
+const comparedBytes = 2 ** 20
 
 export async function openChunkFiles(
   spool: string,
@@ -58,19 +76,30 @@ export async function openChunkFiles(
   }
   const checked = openCheckedChunks(now)
   const pathOf = (hash: Hash): string => join(directory, hash.slice(0, 2), hash)
+  const scratch = openBufferPool({ count: 2, bytes: comparedBytes })
+  const isStoredAs = async (bytes: Buffer, hash: Hash): Promise<boolean> => {
+    await using file = await open(pathOf(hash), readFlags)
+    const found = await file.stat()
+    if (found.size !== bytes.length || !checked.has(hash, found)) return false
+    return await scratch.lend((buffer) => hasContent(file, bytes, buffer))
+  }
   return {
     directory,
     pathOf,
+    async hashOf(bytes, likely) {
+      if (likely === undefined || bytes.length < comparedBytes) return hashChunk(bytes)
+      // A chunk that cannot be read says nothing about the caller's file.
+      return (await isStoredAs(bytes, likely).catch(() => false)) ? likely : hashChunk(bytes)
+    },
     async read(hash, allocate) {
-      const flags = constants.O_RDONLY | constants.O_NOFOLLOW
-      await using file = await open(pathOf(hash), flags).catch(ignoreAbsent)
+      await using file = await open(pathOf(hash), readFlags).catch(ignoreAbsent)
       if (!file) return { kind: 'absent' }
       const found = await file.stat()
       const { size, ino } = found
       const bytes = size > 0 && size <= limits.chunkBytes ? allocate(size) : undefined
       if (!bytes || (await readAll(file, bytes, 0)) !== size) return { kind: 'corrupt', ino }
       if (checked.has(hash, found)) return { kind: 'valid', bytes }
-      if (sha256Hex(bytes) !== hash) return { kind: 'corrupt', ino }
+      if ((await hashChunk(bytes)) !== hash) return { kind: 'corrupt', ino }
       if (size > smallChunkBytes) checked.add(hash, found)
       return { kind: 'valid', bytes }
     },
@@ -91,6 +120,14 @@ export async function openChunkFiles(
       }
     },
   }
+}
+
+async function hasContent(file: FileHandle, bytes: Buffer, scratch: Buffer): Promise<boolean> {
+  for (let at = 0; at < bytes.length; at += scratch.length) {
+    const part = scratch.subarray(0, await readAll(file, scratch, at))
+    if (!part.equals(bytes.subarray(at, at + scratch.length))) return false
+  }
+  return true
 }
 
 async function writeFile(path: string, bytes: Uint8Array, atMs: number): Promise<void> {

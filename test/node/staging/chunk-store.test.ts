@@ -7,6 +7,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  rmSync,
   statfsSync,
   symlinkSync,
   truncateSync,
@@ -357,4 +358,31 @@ t('processes a file of 300 MiB in bounded memory', async (ctx) => {
   assert.equal([file.sizeBytes, file.chunks.length, new Set(file.chunks).size], [300 * MiB, 75, 2])
   assert.equal(store.usage().chunks, 2)
   assert.ok(peak - before < 64 * MiB, `grew by ${Math.round((peak - before) / MiB)} MiB`)
+})
+
+t('a file that differs from its likely chunks gets its own hashes', async (ctx) => {
+  const [directory, path] = [ctx.tmp(), join(ctx.tmp(), 'input')]
+  const store = await open(ctx, directory)
+  const input = Buffer.from(randomBytes(limits.chunkBytes + 2 * MiB + 5))
+  writeFileSync(path, input)
+  const { chunks: likely } = await store.addFile(path, 'input')
+  const check = async (bytes: Uint8Array): Promise<void> => {
+    writeFileSync(path, bytes)
+    const parts = [bytes.subarray(0, limits.chunkBytes), bytes.subarray(limits.chunkBytes)]
+    const { chunks } = await store.addFile(path, 'input', likely)
+    assert.equal(
+      chunks,
+      parts.map((part) => sha256Hex(part)),
+    )
+    for (const hash of chunks) assert.ok(await store.read(hash))
+  }
+  const changedAt = (at: number): Uint8Array => input.with(at, input.at(at)! ^ 1)
+  await check(input)
+  for (const at of [0, MiB, limits.chunkBytes - 1, -1]) await check(changedAt(at))
+  await check(input.subarray(0, -5))
+  await check(Buffer.concat([input, Buffer.alloc(1)]))
+  // Neither a missing chunk, nor one that was modified in the same way, is taken for a match.
+  rmSync(chunkFile(directory, likely[1]!))
+  writeFileSync(chunkFile(directory, likely[0]!), changedAt(7).subarray(0, limits.chunkBytes))
+  await check(changedAt(7))
 })
