@@ -22,6 +22,8 @@ interface KeyFilter {
 /** These values give 0.3% false positives in a full filter. */
 const [bitsPerKey, probes] = [12, 8]
 const keysPerPage = 2_000
+/** A burst of misses, as during startup, must not keep the scan running long after it has ended. */
+const pagesDueMax = 32
 /** Bit positions are 32-bit integers. */
 const capacityMax = Math.floor(2 ** 32 / bitsPerKey)
 
@@ -53,7 +55,7 @@ export function keyFilter(readKeys: ReadKeys, capacityMin = 2 ** 20): KeyFilter 
     mayHave: (key) => current.cursor !== undefined || probe(current.bits, key, false),
     missed() {
       if (current.cursor === undefined) return Promise.resolve()
-      pagesDue++
+      pagesDue = Math.min(pagesDue + 1, pagesDueMax)
       // After an error the filter stays incomplete, so reads go to the database and report it.
       scanning ??= scan(current).finally(() => ([scanning, pagesDue] = [undefined, 0]))
       return scanning
@@ -78,7 +80,8 @@ function generation(capacity: number): Generation {
 function probe(bits: Uint8Array, key: string, isAdding: boolean): boolean {
   // The database stores a lone surrogate as U+FFFD, and the scan returns it that way.
   const text = key.toWellFormed()
-  let [first, step] = [0x811c9dc5, 0x9e3779b9]
+  let first = 0x811c9dc5 | 0
+  let step = 0x9e3779b9 | 0
   for (let at = 0; at < text.length; at++) {
     const code = text.charCodeAt(at)
     first = Math.imul(first ^ code, 0x85ebca6b)
@@ -86,10 +89,13 @@ function probe(bits: Uint8Array, key: string, isAdding: boolean): boolean {
     step = Math.imul(step ^ code, 0xc2b2ae35)
     step ^= step >>> 16
   }
+  // Scaling is several times faster than the remainder of a number beyond 31 bits.
+  const scale = (bits.length * 8) / 2 ** 32
   let hasAll = true
   for (let round = 0; round < probes; round++) {
-    const position = ((first >>> 0) + round * (step >>> 0)) % (bits.length * 8)
-    const [byte, mask] = [position >>> 3, 1 << (position & 7)]
+    const position = (((first + Math.imul(round, step)) >>> 0) * scale) >>> 0
+    const byte = position >>> 3
+    const mask = 1 << (position & 7)
     if ((bits[byte]! & mask) !== 0) continue
     if (!isAdding) return false
     hasAll = false

@@ -46,7 +46,8 @@ export function pointReads(database: Database, onScanError?: (error: unknown) =>
       const last = (await database.keys({ ...from, lt: end, limit }).all()).at(-1)
       if (last === undefined) continue
       // An iterator skips damaged blocks, and reports them only if it reaches the end of its range.
-      return [...new Set([...(await database.keys({ ...from, lte: last }).all()), last])]
+      const keys = await database.keys({ ...from, lte: last }).all()
+      return keys.at(-1) === last ? keys : [...keys, last]
     }
     return []
   })

@@ -50,6 +50,15 @@ t(
   },
 )
 
+t('a burst of misses loads a bounded number of pages', async () => {
+  let pages = 0
+  const filter = keyFilter(async (_, limit) => keysFrom(pages++ * limit, limit))
+  await Promise.all(Array.from({ length: 1_000 }, filter.missed))
+  assert.equal(pages, 32)
+  await filter.missed()
+  assert.equal(pages, 33)
+})
+
 t(
   'a filter that reaches its capacity is rebuilt without deleted keys, and never omits a stored key',
   async () => {
