@@ -67,7 +67,7 @@ export function timeFigure(name: string, peerName: string, pairs: readonly Pair[
     name,
     peerName,
     pairs,
-    (value) => `${Math.round(value * 1000)} ms`,
+    (value) => `${(value * 1000).toFixed(value < 0.02 ? 1 : 0)} ms`,
     pairs.map(({ ours, peer }) => peer / ours),
   )
 }

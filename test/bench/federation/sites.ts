@@ -1,13 +1,13 @@
 // Creates a federation for a benchmark the way an administrator does: through the commands, with
 // default settings. It works with any version of the program, so that versions can be compared.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { run } from '../../e2e/command.ts'
 import { waitForLinks } from '../../e2e/federation.ts'
 import { siteAt, type Site } from '../../e2e/site.ts'
-import type { Context } from '../../harness.ts'
+import { eventually, type Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 import type { LineEnd } from '../../wan/line.ts'
 
@@ -103,6 +103,21 @@ export function cpuSeconds(site: Site): number {
     .split(' ')
     .slice(11, 13)
   return (Number(user) + Number(system)) / 100
+}
+
+/** Returns the command prefix of a daemon that `liveHeap` can measure. */
+export function withHeapProbe(heaps: string): string[] {
+  const probe = join(import.meta.dirname, '../programs/live-heap.ts')
+  const options = `NODE_OPTIONS=${process.env['NODE_OPTIONS'] ?? ''} --expose-gc --import=${probe}`
+  return ['env', options, `GRIDNODE_BENCH_HEAPS=${heaps}`]
+}
+
+export async function liveHeap(site: Site, heaps: string): Promise<number> {
+  const path = join(heaps, String(site.pid()))
+  rmSync(path, { force: true })
+  process.kill(site.pid(), 'SIGUSR2')
+  await eventually(() => existsSync(path), { unless: site.crash, what: 'the size of the heap' })
+  return Number(readFileSync(path, 'utf8'))
 }
 
 export function peakMebibytes(site: Site): number {

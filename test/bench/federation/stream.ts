@@ -5,16 +5,16 @@
 //   GRIDNODE_BENCH_JOBS=10000   the number of jobs
 //   GRIDNODE_BENCH_GROUP=2000   the number of jobs in a group
 
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { Agent, request } from 'node:https'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import type { JobDetail, SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { decodeToken } from '../../../protocol/rules/jobs/users/token.ts'
 import type { Site } from '../../e2e/site.ts'
-import { assert, eventually, type Context } from '../../harness.ts'
+import { assert, type Context } from '../../harness.ts'
 import { printRows, type Figure } from '../results.ts'
-import { command, cpuSeconds, openSites } from './sites.ts'
+import { command, cpuSeconds, liveHeap, openSites, withHeapProbe } from './sites.ts'
 
 const jobs = Number(process.env['GRIDNODE_BENCH_JOBS'] ?? 10_000)
 const groupSize = Number(process.env['GRIDNODE_BENCH_GROUP'] ?? Math.min(2_000, jobs >> 1))
@@ -100,9 +100,7 @@ async function openObservedSites(
   program: string,
   heaps: string,
 ): Promise<[Site, Site]> {
-  const probe = join(import.meta.dirname, '../programs/live-heap.ts')
-  const options = `NODE_OPTIONS=${process.env['NODE_OPTIONS'] ?? ''} --expose-gc --import=${probe}`
-  const at = { address: '127.0.0.1', within: ['env', options, `GRIDNODE_BENCH_HEAPS=${heaps}`] }
+  const at = { address: '127.0.0.1', within: withHeapProbe(heaps) }
   const [home, host] = await openSites(ctx, program, [
     { name: 'home.example', at, options: ['--scheduler', 'none', '--set', 'api.remote=true'] },
     { name: 'host.example', at, options: ['--cores', '8', '--set', 'scheduler.sandbox="none"'] },
@@ -142,14 +140,6 @@ async function runJob(send: Send, number: number): Promise<void> {
     if (detail.endedEpochMs === undefined) continue
     return assert.equal(detail.state, 'done', JSON.stringify(detail))
   }
-}
-
-async function liveHeap(site: Site, heaps: string): Promise<number> {
-  const path = join(heaps, String(site.pid()))
-  rmSync(path, { force: true })
-  process.kill(site.pid(), 'SIGUSR2')
-  await eventually(() => existsSync(path), { unless: site.crash, what: 'the size of the heap' })
-  return Number(readFileSync(path, 'utf8'))
 }
 
 function countFiles(directory: string): number {
