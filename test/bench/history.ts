@@ -27,11 +27,15 @@ const rounds = { start: 3, command: 7, route: 31 }
 
 /** These routes return every job, or are streams that stay open. */
 const unbounded = ['/v1/view/jobs/csv', '/v1/jobs/:id/events', '/v1/tunnel']
-const routes = [
+const lists = [
   '/v1/jobs?state=all',
   '/v1/jobs?state=all&user=user7&limit=2',
   '/v1/batch?state=all&user=user7&limit=2',
+  '/v1/batch?user=user7&limit=2',
   '/v1/view/jobs?whose=all',
+]
+const routes = [
+  ...lists,
   ...endpoints
     .filter(({ method, access }) => method === 'GET' && access.socket !== 'none')
     .map(({ path }) => path)
@@ -72,9 +76,10 @@ async function compare(ctx: Context, state: string, jobs: number): Promise<Figur
   await time('status', rounds.command, (one) => one.timeCommand('status'))
   const omitted: string[] = []
   for (const route of routes) {
-    const statuses = [await many.get(route), await few.get(route)]
+    const status = await few.get(route)
+    assert.equal(await many.get(route), status, route)
     // The benchmark has no results, peers or parameters for such a route.
-    if (statuses.some((status) => status >= 400 && status < 500)) omitted.push(route)
+    if (status >= 400 && status < 500 && !lists.includes(route)) omitted.push(route)
     else await time(`GET ${route}`, rounds.route, (one) => one.timeRoute(route))
   }
   console.log(`not measured with ${state} jobs: ${omitted.join(' ')}`)
@@ -94,7 +99,11 @@ async function openSubject(ctx: Context, state: string, jobs: number) {
   const admin: Via = () => ({ socketPath: join(directory, 'node.sock') })
   const identity = { GRIDNODE_USER: 'guest', GRIDNODE_USER_KEY: join(folder, 'key') }
   writeFileSync(join(folder, 'job.sh'), '#!/bin/sh\ntrue\n')
-  const timeStart = (): Promise<number> => seconds(() => site.start()).finally(() => site.stop())
+  const timeStart = async (): Promise<number> => {
+    const duration = await seconds(() => site.start())
+    await site.stop()
+    return duration
+  }
   const get = async (route: string): Promise<number> => {
     const response = await send(admin, `GET ${route.replace(':id', oldest.slice(0, 8))}`)
     await text(response)
