@@ -9,7 +9,7 @@ import { ended, jobOf, settled, untilJob } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { allReleased, available, lastBefore, type Released } from './versions.ts'
+import { allReleased, available, lastBefore, latest, type Released } from './versions.ts'
 
 const options = [
   ...'--scheduler embedded --cores 1 --memory 2GiB'.split(' '),
@@ -70,8 +70,13 @@ until [ -e ${folder}/$1.gate ] || [ ! -d ${folder} ]; do sleep 0.5; done
 }
 
 // The versions share one test, because each waits 30 s for its recall.
-suite('recalls')('[RECALL-4] releases that predate recalls return a queued task', async (ctx) => {
-  await Promise.all(
-    available(allReleased[0]!, lastBefore('4')).map((version) => recallsFrom(ctx, version)),
-  )
-})
+suite('recalls')(
+  '[RECALL-4] the oldest release, 0.3.0 and the latest release return a queued task',
+  async (ctx) => {
+    await Promise.all(
+      available(allReleased[0]!, lastBefore('4'), latest).map((version) =>
+        recallsFrom(ctx, version),
+      ),
+    )
+  },
+)
