@@ -49,7 +49,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
     [
       'protocol/base/crypto.ts',
       'node/system/entropy.ts',
-      'node/data/sha256.ts',
+      'node/system/sha256.ts',
       'node/site/identity.ts',
       'cli/base/user-key.ts',
       'test/',

@@ -1,9 +1,8 @@
-// Hashes an open file chunk by chunk, in bounded memory.
+// Reads and hashes an open file chunk by chunk, in bounded memory.
 
 import type { FileHandle } from 'node:fs/promises'
-import { readAll } from '../../node/staging/confined.ts'
-import { hashChunk } from '../../node/system/chunk-hash.ts'
 import { inParallel } from '../../node/system/parallel.ts'
+import { hashChunk } from '../../node/web/chunk-hash.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { divUp } from '../../protocol/base/units.ts'
@@ -25,10 +24,21 @@ export async function hashChunks(
     if (isTruncated) return
     const buffer = idle.pop() ?? Buffer.allocUnsafe(chunkLength(sizeBytes, 0))
     const bytes = buffer.subarray(0, chunkLength(sizeBytes, index))
-    if ((await readAll(file, bytes, index * limits.chunkBytes)) < bytes.length) isTruncated = true
-    else hashes[index] = await hashChunk(bytes)
+    if (await readFully(file, bytes, index * limits.chunkBytes))
+      hashes[index] = await hashChunk(bytes)
+    else isTruncated = true
     idle.push(buffer)
     onBytes?.(bytes.length)
   })
   return isTruncated ? undefined : hashes
+}
+
+/** Returns false if the file ends before the buffer is full. */
+export async function readFully(file: FileHandle, into: Buffer, start: number): Promise<boolean> {
+  for (let done = 0; done < into.length;) {
+    const { bytesRead } = await file.read(into, done, into.length - done, start + done)
+    if (bytesRead === 0) return false
+    done += bytesRead
+  }
+  return true
 }

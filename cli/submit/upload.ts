@@ -2,7 +2,6 @@
 // since they were hashed.
 
 import { open } from 'node:fs/promises'
-import { readAll } from '../../node/staging/confined.ts'
 import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../node/web/chunk-upload.ts'
 import { bundledBytesMax, encodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -12,6 +11,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { transferText, type LiveLine } from '../base/progress.ts'
+import { readFully } from './hash-chunks.ts'
 import { inputChangedError, type ChunkLocation, type Snapshot } from './inputs.ts'
 
 type FileLocation = Extract<ChunkLocation, { kind: 'file' }>
@@ -118,6 +118,6 @@ async function readAgain(hash: Hash, snapshot: Snapshot): Promise<Uint8Array> {
 
 async function readInto(content: Buffer, { path, start }: FileLocation): Promise<Buffer> {
   await using handle = await open(path, 'r')
-  if ((await readAll(handle, content, start)) < content.length) throw inputChangedError(path)
+  if (!(await readFully(handle, content, start))) throw inputChangedError(path)
   return content
 }

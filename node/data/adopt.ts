@@ -2,9 +2,9 @@
 // The content is copied and verified, never linked: a task could still modify its own file.
 
 import { writeFile } from 'node:fs/promises'
+import { createSha256 } from '../system/sha256.ts'
 import { checksumError } from './download.ts'
 import { DataError, type CacheRequest, type DataCache } from './interface.ts'
-import { createSha256 } from './sha256.ts'
 
 export interface Adoption extends Omit<CacheRequest, 'fill'> {
   readonly sha256: string

@@ -9,8 +9,8 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { mebibyte } from '../../protocol/base/units.ts'
 import type { Source } from '../../protocol/rules/jobs/data/data-list.ts'
 import { Failure } from '../system/failure.ts'
+import { createSha256 } from '../system/sha256.ts'
 import { bootId } from './boot-id.ts'
-import { createSha256 } from './sha256.ts'
 
 /** The bytes from `start` up to `next` are in the file. `end` is exclusive. */
 export interface Range {

@@ -13,8 +13,8 @@ import { createZstdDecompress } from 'node:zlib'
 import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { hostFiles } from '../scheduler/processes/image-mounts.ts'
 import { codeOf, ignoreAbsent } from '../system/failure.ts'
+import { createSha256 } from '../system/sha256.ts'
 import { DataError } from './interface.ts'
-import { createSha256 } from './sha256.ts'
 import {
   diskUsage,
   findProgram,

@@ -14,11 +14,11 @@ import {
 import { comparePaths } from '../../protocol/rules/jobs/manifest.ts'
 import { adoptFile } from '../data/adopt.ts'
 import { DataError } from '../data/interface.ts'
-import { createSha256 } from '../data/sha256.ts'
 import { uploadFile } from '../data/upload.ts'
 import { fileChanged, readRange, type ExternalFile } from '../staging/external-files.ts'
 import { codeOf, Failure, messageOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
+import { createSha256 } from '../system/sha256.ts'
 import type { HostParts, Work } from './host-work.ts'
 
 interface TaskUpload {

@@ -4,9 +4,10 @@
 // much as the hash. Without them, a chunk takes 10 to 25 ms, which would delay every request and
 // limit a transfer to one core. The first chunks are therefore timed.
 
-import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
-import { clock } from './clock.ts'
+import { clock } from '../system/clock.ts'
+import { sha256InPool } from '../system/sha256.ts'
 
 /** `bytes` must not change until the promise settles. */
 type HashChunk = (bytes: Uint8Array) => Promise<Hash>
@@ -17,23 +18,24 @@ const fastBytesPerMs = 800_000
 const samplesMax = 4
 /** Leaves half of the pool to commits and file operations. */
 const threads = 2
+/** Further chunks are hashed in the calling thread, which keeps it from receiving ever more. */
+const queuedMax = 12
 
 export function openChunkHasher(now = (): number => clock.monotonicMs()): HashChunk {
   const lanes: Promise<unknown>[] = Array.from({ length: threads }, () => Promise.resolve())
-  let [samples, isFast] = [0, false]
+  let [samples, queued, isFast] = [0, 0, false]
   return async (bytes) => {
-    if (isFast || bytes.length < pooledBytesMin) return sha256Hex(bytes)
+    if (isFast || bytes.length < pooledBytesMin || queued === queuedMax) return sha256Hex(bytes)
     if (samples++ < samplesMax) {
       const startMs = now()
       const hash = sha256Hex(bytes)
       isFast = now() - startMs < bytes.length / fastBytesPerMs
       return hash
     }
-    const digest = lanes
-      .shift()!
-      .then(() => crypto.subtle.digest('SHA-256', bytes as Uint8Array<ArrayBuffer>))
-    lanes.push(digest.catch(() => undefined))
-    return toHex(new Uint8Array(await digest)) as Hash
+    const hash = lanes.shift()!.then(() => sha256InPool(bytes))
+    queued++
+    lanes.push(hash.catch(() => undefined).then(() => queued--))
+    return hash
   }
 }
 

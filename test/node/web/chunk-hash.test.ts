@@ -1,6 +1,6 @@
 // Tests where chunks are hashed. A simulated clock sets the speed of the processor.
 
-import { openChunkHasher } from '../../../node/system/chunk-hash.ts'
+import { openChunkHasher } from '../../../node/web/chunk-hash.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
@@ -32,4 +32,8 @@ t('a fast processor does not use the thread pool, even if some samples are delay
 t('small chunks never use the thread pool', async () => {
   const small = chunks.map((bytes) => bytes.subarray(1))
   assert.equal(await countSynchronous([6, 6, 6, 6], small), 8)
+})
+
+t('at most twelve chunks wait for the thread pool', async () => {
+  assert.equal(await countSynchronous([6, 6, 6, 6], [...chunks, ...chunks, ...chunks]), 12)
 })
