@@ -2,6 +2,7 @@
 // since they were hashed.
 
 import { open } from 'node:fs/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../node/web/chunk-upload.ts'
 import { bundledBytesMax, encodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -53,6 +54,7 @@ export async function uploadSnapshot(
     },
     read: (hashes, send) => readChunks(hashes, { snapshot, buffers }, send),
     concurrency: parallelUploads,
+    pause: sleep,
     onStart: requireSpace,
     onProgress: (sent, total) => line.show(transferText('sending', sent, total)),
   })
@@ -103,7 +105,9 @@ async function readChunks(
   const content = await readInto(buffer.subarray(0, location.bytes), location)
   // The daemon verifies the hash, so a large chunk is hashed again only to explain an error.
   await send([content]).catch((error: unknown) => {
-    throw sha256Hex(content) === hash ? error : inputChangedError(location.path)
+    throw hasCode(error, 'busy') || sha256Hex(content) === hash
+      ? error
+      : inputChangedError(location.path)
   })
   buffers.push(buffer)
 }

@@ -15,13 +15,29 @@ import { deflated } from '../system/precompressed.ts'
 import { movePiece } from './body-buffers.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
-import { apiStatus, refused, type ApiReason, type ApiRefusal, type Reply } from './refusal.ts'
+import {
+  apiStatus,
+  refused,
+  type ApiReason,
+  type ApiRefusal,
+  type ApiRefused,
+  type Reply,
+} from './refusal.ts'
 
 /** Bytes still available for the bodies that are being read. */
 export interface BodyBudget {
   bytesLeft: number
-  /** The bytes in use, for the users who have any. */
-  readonly bytesByUser: Map<string, number>
+  /** The part that only small bodies may use. */
+  readonly reservedBytes: number
+  /** The bytes in use. A user has one share for small bodies, and one for large ones. */
+  readonly bytesByShare: Map<string, number>
+}
+
+/** Clients repeat a refused upload, but not a submission, so uploads must leave room for those. */
+const smallBodyBytes = 256 * 1024
+
+export function openBodyBudget(bytesTotal: number): BodyBudget {
+  return { bytesLeft: bytesTotal, reservedBytes: bytesTotal / 32, bytesByShare: new Map() }
 }
 
 function errorText(refusal: ApiRefusal): string {
@@ -44,34 +60,55 @@ export async function readBody(
 ): Reply<Uint8Array> {
   const stated = Number(request.headers['content-length'] ?? 0)
   if (stated > bytesMax) return tooLarge(bytesMax, `${stated}`)
+  const isSmall = stated > 0 && stated <= smallBodyBytes
+  const share = user === undefined ? undefined : `${isSmall ? 'small' : 'large'} ${user}`
   const chunks: Buffer[] = []
-  let bytes = 0
-  const own = (): number => (user === undefined ? 0 : (budget.bytesByUser.get(user) ?? 0))
+  let [bytes, held] = [0, 0]
+  let busy: ApiRefused | undefined
   const take = (count: number): void => {
+    held += count
     budget.bytesLeft -= count
-    if (user !== undefined) addCount(budget.bytesByUser, user, count)
+    if (share !== undefined) addCount(budget.bytesByShare, share, count)
   }
+  const reservedBytes = isSmall ? 0 : budget.reservedBytes
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
       const piece = chunk as Buffer
-      if (bytes + piece.length > bytesMax) return tooLarge(bytesMax, 'more')
-      if (piece.length > budget.bytesLeft) {
-        return refused('busy', 'too many requests are in progress; try again')
-      }
-      if (user !== undefined && own() + piece.length > budget.bytesLeft - piece.length) {
-        return refused('busy', 'too many of your uploads are in progress; try again')
-      }
-      take(piece.length)
       const offset = bytes
       bytes += piece.length
+      if (bytes > bytesMax) return tooLarge(bytesMax, 'more')
+      busy ??= checkBudget(budget, share, piece.length, reservedBytes)
+      // The rest is discarded, because a client that is still sending may lose the response.
+      if (busy) {
+        take(-held)
+        chunks.length = 0
+        continue
+      }
+      take(piece.length)
       if (into) movePiece(piece, into, offset)
       else chunks.push(piece)
     }
+    if (busy) return busy
     if (into) return ok(into.subarray(0, bytes))
     return ok(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, bytes))
   } finally {
-    take(-bytes)
+    take(-held)
   }
+}
+
+function checkBudget(
+  { bytesLeft, bytesByShare }: BodyBudget,
+  share: string | undefined,
+  bytes: number,
+  reservedBytes: number,
+): ApiRefused | undefined {
+  if (bytes > bytesLeft - reservedBytes) {
+    return refused('busy', 'too many requests are in progress; try again')
+  }
+  if (share !== undefined && (bytesByShare.get(share) ?? 0) + bytes > bytesLeft - bytes) {
+    return refused('busy', 'too many of your uploads are in progress; try again')
+  }
+  return undefined
 }
 
 function tooLarge(bytesMax: number, actual: string): Outcome<never, ApiRefusal> {

@@ -21,6 +21,7 @@ import { authorize, viewerOf, type Caller } from './caller.ts'
 import type { Endpoint } from './endpoint.ts'
 import {
   isStream,
+  openBodyBudget,
   rawRefusal,
   readBody,
   StalledReader,
@@ -156,7 +157,7 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   const shared: Shared<Node> = {
     ...options,
     bounds,
-    budget: { bytesLeft: bounds.bodyBytesTotal, bytesByUser: new Map() },
+    budget: openBodyBudget(bounds.bodyBytesTotal),
     requests: isListening ? openShares(bounds.connectionsMax) : undefined,
     counters: openCounters(),
     stopping: new AbortController(),

@@ -12,6 +12,7 @@ import {
 } from '../../protocol/api/chunk-bundle.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
+import { openUploadWindow, type Pause } from './upload-window.ts'
 
 /** The requests to a site. An error of the API must have the API's `code`. */
 export interface ChunkTarget<Content> {
@@ -30,6 +31,8 @@ interface ChunkUpload<Hash, Content> {
   read(hashes: readonly Hash[], send: (contents: Content[]) => Promise<void>): Promise<void>
   /** The maximum number of requests in progress. Each has at most `limits.chunkBytes`. */
   readonly concurrency: number
+  /** Waits before a request is repeated because the site is busy. */
+  readonly pause: Pause
   /** Called before the first chunk is sent. It may throw. */
   onStart?(size: { readonly totalBytes: number; readonly bytesFree: number }): void
   onProgress?(sentBytes: number, totalBytes: number): void
@@ -43,9 +46,10 @@ export async function uploadChunks<Hash extends string, Content>(
   upload: ChunkUpload<Hash, Content>,
 ): Promise<number> {
   const { target } = upload
+  const inWindow = openUploadWindow(upload.concurrency, upload.pause)
   const bytesOf = (some: readonly Hash[]): number =>
     some.reduce((sum, hash) => sum + upload.sizeOf(hash), 0)
-  const { missing, bytesFree } = await findMissingChunks(hashes, target)
+  const { missing, bytesFree } = await inWindow(() => findMissingChunks(hashes, target))
   const totalBytes = bytesOf(missing)
   upload.onStart?.({ totalBytes, bytesFree })
   let [sentBytes, acceptsBundles] = [0, true]
@@ -64,7 +68,7 @@ export async function uploadChunks<Hash extends string, Content>(
   // The chunks that were hashed last are the most likely to be in the page cache.
   const groups = groupIntoRequests(missing, upload).toReversed()
   await inParallel(groups, upload.concurrency, async (group) => {
-    await send(group)
+    await inWindow(() => send(group))
     sentBytes += bytesOf(group)
     upload.onProgress?.(sentBytes, totalBytes)
   })

@@ -10,6 +10,7 @@ import { dirname } from 'node:path'
 import { Writable, type Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { constants, createZstdCompress } from 'node:zlib'
+import { openUploadWindow } from '../../../node/web/upload-window.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -116,15 +117,17 @@ async function pack(
   const compressed = compress(tar.stdout)
   const [chunks, uploads]: [Hash[], Promise<void>[]] = [[], []]
   let sizeBytes = 0
+  const inWindow = openUploadWindow(concurrentUploads, (ms) => context.terminal.sleep(ms))
   const upload = async (hash: Hash, content: Buffer): Promise<void> => {
     const { missing } = await missingChunks([hash], client)
     if (missing.length > 0) await client.call('PUT /v1/chunks/:hash', { hash, body: content })
   }
   try {
     for await (const content of inChunks(compressed)) {
-      chunks.push(sha256Hex(content))
+      const hash = sha256Hex(content)
+      chunks.push(hash)
       sizeBytes += content.length
-      uploads.push(upload(chunks.at(-1)!, content))
+      uploads.push(inWindow(() => upload(hash, content)))
       uploads.at(-1)!.catch(() => undefined)
       if (uploads.length >= concurrentUploads) await uploads.shift()
       line.show(`packing ${layer.label}  ${formatBytes(sizeBytes)} sent`)

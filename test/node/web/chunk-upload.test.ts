@@ -1,5 +1,6 @@
-// How the uploader groups chunks into requests.
+// Tests how the uploader groups chunks into requests, and how it adapts to a busy site.
 
+import { setImmediate } from 'node:timers/promises'
 import { Failure } from '../../../node/system/failure.ts'
 import { uploadChunks } from '../../../node/web/chunk-upload.ts'
 import {
@@ -31,6 +32,7 @@ async function requestsFor(sizes: readonly number[], refusal?: string): Promise<
     sizeOf,
     read: (hashes, send) => send(hashes.map((hash) => new Uint8Array(sizeOf(hash)))),
     concurrency: 1,
+    pause: async () => {},
   })
   assert.equal(
     sentBytes,
@@ -56,3 +58,47 @@ t(
     await assert.rejects(requestsFor(sizes, 'spool_full'), /refused/)
   },
 )
+
+/** Runs parallel uploads of 40 chunks each to a site that accepts `capacity` requests at a time. */
+function uploadInParallel(uploads: number, capacity: number) {
+  const seen = { stored: [] as string[], active: 0, activeMax: 0, pausedMs: 0 }
+  const put = async (hash: string): Promise<void> => {
+    if (seen.active === capacity) throw new Failure('busy', 'too many uploads')
+    seen.activeMax = Math.max(seen.activeMax, ++seen.active)
+    await setImmediate()
+    seen.active--
+    seen.stored.push(hash)
+  }
+  const results = Array.from({ length: uploads }, (_, upload) =>
+    uploadChunks(
+      Array.from({ length: 40 }, (_, chunk) => `${upload}/${chunk}`),
+      {
+        target: { findMissing: async (missing) => ({ missing }), put, putBundle: async () => {} },
+        sizeOf: () => bundledBytesMax + 1,
+        read: (hashes, send) => send([...hashes]),
+        concurrency: 8,
+        pause: (milliseconds) => setImmediate((seen.pausedMs += milliseconds)),
+      },
+    ),
+  )
+  return { seen, done: Promise.all(results) }
+}
+
+t('a single upload reaches its full concurrency without a pause', async () => {
+  const { seen, done } = uploadInParallel(1, 16)
+  await done
+  assert.equal([seen.activeMax, seen.pausedMs], [8, 0])
+})
+
+t("[GATE-6] parallel uploads that exceed the user's share store each chunk once", async () => {
+  const { seen, done } = uploadInParallel(20, 16)
+  await done
+  assert.equal([seen.stored.length, new Set(seen.stored).size], [800, 800])
+  assert.ok(seen.pausedMs > 0)
+})
+
+t('[GATE-6] an upload fails if the site stays busy for five minutes', async () => {
+  const { seen, done } = uploadInParallel(1, 0)
+  await assert.rejects(done, /too many uploads/)
+  assert.equal(Math.round(seen.pausedMs / 60_000), 5)
+})

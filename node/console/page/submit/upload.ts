@@ -68,6 +68,7 @@ export async function upload(
     sizeOf: (hash) => partOf(hash).end - partOf(hash).start,
     read: (hashes, send) => retrying(() => readParts(hashes.map(partOf), send), lost),
     concurrency,
+    pause,
     onProgress: (sentBytes, totalBytes) => onProgress('sending', sentBytes, totalBytes),
   })
   return tree
@@ -80,11 +81,14 @@ function listing(path: string, { chunks, ...file }: ReadFile): DraftTreeFile {
 /** An error response from the daemon or a proxy is permanent. */
 const isFinal = (error: unknown): boolean => error instanceof Refused
 
+const pause = (milliseconds: number): Promise<void> =>
+  new Promise((resolve) => setTimeout(resolve, milliseconds))
+
 function retrying<Result>(work: () => Promise<Result>, lost: () => void): Promise<Result> {
   return withRetry(work, {
     isFinal,
     lost,
-    wait: (milliseconds) => new Promise((go) => setTimeout(go, milliseconds)),
+    wait: pause,
   })
 }
 
