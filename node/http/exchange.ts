@@ -27,17 +27,17 @@ import {
 /** Bytes still available for the bodies that are being read. */
 export interface BodyBudget {
   bytesLeft: number
-  /** The part that only small bodies may use. */
+  /** The part that uploads may not use. Clients repeat a refused upload, but not a submission. */
   readonly reservedBytes: number
-  /** The bytes in use. A user has one share for small bodies, and one for large ones. */
-  readonly bytesByShare: Map<string, number>
+  /** The bytes in use, for the users who have any. */
+  readonly bytesByUser: Readonly<Record<BodyKind, Map<string, number>>>
 }
 
-/** Clients repeat a refused upload, but not a submission, so uploads must leave room for those. */
-const smallBodyBytes = 256 * 1024
+type BodyKind = 'upload' | 'other'
 
 export function openBodyBudget(bytesTotal: number): BodyBudget {
-  return { bytesLeft: bytesTotal, reservedBytes: bytesTotal / 32, bytesByShare: new Map() }
+  const bytesByUser = { upload: new Map<string, number>(), other: new Map<string, number>() }
+  return { bytesLeft: bytesTotal, reservedBytes: bytesTotal / 16, bytesByUser }
 }
 
 function errorText(refusal: ApiRefusal): string {
@@ -60,24 +60,22 @@ export async function readBody(
 ): Reply<Uint8Array> {
   const stated = Number(request.headers['content-length'] ?? 0)
   if (stated > bytesMax) return tooLarge(bytesMax, `${stated}`)
-  const isSmall = stated > 0 && stated <= smallBodyBytes
-  const share = user === undefined ? undefined : `${isSmall ? 'small' : 'large'} ${user}`
+  const kind = request.method === 'PUT' ? 'upload' : 'other'
   const chunks: Buffer[] = []
   let [bytes, held] = [0, 0]
   let busy: ApiRefused | undefined
   const take = (count: number): void => {
     held += count
     budget.bytesLeft -= count
-    if (share !== undefined) addCount(budget.bytesByShare, share, count)
+    if (user !== undefined) addCount(budget.bytesByUser[kind], user, count)
   }
-  const reservedBytes = isSmall ? 0 : budget.reservedBytes
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
       const piece = chunk as Buffer
       const offset = bytes
       bytes += piece.length
       if (bytes > bytesMax) return tooLarge(bytesMax, 'more')
-      busy ??= checkBudget(budget, share, piece.length, reservedBytes)
+      busy ??= checkBudget(budget, user, kind, piece.length)
       // The rest is discarded, because a client that is still sending may lose the response.
       if (busy) {
         take(-held)
@@ -97,18 +95,20 @@ export async function readBody(
 }
 
 function checkBudget(
-  { bytesLeft, bytesByShare }: BodyBudget,
-  share: string | undefined,
+  { bytesLeft, reservedBytes, bytesByUser }: BodyBudget,
+  user: string | undefined,
+  kind: BodyKind,
   bytes: number,
-  reservedBytes: number,
 ): ApiRefused | undefined {
-  if (bytes > bytesLeft - reservedBytes) {
+  if (bytes > bytesLeft - (kind === 'upload' ? reservedBytes : 0)) {
     return refused('busy', 'too many requests are in progress; try again')
   }
-  if (share !== undefined && (bytesByShare.get(share) ?? 0) + bytes > bytesLeft - bytes) {
-    return refused('busy', 'too many of your uploads are in progress; try again')
-  }
-  return undefined
+  if (user === undefined) return undefined
+  const [uploads, others] = [bytesByUser.upload.get(user) ?? 0, bytesByUser.other.get(user) ?? 0]
+  const fitsReserve = kind === 'other' && others + bytes <= reservedBytes / 2
+  return (fitsReserve ? 0 : uploads) + others + bytes > bytesLeft - bytes
+    ? refused('busy', 'too many of your uploads are in progress; try again')
+    : undefined
 }
 
 function tooLarge(bytesMax: number, actual: string): Outcome<never, ApiRefusal> {

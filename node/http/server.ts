@@ -56,7 +56,7 @@ export interface ApiBounds {
   readonly responseMs: number
   /** Interval at which these time limits are checked. */
   readonly checkMs: number
-  /** Memory for the bodies that are being read. A user gets half of what the others leave. */
+  /** Memory for the bodies that are being read, which users share [GATE-6]. */
   readonly bodyBytesTotal: number
   /**
    * Bytes of a rejected body that are read and discarded, so that the client can receive the error.

@@ -31,8 +31,8 @@ interface ChunkUpload<Hash, Content> {
   read(hashes: readonly Hash[], send: (contents: Content[]) => Promise<void>): Promise<void>
   /** The maximum number of requests in progress. Each has at most `limits.chunkBytes`. */
   readonly concurrency: number
-  /** Waits before a request is repeated because the site is busy. */
-  readonly pause: Pause
+  /** Waits before a request is repeated because the site is busy. Without it, the upload fails. */
+  readonly pause?: Pause
   /** Called before the first chunk is sent. It may throw. */
   onStart?(size: { readonly totalBytes: number; readonly bytesFree: number }): void
   onProgress?(sentBytes: number, totalBytes: number): void

@@ -6,7 +6,7 @@ import { codeOf } from '../system/failure.ts'
 
 export type Pause = (milliseconds: number) => Promise<unknown>
 
-/** Sends a request that can be repeated. */
+/** Sends a request that can be repeated. Once one has failed, all later attempts throw its error. */
 type Send = <Result>(request: () => Promise<Result>) => Promise<Result>
 
 const initialSize = 2
@@ -14,13 +14,16 @@ const [pauseMsMin, pauseMsMax] = [100, 2_000]
 /** An upload fails once it has paused for this long without progress. */
 const stalledMsMax = 300_000
 
-export function openUploadWindow(sizeMax: number, pause: Pause): Send {
+/** Without `pause`, no request is repeated. */
+export function openUploadWindow(sizeMax: number, pause: Pause | undefined): Send {
   let size = Math.min(initialSize, sizeMax)
   let [active, stalledMs, wasBusy] = [0, 0, false]
+  const errors: unknown[] = []
   const waiting: (() => void)[] = []
   return async (request) => {
     for (;;) {
       while (active + 1 > size) await new Promise<void>((resolve) => waiting.push(resolve))
+      if (errors.length > 0) throw errors[0]
       active++
       try {
         const result = await request()
@@ -28,7 +31,10 @@ export function openUploadWindow(sizeMax: number, pause: Pause): Send {
         stalledMs = 0
         return result
       } catch (error) {
-        if (codeOf(error) !== 'busy' || stalledMs >= stalledMsMax) throw error
+        if (!pause || codeOf(error) !== 'busy' || stalledMs >= stalledMsMax) {
+          errors.push(error)
+          throw error
+        }
         const pauseMs = Math.min(pauseMsMax, pauseMsMin + stalledMs)
         size = 1
         wasBusy = true

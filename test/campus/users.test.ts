@@ -1,7 +1,7 @@
-// Several users at one site with real accounts: private jobs, names from a directory service, and
-// the removal of a user.
+// Several users at one site with real accounts: private jobs, names from a directory service,
+// the removal of a user, and parallel uploads.
 // full suite only
-// takes 40 s
+// takes 60 s
 
 import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
@@ -156,3 +156,17 @@ t('account keys add rejects a huge file without reading it', async () => {
   const { err } = await ada.attempt('truncate -s 3G big; gridnode account keys add big')
   assert.match(err, 'big is not a key')
 })
+
+suite('campus: parallel uploads')(
+  '[GATE-6] parallel submissions of a large new input all succeed',
+  async (ctx) => {
+    const site = (await openCampus(ctx, { sites: { embedded: {} } })).site('embedded')
+    const submit = async (user: string, count: number): Promise<void> => {
+      const { out, err } = await site.user(user).attempt(`seq -f '${user} %099.0f' 320000 >input
+      for _ in $(seq ${count}); do gridnode submit -q --hold --in input -- true & done
+      wait`)
+      assert.equal(new Set(out.match(/^[0-9a-f]{12}$/gm)).size, count, err)
+    }
+    await Promise.all([submit('ada', 10), submit('bob', 2)])
+  },
+)

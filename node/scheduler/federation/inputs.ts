@@ -9,7 +9,6 @@ import { encodeBundle } from '../../../protocol/api/chunk-bundle.ts'
 import { routeRequest, type RouteRequest } from '../../../protocol/api/route-request.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { clock } from '../../system/clock.ts'
 import { uploadChunks, type ChunkTarget } from '../../web/chunk-upload.ts'
 import type { Submission, TaskRun } from '../driver.ts'
 import type { Client } from './client.ts'
@@ -62,7 +61,6 @@ export async function uploadInputs(
       await send(contents)
     },
     concurrency,
-    pause: (milliseconds) => clock.sleep(milliseconds, signal),
   })
   const call = routeRequest('POST /v1/trees', { body: { files, directories } })
   return (await client.json(call, treeSchema, signal)).treeHash

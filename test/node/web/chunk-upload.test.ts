@@ -32,7 +32,6 @@ async function requestsFor(sizes: readonly number[], refusal?: string): Promise<
     sizeOf,
     read: (hashes, send) => send(hashes.map((hash) => new Uint8Array(sizeOf(hash)))),
     concurrency: 1,
-    pause: async () => {},
   })
   assert.equal(
     sentBytes,
@@ -60,10 +59,11 @@ t(
 )
 
 /** Runs parallel uploads of 40 chunks each to a site that accepts `capacity` requests at a time. */
-function uploadInParallel(uploads: number, capacity: number) {
-  const seen = { stored: [] as string[], active: 0, activeMax: 0, pausedMs: 0 }
+function uploadInParallel(uploads: number, capacity: number, code = 'busy') {
+  const seen = { stored: [] as string[], requests: 0, active: 0, activeMax: 0, pausedMs: 0 }
   const put = async (hash: string): Promise<void> => {
-    if (seen.active === capacity) throw new Failure('busy', 'too many uploads')
+    seen.requests++
+    if (seen.active === capacity) throw new Failure(code, 'too many uploads')
     seen.activeMax = Math.max(seen.activeMax, ++seen.active)
     await setImmediate()
     seen.active--
@@ -101,4 +101,10 @@ t('[GATE-6] an upload fails if the site stays busy for five minutes', async () =
   const { seen, done } = uploadInParallel(1, 0)
   await assert.rejects(done, /too many uploads/)
   assert.equal(Math.round(seen.pausedMs / 60_000), 5)
+})
+
+t('no further request is sent after a permanent error', async () => {
+  const { seen, done } = uploadInParallel(1, 1, 'spool_full')
+  await assert.rejects(done, /too many uploads/)
+  assert.equal([seen.requests, seen.pausedMs], [3, 0])
 })
