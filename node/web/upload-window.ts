@@ -14,9 +14,9 @@ const [pauseMsMin, pauseMsMax] = [100, 2_000]
 /** An upload fails once it has paused for this long without progress. */
 const stalledMsMax = 300_000
 
-/** Without `pause`, no request is repeated. */
+/** Without `pause`, the size is fixed and no request is repeated. */
 export function openUploadWindow(sizeMax: number, pause: Pause | undefined): Send {
-  let size = Math.min(initialSize, sizeMax)
+  let size = pause ? Math.min(initialSize, sizeMax) : sizeMax
   let [active, stalledMs, wasBusy] = [0, 0, false]
   const errors: unknown[] = []
   const waiting: (() => void)[] = []
