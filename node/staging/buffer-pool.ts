@@ -1,7 +1,7 @@
 // A pool of buffers. All staging shares one pool of chunk-sized buffers, so its memory use does not
 // grow with the number of transfers.
 //
-// Invariant: a caller that holds a buffer never waits for a second one.
+// Invariant: a caller that holds a buffer never waits for a second one of the same pool.
 
 export interface BufferPool {
   /** Lends a buffer for the duration of `work`, waiting if none is free. */

@@ -76,6 +76,7 @@ export async function openChunkFiles(
   }
   const checked = openCheckedChunks(now)
   const pathOf = (hash: Hash): string => join(directory, hash.slice(0, 2), hash)
+  // Callers hold a chunk buffer, so the holder of one of these must not wait for any buffer.
   const scratch = openBufferPool({ count: 2, bytes: comparedBytes })
   const isStoredAs = async (bytes: Buffer, hash: Hash): Promise<boolean> => {
     await using file = await open(pathOf(hash), readFlags)
