@@ -59,6 +59,7 @@ const defaultDirectoryMode = 0o755
 export async function mergeResults(given: Merge, results: ResultTree): Promise<void> {
   const merge = { ...given, sent: withinRoots(given, given.sent) }
   const tree = withinRoots(given, results)
+  const notesBefore = merge.notes.length
 
   const sent = new Map(
     merge.sent.files.map(
@@ -84,7 +85,18 @@ export async function mergeResults(given: Merge, results: ResultTree): Promise<v
   const links = await publishFiles(merge, tree, { files: allowed, sent })
   const changed = touched.filter((file) => isChanged(file) && !isLinked(file.path, links))
   noteProtected(merge, changed)
-  await removeDeleted(merge, pathsOf(results))
+  const left = pathsOf(results)
+  // A missing file may have moved to a path that was not returned or not applied.
+  const isApplied =
+    merge.notes.length === notesBefore &&
+    merge.conflicts.length === 0 &&
+    !changed.some(({ path }) => merge.crowded.has(path))
+  if (isApplied && !results.unreturned) return removeDeleted(merge, left)
+  const kept = [...sent.keys()].filter((path) => !left.has(path) && !protectionAt(merge, path))
+  if (kept.length === 0) return
+  merge.notes.push(
+    `not deleted, because the results are incomplete: ${kept.slice(0, pathsNamedMax).join(', ')}`,
+  )
 }
 
 function noteProtected(merge: Merge, files: readonly ResultFile[]): void {

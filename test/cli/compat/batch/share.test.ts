@@ -396,3 +396,20 @@ t('a task cannot change, delete or create a .gridnodeignore file', async (ctx) =
     assert.equal(existsSync(join(rig.cwd, 'd/.gridnodeignore')), false)
   }
 })
+
+t('an incomplete or partly applied result deletes nothing', async (ctx) => {
+  const unreturned = { count: 1, files: [{ path: 'b', reason: 'limit' }] }
+  for (const [left, tree] of [
+    [{}, { unreturned }],
+    [{ 'a.gz': 'packed' }, {}],
+    [{ edited: 'only copy' }, {}],
+  ] as const) {
+    const rig = await openRig(ctx)
+    put(rig, { ...script, '.gridnodeignore': '*.gz\n', a: 'only copy' })
+    await rig.call('slurm/sbatch', 'job.sh')
+    put(rig, { edited: 'locally' })
+    Object.assign(rig, { left: { ...script, ...left }, tree })
+    assert.match((await rig.call('slurm/squeue')).err, /not deleted, because .*: a$/m)
+    assert.equal(readFileSync(join(rig.cwd, 'a'), 'utf8'), 'only copy')
+  }
+})

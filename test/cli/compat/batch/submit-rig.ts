@@ -6,6 +6,7 @@ import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { listShare, selectAgain } from '../../../../cli/submit/share/list-share.ts'
+import type { ResultTree } from '../../../../protocol/api/batch.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
@@ -45,6 +46,8 @@ export interface Rig {
    */
   left: Files | readonly Files[] | undefined
   directories: string[]
+  /** Overrides fields of the task's result tree. */
+  tree?: Partial<ResultTree>
   /** The jobs that the daemon returns for queries by name or id. */
   readonly jobs: JobSummary[]
   /** The signed bodies of the job control requests. */
@@ -141,7 +144,7 @@ export async function openRig(
               executable: false,
               digest: digest(text),
             }))
-            return { json: { files, directories: rig.directories } }
+            return { json: { files, directories: rig.directories, ...rig.tree } }
           }
         }
         if (name.endsWith('/tree/file')) {
