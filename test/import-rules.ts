@@ -32,7 +32,7 @@ export const orders: Readonly<Record<string, string>> = {
   cli:
     'build | main → command-table → completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
-    'compat | demo → accounting | ' +
+    'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
@@ -63,7 +63,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/scheduler/processes/starter-process.ts',
       'node/data/logins/login-sources.ts',
       'cli/demo/',
-      'cli/compat/batch/copy-back-helper.ts',
+      'cli/results/copy-back-helper.ts',
       'cli/submit/share/pack-layer.ts',
       'cli/compat/drmaa/library.ts',
       'cli/build/run-tool.ts',

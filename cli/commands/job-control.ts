@@ -6,8 +6,8 @@ import { nearest } from '../../protocol/base/nearest.ts'
 import { signalNames, type JobAction, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Command } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { rescanHeld } from '../compat/batch/rescan.ts'
 import { controlOptions, filterOptions, runControl } from '../jobs/control-command.ts'
+import { rescanHeld } from '../results/rescan.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
 const jobNotes =

@@ -12,7 +12,7 @@ type CommandSet = Readonly<Record<string, () => Promise<Run>>>
 
 /** Internal processes that a command or library starts. `drmaa-posix` parses PBS qsub options. */
 export const ownSet: CommandSet = {
-  bring: async () => (await import('./batch/copy-back-helper.ts')).runCopyBackHelper,
+  bring: async () => (await import('../results/copy-back-helper.ts')).runCopyBackHelper,
   'drmaa-slurm': drmaaOf('slurm'),
   'drmaa-posix': drmaaOf('pbs'),
   'drmaa-torque': drmaaOf('torque'),

@@ -7,7 +7,7 @@ import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import { unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, isUnreachable, messageOf } from '../base/failure.ts'
-import { resultBytes } from '../compat/batch/download-results.ts'
+import { resultBytes } from '../results/download-results.ts'
 import { deliverOutput, findOutputs, type JobResults } from './deliver-outputs.ts'
 import {
   timeText,

@@ -80,6 +80,13 @@ export interface ResultTree {
   /** Files at or below a link are copies. Absent if the host does not send links. */
   readonly links?: readonly ManifestLink[]
   readonly unreturned?: Unreturned
+  /** Absent if the host or the home runs a version that does not report deletions. */
+  readonly changes?: {
+    /** Every write of the task is in the tree, and nothing but the task has changed its files. */
+    readonly complete: boolean
+    /** The input files, links and directories that no longer exist. */
+    readonly deleted: readonly string[]
+  }
   readonly uploads?: Uploads
   /**
    * The task's actual inputs, if they differ from the submitted ones because they include files

@@ -67,7 +67,7 @@ export async function submitPrepared(
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared
-  const copyBack = returning && (await import('../../compat/batch/root-results.ts'))
+  const copyBack = returning && (await import('../../results/root-results.ts'))
   const post = () =>
     postJob(context, { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets })
   const { response, sentBytes } = await uploadAndPost(snapshot, context.client(), line, () =>

@@ -5,10 +5,10 @@ import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
-import { openRecords } from '../../compat/batch/records.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByIdOrName } from '../../jobs/job-lookup.ts'
 import { watchJob } from '../../jobs/watch.ts'
+import { openRecords } from '../../results/records.ts'
 
 export const wait: Command = {
   usage: ['[options] JOB...'],
@@ -66,7 +66,7 @@ async function runWait(context: Context): Promise<number> {
     if (isAbandoned) return code
     // The next command of a script expects the files of a batch job in its directory.
     if (existsSync(stateDirectory(terminal)) && openRecords(terminal).get(job)) {
-      await (await import('../../compat/batch/root-results.ts')).finishCopyBack(context, job)
+      await (await import('../../results/root-results.ts')).finishCopyBack(context, job)
     }
     result ||= code
   }

@@ -11,11 +11,11 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure } from '../../base/failure.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
+import { rescanHeld } from '../../results/rescan.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
 import { readId, type NamedJob } from './job-ids.ts'
-import { rescanHeld } from './rescan.ts'
 
 export async function sendJobRequest(
   context: Context,

@@ -23,10 +23,11 @@ import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { copyBack, isCopiedBack } from './copy-back.ts'
+import { copyBack, isCopiedBack } from '../../results/copy-back.ts'
+import { inBatches, withOpen } from '../../results/open-jobs.ts'
+import { openRecords, type JobRecord, type Records } from '../../results/records.ts'
+import { streamFiles } from '../../results/stream-files.ts'
 import { readId, type NamedJob } from './job-ids.ts'
-import { openRecords, type JobRecord, type Records } from './records.ts'
-import { streamFiles } from './stream-files.ts'
 
 /**
  * `parked`: waiting for a dependency or a begin time. `returning`: finished, but not yet copied
@@ -84,10 +85,7 @@ export interface Found {
   readonly unknown: readonly string[]
 }
 
-const idsMax = 1_000
 const rowsMax = 10_000
-/** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
-const purgedAgeMs = 3_600_000
 
 /** Queries the daemon, copies back the results of finished tasks, and returns the lines to show. */
 export async function findLines(context: Context, query: LineQuery): Promise<Found> {
@@ -192,57 +190,6 @@ function followsOpen(records: Records, job: string): boolean {
   return (records.get(job)?.after ?? []).some(
     (parent) => parent !== '' && records.get(parent)?.whole === false,
   )
-}
-
-/** Copies back the outstanding results of all jobs. Returns true if it made progress. */
-export async function copyBackOpen(
-  context: Context,
-  records: Records,
-  onRows: (rows: readonly BatchRow[]) => void,
-): Promise<boolean> {
-  const before = JSON.stringify(records.open())
-  const rows = await withOpen(context, records, [])
-  onRows(rows)
-  await copyBack(context, records, rows)
-  return JSON.stringify(records.open()) !== before
-}
-
-/** Adds the jobs whose copy-back is not complete, querying them by id. */
-async function withOpen(
-  context: Context,
-  records: Records,
-  rows: readonly BatchRow[],
-): Promise<readonly BatchRow[]> {
-  const known = new Set(rows.map(({ job }) => job))
-  const others = records
-    .open()
-    .filter(({ job, node }) => node === context.directory && !known.has(job))
-  const found: BatchRow[] = [...rows]
-  for (const piece of inBatches(others.map(({ job }) => job))) {
-    found.push(
-      ...(await context.client().call('GET /v1/batch', {
-        query: {
-          jobs: piece.join(','),
-          state: 'all',
-          limit: idsMax,
-        },
-      })),
-    )
-  }
-  const all = new Set(found.map(({ job }) => job))
-  const longAgo = context.terminal.nowEpochMs() - purgedAgeMs
-  for (const record of others) {
-    // The daemon has purged the job, including the files that were not copied back.
-    const isPurged = !all.has(record.job) && record.submittedEpochMs < longAgo
-    if (isPurged) records.put({ ...record, whole: true })
-  }
-  return found
-}
-
-function inBatches(jobs: readonly string[]): string[][] {
-  const pieces: string[][] = []
-  for (let at = 0; at < jobs.length; at += idsMax) pieces.push(jobs.slice(at, at + idsMax))
-  return pieces
 }
 
 function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {

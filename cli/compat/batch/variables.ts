@@ -11,8 +11,8 @@ import type {
   JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { ownUmask } from '../../base/file-modes.ts'
+import type { JobRecord } from '../../results/records.ts'
 import { propagatedLimits } from '../../submit/resource-limits.ts'
-import type { JobRecord } from './records.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 

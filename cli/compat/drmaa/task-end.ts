@@ -4,7 +4,7 @@
 import { join, relative } from 'node:path'
 import type { Context } from '../../base/command.ts'
 import { hasCode } from '../../base/failure.ts'
-import { endRecordName } from '../batch/records.ts'
+import { endRecordName } from '../../results/records.ts'
 import type { Line } from '../batch/rows.ts'
 
 /** Must match libdrmaa.c. The low 8 bits contain the exit code or the signal number. */

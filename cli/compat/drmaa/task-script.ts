@@ -8,7 +8,7 @@
 
 import { dirname, relative, resolve } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import { endRecordName } from '../batch/records.ts'
+import { endRecordName } from '../../results/records.ts'
 
 export const indexPlaceholder = '$drmaa_incr_ph$'
 

@@ -3,7 +3,7 @@
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { callerSigner, openUser } from '../../../cli/base/user-key.ts'
-import { openRecords } from '../../../cli/compat/batch/records.ts'
+import { openRecords } from '../../../cli/results/records.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('a home directory that is not writable')

@@ -7,10 +7,10 @@ import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import type { Arguments } from '../../../base/arguments.ts'
 import type { Context } from '../../../base/command.ts'
 import { usageFailure } from '../../../base/failure.ts'
-import { finishCopyBack } from '../../../compat/batch/root-results.ts'
 import { readBatchScript } from '../../../compat/batch/script.ts'
 import { submitBatch } from '../../../compat/batch/submission.ts'
 import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
+import { finishCopyBack } from '../../../results/root-results.ts'
 import {
   commandLineOptions,
   mergedOptions,

@@ -9,7 +9,7 @@
 import { mkdirSync, renameSync, utimesSync } from 'node:fs'
 import { readFile, readlink, rm, rmdir, symlink } from 'node:fs/promises'
 import { dirname, isAbsolute, normalize } from 'node:path'
-import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
+import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import {
   attributesName,
   isBelowLink,
@@ -17,14 +17,14 @@ import {
   isNewer,
   linkDestination,
   utimeOf,
-} from '../../../protocol/rules/jobs/file-attributes.ts'
-import { conflictCopyNames } from '../../../protocol/rules/jobs/inherit.ts'
-import { linesDigestOf } from '../../../protocol/rules/jobs/redirections.ts'
-import { isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
-import { resultMode, setDirectoryMode, setMode } from '../../base/file-modes.ts'
-import { withDirectoriesAbove } from '../../submit/local-paths.ts'
-import { digestNow } from '../../submit/share/file-hashes.ts'
-import { layoutOf, protectionOf, type Destination } from '../../submit/share/share.ts'
+} from '../../protocol/rules/jobs/file-attributes.ts'
+import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
+import { linesDigestOf } from '../../protocol/rules/jobs/redirections.ts'
+import { isInside, treePathOf } from '../../protocol/rules/jobs/roots.ts'
+import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
+import { withDirectoriesAbove } from '../submit/local-paths.ts'
+import { digestNow } from '../submit/share/file-hashes.ts'
+import { layoutOf, protectionOf, type Destination } from '../submit/share/share.ts'
 import { planAppend, type SentFile } from './append-results.ts'
 import {
   openDownloads,

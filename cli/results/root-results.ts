@@ -1,15 +1,15 @@
 // Copies back what a job of `gridnode submit` writes outside its own directory, as for a batch job.
 
-import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
-import type { PreparedJob } from '../../submit/prepared-job.ts'
-import { destinationOf } from '../../submit/share/share.ts'
+import type { SubmitResponse } from '../../protocol/api/jobs.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure } from '../base/failure.ts'
+import type { PreparedJob } from '../submit/prepared-job.ts'
+import { destinationOf } from '../submit/share/share.ts'
 import { startHelper } from './copy-back-helper.ts'
+import { copyBackOpen } from './open-jobs.ts'
 import { openRecords } from './records.ts'
 import { listingOf } from './rescan.ts'
-import { copyBackOpen } from './rows.ts'
 
 type ReturningJob = NonNullable<PreparedJob['returning']> & {
   readonly job: string

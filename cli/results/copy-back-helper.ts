@@ -8,15 +8,15 @@
 
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
-import type { Terminal } from '../../base/terminal.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure, exitCodes } from '../base/failure.ts'
+import type { Terminal } from '../base/terminal.ts'
 import { followRoundMs, openFollower, type Follower } from './follow-streams.ts'
+import { copyBackOpen } from './open-jobs.ts'
 import { openRecords, type Records } from './records.ts'
 import { rescanDue } from './rescan.ts'
-import { copyBackOpen } from './rows.ts'
 
-const program = fileURLToPath(new URL('../../main.ts', import.meta.url))
+const program = fileURLToPath(new URL('../main.ts', import.meta.url))
 const firstMs = 1_000
 const lastMs = 5_000
 /** Interval between checks for job directories that are due for a rescan. */

@@ -9,10 +9,10 @@ import { statSync } from 'node:fs'
 import { mkdir, open, rename, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
-import type { BatchRow, ResultTree } from '../../../protocol/api/batch.ts'
-import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
-import { partPrefix } from '../../submit/share/select-files.ts'
+import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
+import type { Context } from '../base/command.ts'
+import { failure } from '../base/failure.ts'
+import { partPrefix } from '../submit/share/select-files.ts'
 import {
   appendPiece,
   readReceipt,

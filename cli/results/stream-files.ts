@@ -1,7 +1,7 @@
 // Resolves a task's output files from the user's file name patterns, in the scheduler's syntax.
 
-import type { BatchRow } from '../../../protocol/api/batch.ts'
-import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import type { BatchRow } from '../../protocol/api/batch.ts'
+import { expandPattern } from '../../protocol/rules/jobs/output-paths.ts'
 import type { JobRecord } from './records.ts'
 
 /** Placeholder for the job's sequence number in a PBS pattern, without server or task. */

@@ -4,9 +4,9 @@
 
 import { lstatSync, type Stats } from 'node:fs'
 import { join, relative } from 'node:path'
-import { absolutePathOf, isInside, isRootPath } from '../../../protocol/rules/jobs/roots.ts'
-import { isMissingFile } from '../../submit/share/file-hashes.ts'
-import type { Destination } from '../../submit/share/share.ts'
+import { absolutePathOf, isInside, isRootPath } from '../../protocol/rules/jobs/roots.ts'
+import { isMissingFile } from '../submit/share/file-hashes.ts'
+import type { Destination } from '../submit/share/share.ts'
 
 /** Returns the local directory that receives a path of the tree, and the path below it. */
 function locate(

@@ -6,8 +6,8 @@
 
 import { statSync } from 'node:fs'
 import { crc32 } from 'node:zlib'
-import type { BatchRow } from '../../../protocol/api/batch.ts'
-import type { Context } from '../../base/command.ts'
+import type { BatchRow } from '../../protocol/api/batch.ts'
+import type { Context } from '../base/command.ts'
 import type { Records } from './records.ts'
 import {
   outputFilesOf,

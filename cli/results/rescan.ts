@@ -5,17 +5,17 @@
 // Invariant: if the rescan does not happen, the job still starts, slightly later, with its original
 // files. The user is notified of a rescan that fails.
 
-import { inParallel } from '../../../node/system/parallel.ts'
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import type { Context } from '../../base/command.ts'
-import { CommandFailure, hasCode } from '../../base/failure.ts'
-import { printable } from '../../base/output.ts'
-import { noLine } from '../../base/progress.ts'
-import { requestValue } from '../../jobs/job-home.ts'
-import { packSnapshot } from '../../submit/inputs.ts'
-import { digestOf } from '../../submit/share/file-hashes.ts'
-import { listShare, selectAgain, type Listing } from '../../submit/share/list-share.ts'
-import { uploadSnapshot } from '../../submit/upload.ts'
+import { inParallel } from '../../node/system/parallel.ts'
+import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure, hasCode } from '../base/failure.ts'
+import { printable } from '../base/output.ts'
+import { noLine } from '../base/progress.ts'
+import { requestValue } from '../jobs/job-home.ts'
+import { packSnapshot } from '../submit/inputs.ts'
+import { digestOf } from '../submit/share/file-hashes.ts'
+import { listShare, selectAgain, type Listing } from '../submit/share/list-share.ts'
+import { uploadSnapshot } from '../submit/upload.ts'
 import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
 
 /** Time that a program has after submission to write the job's files. */

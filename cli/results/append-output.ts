@@ -20,10 +20,10 @@ import {
   type FileHandle,
 } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { failure } from '../../base/failure.ts'
-import { isMissingFile } from '../../submit/share/file-hashes.ts'
-import { partPrefix } from '../../submit/share/select-files.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { failure } from '../base/failure.ts'
+import { isMissingFile } from '../submit/share/file-hashes.ts'
+import { partPrefix } from '../submit/share/select-files.ts'
 import type { JobRecord, Records } from './records.ts'
 
 export type Write = (handle: FileHandle) => Promise<void>
