@@ -15,7 +15,7 @@ import type { Terminal } from '../../base/terminal.ts'
 import { hashChunks } from '../hash-chunks.ts'
 
 /** A file modified more recently could change again within the same file system timestamp. */
-export const quietMs = 2_000
+const quietMs = 2_000
 /** Enough to pack the largest layer. After it, all waiting commands do the work at once. */
 const lockWaitMs = 3_600_000
 /** Below these thresholds, rereading the files is as fast as using the cache. */
@@ -27,6 +27,23 @@ const cachedRootsMax = 1_024
 export function isMissingFile(error: unknown): boolean {
   const { code } = error as NodeJS.ErrnoException
   return code === 'ENOENT' || code === 'ENOTDIR' || code === 'ESTALE'
+}
+
+/**
+ * Identifies a file's content, provided that the file `isQuiet`. A program can restore the size and
+ * the modification time, but not the change time.
+ */
+export function fileVersion({ ino, size, mtimeNs, ctimeNs }: BigIntStats): string {
+  return `${ino}|${size}|${mtimeNs}|${ctimeNs}`
+}
+
+export function changedEpochMsOf({ mtimeMs, ctimeMs }: BigIntStats): number {
+  return Number(mtimeMs > ctimeMs ? mtimeMs : ctimeMs)
+}
+
+/** Returns whether what is read from now on may be cached under the file's version. */
+export function isQuiet(changedEpochMs: number, nowEpochMs: number): boolean {
+  return changedEpochMs + quietMs <= nowEpochMs
 }
 
 interface Hashed {
@@ -85,14 +102,13 @@ interface Hashes {
   save(): Promise<void>
 }
 
-/** Opens the hash cache of a directory. Entries are keyed by path, inode, size, mtime and ctime. */
+/** Opens the hash cache of a directory. Entries are keyed by path and version. */
 export async function openHashes(
   root: string,
   terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
 ): Promise<Hashes> {
-  const nowNs = BigInt(terminal.nowEpochMs()) * 1_000_000n
-  const keyOf = (path: string, { ino, size, mtimeNs, ctimeNs }: BigIntStats): string =>
-    `${path}|${ino}|${size}|${mtimeNs}|${ctimeNs}`
+  const nowEpochMs = terminal.nowEpochMs()
+  const keyOf = (path: string, stats: BigIntStats): string => `${path}|${fileVersion(stats)}`
   const stored = await readCacheFile<Record<string, readonly Hash[]>>(terminal, root)
   const cached = new Map(Object.entries(stored ?? {}))
   const fresh = new Map<string, readonly Hash[]>()
@@ -106,8 +122,7 @@ export async function openHashes(
       return hashes
     },
     set(path, stats, hashes) {
-      const latest = stats.mtimeNs > stats.ctimeNs ? stats.mtimeNs : stats.ctimeNs
-      if (latest + BigInt(quietMs) * 1_000_000n > nowNs) return
+      if (!isQuiet(changedEpochMsOf(stats), nowEpochMs)) return
       fresh.set(keyOf(path, stats), hashes)
       bytes += Number(stats.size)
       changed = true

@@ -1,12 +1,13 @@
 // Lists the content of a layer, a file or directory that tasks share read-only. The archive has
 // exactly the listed entries, and the hash of the listing decides whether it must be packed again.
 
-import { lstatSync, readlinkSync, type Stats } from 'node:fs'
+import { lstatSync, readlinkSync, type BigIntStats } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess } from '../local-paths.ts'
+import { changedEpochMsOf, fileVersion } from './file-hashes.ts'
 import type { PathRules } from './path-rules.ts'
 import { readableEntries, type OmittedPath } from './select-files.ts'
 
@@ -27,7 +28,7 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   readonly kind: 'directory' | 'file'
   /** Relative to the layer's parent directory, parents first. */
   readonly names: readonly string[]
-  /** The hash of the names, sizes, times and modes, except those of cached bytecode. */
+  /** The hash of the names, modes and file versions, except those of cached bytecode. */
   readonly key: string
   /** The size of the files, and the disk space that they need. */
   readonly sizeBytes: number
@@ -62,11 +63,11 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
   const mountPoints = new Set(nested.flatMap((one) => [...ancestorsOf(one), one]))
   // All environments of a conda base get mount points, so that its archive is the same for each.
   mountPoints.add(`${top}/envs`)
-  const add = (path: string, status: Stats): void => {
+  const add = (path: string, status: BigIntStats): void => {
     const content = status.isSymbolicLink() ? readlinkSync(path) : ''
     names.push(path.slice(start))
     // The time of a directory changes with every temporary file.
-    const version = status.isFile() ? `${status.size} ${status.mtimeMs} ${status.ino}` : content
+    const version = status.isDirectory() ? '' : `${fileVersion(status)} ${content}`
     const isKeyed = !isSoftware || !bytecodeCache.test(path)
     if (isKeyed) lines.push(`${path}\0${status.mode} ${version}`)
     if (content !== '') {
@@ -74,12 +75,12 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
       if (!isInside(target, top) && !systemDirectories.test(target)) linked.push(target)
     }
     if (!status.isFile()) return
-    sizeBytes += status.size
-    if (isKeyed) changedEpochMs = Math.max(changedEpochMs, status.mtimeMs)
-    if (isSoftware && (status.mode & 0o100 || /\.so(\.|$)/.test(path))) binaries.push(path)
+    sizeBytes += Number(status.size)
+    if (isKeyed) changedEpochMs = Math.max(changedEpochMs, changedEpochMsOf(status))
+    if (isSoftware && (status.mode & 0o100n || /\.so(\.|$)/.test(path))) binaries.push(path)
   }
   const visit = (path: string, isOmitted: boolean): void => {
-    const status = lstatSync(path, { throwIfNoEntry: false })
+    const status = lstatSync(path, { bigint: true, throwIfNoEntry: false })
     const withhold = (why: string): void => void withheld.push({ path, why })
     if (!status)
       return path.includes('\ufffd') ? withhold('its name is not valid UTF-8') : undefined
@@ -89,7 +90,7 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     if (!status.isFile() && !status.isDirectory() && !status.isSymbolicLink()) {
       return withhold('it is neither a file nor a directory')
     }
-    if (!status.isSymbolicLink() && !(status.mode & 0o004)) {
+    if (!status.isSymbolicLink() && !(status.mode & 0o004n)) {
       if (!mayAccess(path, 'read')) return withhold('you cannot read it')
       isRestricted ||= !isOwn(status)
     }

@@ -22,7 +22,7 @@ import type { LiveLine } from '../../base/progress.ts'
 import { inputChangedError } from '../inputs.ts'
 import { readElf } from '../software/elf.ts'
 import { missingChunks } from '../upload.ts'
-import { lockCacheFile, quietMs, readCacheFile, writeCacheFile } from './file-hashes.ts'
+import { isQuiet, lockCacheFile, readCacheFile, writeCacheFile } from './file-hashes.ts'
 import type { ListedLayer } from './list-layer.ts'
 
 /** What binaries require of a host. */
@@ -55,15 +55,15 @@ export async function uploadLayer(
   const { terminal } = context
   const known = await storedArchive(context, layer)
   if (known) return known
-  const isQuiet = layer.changedEpochMs + quietMs <= terminal.nowEpochMs()
+  const mayCache = isQuiet(layer.changedEpochMs, terminal.nowEpochMs())
   // A workflow manager submits many jobs at once, of which one packs the layer for all.
   line.show(`packing ${layer.label}`)
-  const release = isQuiet ? await lockCacheFile(terminal, `layer ${layer.key}`) : undefined
+  const release = mayCache ? await lockCacheFile(terminal, `layer ${layer.key}`) : undefined
   try {
     const packedMeanwhile = await storedArchive(context, layer)
     if (packedMeanwhile) return packedMeanwhile
     const packed = { ...(await pack(context, layer, line)), ...binaryNeeds(layer.binaries) }
-    if (isQuiet) await writeCacheFile(terminal, `layer ${layer.key}`, packed)
+    if (mayCache) await writeCacheFile(terminal, `layer ${layer.key}`, packed)
     return packed
   } finally {
     release?.()

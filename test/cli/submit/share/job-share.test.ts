@@ -300,7 +300,7 @@ t('packs a read-only directory reproducibly, and repacks it only when it changes
   const bench = await shareBench(ctx, shared)
   const { node, env } = bench.rig
   env['GRIDNODE_SHARE'] = bench.absolute('@/scratch/db,readonly')
-  for (const name of ['a', 'b']) utimesSync(bench.absolute(`@/scratch/db/${name}`), 1, 1)
+  bench.clock.nowEpochMs = Date.now() + 60_000
   const archive = async () => (await bench.wrap('true')).roots?.layers[0]?.archive
   const first = await archive()
   node.chunks.clear()

@@ -64,11 +64,20 @@ export async function shareBench(
   }
   const rig = await openRig(ctx, { cwd: realpathSync(absolute(cwd)), policy })
   Object.assign(rig.env, { HOME: `${root}/home`, SCRATCH: `${root}/scratch` })
+  /** By default, all files are too recent to be cached. */
+  const clock: { nowEpochMs?: number } = {}
   const call = async (command: string, ...words: readonly string[]) => {
     const args = words.map(absolute)
-    const { code, err } = await (command === 'submit'
-      ? run(ctx, [command, '--dir', rig.node.directory, ...args], { cwd: rig.cwd, env: rig.env })
-      : rig.call(`slurm/${command}`, ...args))
+    const site = ['--dir', rig.node.directory]
+    const start =
+      command === 'submit'
+        ? [command, ...site]
+        : ['compat', ...site, '--as', `slurm/${command}`, '--']
+    const { code, err } = await run(ctx, [...start, ...args], {
+      cwd: rig.cwd,
+      env: rig.env,
+      ...clock,
+    })
     return { code, err: short(err) }
   }
   const submit = async (command: string, ...args: readonly string[]) => {
@@ -85,6 +94,7 @@ export async function shareBench(
   }
   return {
     rig,
+    clock,
     absolute,
     call,
     submit,
