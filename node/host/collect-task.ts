@@ -6,6 +6,7 @@ import type { TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
+import { withoutDataDirectory } from '../../protocol/rules/jobs/data/inherited-sources.ts'
 import {
   uploadErrorBytesMax,
   type UploadReport,
@@ -19,22 +20,27 @@ import {
 } from '../../protocol/rules/jobs/data/uploads.ts'
 import {
   packedSizeOf,
+  withoutLinkCopies,
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
-import { rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import { isDiscarded, rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
 import { isInterrupted } from '../../protocol/rules/jobs/run.ts'
 import { unreturnedOf, type Unreturned } from '../../protocol/rules/jobs/unreturned.ts'
 import { get } from '../loop/tables.ts'
-import type { Collected, CollectOptions } from '../staging/collect.ts'
+import type { Baseline, Collected, CollectOptions } from '../staging/collect.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import { codeOf, ignoring, messageOf } from '../system/failure.ts'
 import { withInputs } from './collect-checkpoint.ts'
+import { copiedInputs } from './data/copied-inputs.ts'
+import { withMountPoints } from './data/mount-points.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
 import {
   dataDirectoryOf,
@@ -91,6 +97,7 @@ export async function collectTask(
         ...(document.roots && { seenAt: document.seen_at, roots: document.roots }),
         omitsUnchangedRoots:
           document.outputs.includes(rootsDirectory) && !isCheckpoint && !tranche.inputs,
+        baseline: await baselineOf(parts, work, { task, isCheckpoint }),
         inputs: () => inputsOf(parts, work),
         isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.
@@ -135,6 +142,38 @@ export async function collectTask(
     const detail = messageOf(error)
     parts.logger.warn('collecting results failed', { ...ids, error: detail })
     parts.loop.push({ kind: 'taskCollectFailed', ...ids, detail })
+  }
+}
+
+/** [STAGE-11] Returns undefined if no deletion can follow from the task's results. */
+async function baselineOf(
+  { store, driver }: HostParts,
+  work: Work,
+  { task, isCheckpoint }: { readonly task: number; readonly isCheckpoint: boolean },
+): Promise<Baseline | undefined> {
+  const { seen_at: seenAt, roots, outputs } = work.document
+  const isCopiedBack = outputs[0] === '**'
+  if (!isCheckpoint && !isCopiedBack && (!inputTreeOf(work) || outputs.length === 0))
+    return undefined
+  const inputs = await copiedInputs(store, work, task).catch(ignoring('CHUNK_MISSING'))
+  const unknown = { complete: false, deleted: [] }
+  if (!inputs) return { staged: emptyManifest, earlier: unknown }
+  const placed = withMountPoints(withoutLinkCopies(withoutDataDirectory(inputs)), work.document)
+  const isInput = (path: string): boolean =>
+    !streamNames.includes(path) && !(roots && isDiscarded(seenAt!, roots, path))
+  const { complete, deleted } = work.tranche.restarts
+    ? (inputs.changes ?? unknown)
+    : { complete: true, deleted: [] }
+  return {
+    staged: {
+      files: placed.files.filter(({ path }) => isInput(path)),
+      directories: placed.directories.filter(isInput),
+      links: placed.links?.filter(({ path }) => isInput(path)) ?? [],
+    },
+    // A gateway site has only the files that the other federation returned.
+    earlier: { complete: complete && traitsOf(driver.kind).tasksRun !== 'forwarded', deleted },
+    isCheckpoint,
+    keepsInputs: isCopiedBack && seenAt !== undefined && !isCheckpoint,
   }
 }
 
@@ -305,10 +344,10 @@ async function collectWithinLimits(
   outputs: readonly string[],
   options: CollectOptions,
 ): Promise<Collected> {
-  const collect = (globs: readonly string[]): Promise<Collected> => {
+  const collect = (globs: readonly string[], baseline = options.baseline): Promise<Collected> => {
     const patterns = parseOutputPatterns(globs)
     return retryWhileFull(options.signal, () =>
-      workspace.collect(directory, patterns.ok ? patterns.value : [], options),
+      workspace.collect(directory, patterns.ok ? patterns.value : [], { ...options, baseline }),
     )
   }
   try {
@@ -321,7 +360,11 @@ async function collectWithinLimits(
       files: 0,
       files_max: limits.filesPerManifest,
     }
-    return { ...(await collect([])), overflow }
+    const baseline = options.baseline && {
+      ...options.baseline,
+      earlier: { complete: false, deleted: [] },
+    }
+    return { ...(await collect([], baseline)), overflow }
   }
 }
 

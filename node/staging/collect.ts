@@ -8,7 +8,7 @@ import { dirname, join, relative } from 'node:path'
 import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
+import { linkDestination, type ChangeSet } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   reservedName,
   withoutAttributes,
@@ -25,14 +25,14 @@ import {
 } from '../../protocol/rules/jobs/roots.ts'
 import { ignoring } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { openAny, openDirectory, realPathOf } from './confined.ts'
+import { openAny, openDirectory, realPathOf, restoreAccess } from './confined.ts'
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
 import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
-import { walkTree } from './walk.ts'
+import { walkTree, type Problem } from './walk.ts'
 
 export interface CollectOptions {
   /** The owner that retains the tree's chunks. */
@@ -61,6 +61,26 @@ export interface CollectOptions {
   readonly isStagedLink?: ((path: string, target: string) => boolean) | undefined
   /** Sends the output files elsewhere. Only the streams and empty directories enter the tree. */
   readonly external?: SendFiles | undefined
+  /** Adds a change set to the tree. */
+  readonly baseline?: Baseline | undefined
+}
+
+/** [STAGE-11] The state of a task's directory when the task started. */
+export interface Baseline {
+  /** The files and links that staging wrote. */
+  readonly staged: Manifest
+  /** The changes of the task's earlier runs. */
+  readonly earlier: ChangeSet
+  /** Writes outside the patterns are repeated by the next run, so they are not lost. */
+  readonly isCheckpoint?: boolean
+  /** An incomplete tree lists all inputs, because released clients delete those that it lacks. */
+  readonly keepsInputs?: boolean
+}
+
+/** How a directory differs from its baseline, before any file has been read. */
+export interface Comparison {
+  readonly changes: ChangeSet
+  readonly problems: readonly Problem[]
 }
 
 /** Is called once, after the walk. The files can be opened until it returns. */
@@ -76,6 +96,7 @@ export interface Collected extends BuiltTree {
 export interface Collection extends Omit<CollectOptions, 'inputs'> {
   readonly store: ChunkStore
   readonly inputs?: Manifest | undefined
+  readonly comparison?: Comparison | undefined
 }
 
 /** @throws TREE_TOO_LARGE, SPOOL_FULL */
@@ -97,6 +118,7 @@ export async function collectTree(
     await walkTree({
       root,
       prefix: '',
+      prepare: restoreAccess,
       enters: (path) => filter.enters(path) && !isDiscardedPath(path),
       takes: (path, kind) =>
         filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
@@ -117,6 +139,8 @@ export async function collectTree(
         if (options.isStagedLink?.(path, content)) return true
         const link = { path, target: portableTarget(path, content, isRootPath(path) ? [] : roots) }
         if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
+        // A target that is not UTF-8 has been decoded with replacement characters.
+        if (content.includes('\ufffd')) return false
         // A link is sent as a copy of its target.
         if (external) return options.inputs?.links?.some((one) => one.path === path) ?? false
         if (builder.link(link)) return true
@@ -137,9 +161,13 @@ export async function storeCollected(
   root: FileHandle,
   builder: TreeBuilder,
   missing: readonly string[],
-  { store, owner, attributes, restore = (manifest) => manifest }: Collection,
+  { store, owner, attributes, baseline, comparison, restore = (manifest) => manifest }: Collection,
 ): Promise<Collected> {
-  const built = builder.finish()
+  for (const problem of comparison?.problems ?? []) builder.problem(problem)
+  const built = builder.finish(
+    comparison?.changes,
+    baseline?.keepsInputs ? baseline.staged : undefined,
+  )
   const manifest =
     attributes === true
       ? restore(await withDirectoryModes(root, built.manifest))

@@ -5,7 +5,7 @@
 // Invariant: only `openRoot` and `openFollowing` follow links. A caller of `openFollowing`
 // must use the result only through `reopenWithin`.
 
-import { constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
+import { chmod, constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
@@ -86,6 +86,13 @@ export function reopenForReading(handle: FileHandle): Promise<FileHandle> {
 /** Fails with ENOTDIR if `name` is a link or a file, and with ENOENT if it does not exist. */
 export function openDirectory(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
   return open(below(directory, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
+}
+
+/** Lets the daemon list and search a directory that it owns, after a command like `chmod -R 644`. */
+export async function restoreAccess(directory: FileHandle): Promise<void> {
+  const { uid, mode } = await directory.stat()
+  if (uid !== process.getuid?.() || (mode & 0o500) === 0o500) return
+  await chmod(pathOf(directory), (mode & 0o7777) | 0o500)
 }
 
 /** Like `openDirectory`, but creates a missing directory and then calls `onCreated`. */

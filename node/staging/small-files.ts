@@ -31,6 +31,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import {
   directoryModeOf,
   utimeOf,
+  type ChangeSet,
   type DirectoryMode,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
@@ -77,6 +78,7 @@ export interface CollectSmall {
   readonly bytesMax: number
   /** Whether the tree includes file times and modes. */
   readonly attributes?: boolean | undefined
+  readonly changes?: ChangeSet | undefined
 }
 
 export interface SmallTree {
@@ -254,7 +256,10 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     if (globs.length > 0) gather(all, directory, '')
     using own = directoryIn(directory, reservedName)
     for (const name of streamNames) addStream(all, own, name)
-    const found = manifestFrom(all.files, all.directories, { directoryModes: all.directoryModes })
+    const found = manifestFrom(all.files, all.directories, {
+      directoryModes: all.directoryModes,
+      ...(request.changes && { changes: request.changes }),
+    })
     if (!found.ok) throw new NotSmall()
     const manifest = request.attributes === true ? found.value : withoutAttributes(found.value)
     const packed = packTree(manifest)

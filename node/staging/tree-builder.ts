@@ -9,7 +9,9 @@ import type { Outcome } from '../../protocol/base/outcome.ts'
 import {
   epochUsOf,
   fileModeOf,
+  isBelowLink,
   linksMax,
+  type ChangeSet,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
@@ -59,8 +61,12 @@ export interface TreeBuilder {
   /** Returns whether the task started with this link. */
   link(link: ManifestLink): boolean
   problem(problem: Problem): void
-  /** @throws TREE_TOO_LARGE, PATH_REFUSED */
-  finish(): BuiltTree
+  /**
+   * @param changes becomes incomplete if there was a problem
+   * @param kept the entries that an incomplete tree has even if they were not found
+   * @throws TREE_TOO_LARGE, PATH_REFUSED
+   */
+  finish(changes?: ChangeSet, kept?: Manifest): BuiltTree
 }
 
 const problemsMax = 1_000
@@ -80,16 +86,21 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   ]
   let [problemCount, hasOverflow] = [0, false]
   const problem = (one: Problem): void => {
+    if (one.reason === 'unreadable' && problems.some(({ path }) => path === one.path)) return
     if (++problemCount <= problemsMax) problems.push(one)
   }
+  const exceeds = (path: string): void =>
+    problem({ path, reason: 'limit', problem: 'exceeds the result limit' })
   const admit = (path: string, sizeBytes: number): boolean => {
     const isStream = streamNames.includes(path)
     const [kind, count] = isStream ? (['streams', 0] as const) : (['bytes', 1] as const)
     found[kind] += sizeBytes
     found.files += count
-    if (admitted[kind] + sizeBytes > bytesMax || admitted.files + count > filesMax) {
+    // An input displaces a new file when the tree is finished.
+    const isFull = !isStream && !inputs.has(path) && admitted.files >= filesMax
+    if (admitted[kind] + sizeBytes > bytesMax || isFull) {
       hasOverflow = true
-      problem({ path, reason: 'limit', problem: 'exceeds the result limit' })
+      exceeds(path)
       return false
     }
     admitted[kind] += sizeBytes
@@ -102,6 +113,37 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     if (isUnchanged && (isChangedOnly || (options.omitsUnchangedRoots && isRootPath(file.path))))
       return
     if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
+  }
+  const entriesOver = (): number => {
+    const attributes = problemCount + links.size > 0 ? 1 : 0
+    return files.size + directories.size + attributes - limits.filesPerManifest
+  }
+  /** Removes the newest entries that are not inputs until the tree is within the limits. */
+  const trim = (): void => {
+    for (const path of links.size > linksMax ? [...links.keys()].reverse() : []) {
+      if (links.size > linksMax && !inputLinks.has(path) && links.delete(path)) exceeds(path)
+    }
+    if (entriesOver() <= 0) return
+    hasOverflow = true
+    const needed = new Set([
+      ...streamNames,
+      ...inputs.keys(),
+      ...(options.inputs?.directories ?? []),
+    ])
+    for (const path of [...files.keys(), ...directories].reverse()) {
+      if (entriesOver() <= 0) break
+      if (!needed.has(path) && (files.delete(path) || directories.delete(path))) exceeds(path)
+    }
+  }
+  const keep = (kept: Manifest): void => {
+    const leaves = new Set([...files.keys(), ...links.keys()])
+    const parents = ancestorsOf([...leaves, ...directories])
+    const isFree = (path: string): boolean =>
+      ![leaves, parents, directories].some((one) => one.has(path)) && !isBelowLink(path, leaves)
+    for (const file of kept.files) if (isFree(file.path)) files.set(file.path, file)
+    for (const link of kept.links ?? []) if (isFree(link.path)) links.set(link.path, link)
+    for (const path of kept.directories) if (isFree(path)) directories.add(path)
+    trim()
   }
   return {
     problem,
@@ -132,11 +174,18 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     },
     link(link) {
       const isInput = inputLinks.get(link.path) === link.target
-      if (links.size < linksMax && !(isInput && isChangedOnly)) links.set(link.path, link)
+      if (links.size >= linksMax && !inputLinks.has(link.path)) exceeds(link.path)
+      else if (!(isInput && isChangedOnly)) links.set(link.path, link)
       return isInput
     },
-    finish() {
-      const manifest = manifestFrom(files, directories, { links: [...links.values()] })
+    finish(changes, kept) {
+      trim()
+      const complete = problemCount === 0 && changes?.complete !== false
+      if (kept && !complete) keep(kept)
+      const manifest = manifestFrom(files, directories, {
+        links: [...links.values()],
+        ...(changes && { changes: { ...changes, complete } }),
+      })
       if (!manifest.ok) {
         const code = manifest.refusal.reason === 'too_many' ? 'TREE_TOO_LARGE' : 'PATH_REFUSED'
         throw new StagingError(code, describeStageRefusal(manifest.refusal))
@@ -167,11 +216,16 @@ export function withAttributes(file: ManifestFile, stats: Stats): ManifestFile {
 export function manifestFrom(
   files: ReadonlyMap<string, ManifestFile>,
   directories: ReadonlySet<string>,
-  attributes: Pick<Manifest, 'links' | 'directoryModes'> = {},
+  attributes: Pick<Manifest, 'links' | 'directoryModes' | 'changes'> = {},
 ): Outcome<Manifest, StageRefusal> {
   const nonEmpty = ancestorsOf([...files.keys(), ...directories])
   const empty = [...directories].filter((path) => !nonEmpty.has(path) && !files.has(path))
   return manifestOf({ files: [...files.values()], directories: empty, ...attributes })
+}
+
+/** Returns the paths of the files, links and empty directories. */
+export function pathsOf({ files, directories, links = [] }: Manifest): string[] {
+  return [...[...files, ...links].map(({ path }) => path), ...directories]
 }
 
 /** Returns every directory that contains one of `paths`. */

@@ -34,6 +34,8 @@ export interface Walk {
    * Receives a regular file as an O_PATH handle (see reopenForReading), which is closed afterward.
    */
   file(path: string, handle: FileHandle, stats: Stats): Promise<void>
+  /** Called before a directory is listed. */
+  prepare?(directory: FileHandle): Promise<void>
   emptyDirectory(path: string): void
   /**
    * Receives a symbolic link and its target. True suppresses the problem if it cannot be followed.
@@ -80,6 +82,7 @@ async function walkDirectory(
   }
   let listing: Dir
   try {
+    await walk.prepare?.(directory)
     // Latin-1 preserves the bytes of names that are not UTF-8.
     listing = await opendir(pathOf(directory), { encoding: 'latin1', bufferSize: 256 })
   } catch (error) {
@@ -163,13 +166,14 @@ async function resolve(
 ): Promise<{ readonly found: FileHandle; readonly stats: Stats } | undefined> {
   const { walk } = state
   let found: FileHandle | undefined
-  let isPreserved = false
+  let [isLink, isPreserved] = [false, false]
   try {
     found = await openAny(directory, name)
     const stats = await found.stat()
     if (!stats.isSymbolicLink()) return { found, stats }
     await found.close()
     found = undefined
+    isLink = true
     isPreserved = walk.link?.(path, await readlink(below(directory, name))) ?? false
     await using target = await openFollowing(directory, name)
     found = await reopenWithin(walk.root, target)
@@ -181,9 +185,10 @@ async function resolve(
   } catch (error) {
     const code = codeOf(error)
     if (code === '' || code === 'EMFILE' || code === 'ENFILE') throw error
-    const problem = found ? `cannot be opened (${code})` : `is a broken link (${code})`
-    const reason = found ? 'unreadable' : 'link'
-    if (walk.takes(path, 'file') && !isPreserved) walk.problem({ path, reason, problem })
+    const problem = isLink ? `is a broken link (${code})` : `cannot be opened (${code})`
+    if (!isLink) walk.problem({ path, reason: 'unreadable', problem })
+    else if (walk.takes(path, 'file') && !isPreserved)
+      walk.problem({ path, reason: 'link', problem })
   }
   await found?.close()
   return undefined

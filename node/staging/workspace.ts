@@ -27,6 +27,7 @@ import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { codeOf, ignoreAbsent, ignoring, messageOf } from '../system/failure.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Logger } from '../system/logger.ts'
+import { compareWithBaseline } from './change-set.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { collectParts } from './collect-parts.ts'
 import { collectTree, type Collected, type CollectOptions } from './collect.ts'
@@ -241,20 +242,33 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       return small.place({ ...request, freeBytesMin: reserve.reserveBytes })
     },
     async collect(directory, patterns, collectOptions) {
-      const { owner, bytesMax, streams, attributes, external } = collectOptions
+      const { owner, bytesMax, streams, attributes, external, baseline } = collectOptions
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
       const mayBeSmall = streams && !external && !collectOptions.roots && /^\d+$/.test(task)
+      const comparison =
+        baseline &&
+        (await opened(directory, (handle) =>
+          compareWithBaseline(handle, patterns, { ...collectOptions, baseline }),
+        ))
+      const changes = comparison?.changes
+      const hasProblems =
+        changes?.complete === false && (baseline?.keepsInputs || changes.deleted.length > 0)
       const tree =
-        mayBeSmall && !collectOptions.restore
-          ? await small.collect({ ...request, bytesMax, attributes })
+        mayBeSmall && !hasProblems && !collectOptions.restore
+          ? await small.collect({ ...request, bytesMax, attributes, changes })
           : undefined
       if (tree) {
         await storePacked(store, tree, owner)
         return { ...tree, problems: [], problemCount: 0 }
       }
-      const collection = { ...collectOptions, store, inputs: await collectOptions.inputs?.() }
+      const collection = {
+        ...collectOptions,
+        store,
+        comparison,
+        inputs: await collectOptions.inputs?.(),
+      }
       return opened(directory, async (handle) => {
         const params = { ...collection, ...request, directory: handle }
         const collected = mayBeSmall && (await collectParts(small, params))

@@ -12,6 +12,7 @@ import {
   withoutLinkCopies,
   type Manifest,
   type ManifestFile,
+  type TreeEntries,
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { hasSameContent } from '../../../protocol/rules/jobs/results.ts'
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
@@ -112,7 +113,7 @@ function splitTree(
   manifest: Manifest,
   tasks: ReadonlySet<Task>,
   ownersOf: (path: string) => readonly Task[],
-): Map<Task, Required<Manifest>> {
+): Map<Task, TreeEntries> {
   // A link to a file that its task does not get is replaced by the copy that the tree has of it.
   const reachable = manifest.links?.filter((link) => {
     const destination = linkDestination(link)
@@ -170,7 +171,7 @@ function conflictOf(groups: Selection): string | undefined {
  */
 function withLaterTrees(
   groups: Selection,
-  trees: ReadonlyMap<Task, Required<Manifest>>,
+  trees: ReadonlyMap<Task, TreeEntries>,
   { kind, inherited }: LaterTree,
 ): Selection {
   const all = [...trees.values()]

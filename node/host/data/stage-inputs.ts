@@ -4,7 +4,7 @@
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import type { Manifest, TreeEntries } from '../../../protocol/rules/jobs/manifest.ts'
 import { emptyManifest } from '../../staging/stored-tree.ts'
 import { codeOf } from '../../system/failure.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
@@ -101,7 +101,7 @@ function taskTrees(
   directory: DataDirectory,
   each: DataList['each'],
 ): StagedInputs {
-  const treeOf = ({ copied, linked }: InputGroup): Required<Manifest> => ({
+  const treeOf = ({ copied, linked }: InputGroup): TreeEntries => ({
     directoryModes: [],
     ...copied,
     links: [
@@ -113,7 +113,7 @@ function taskTrees(
   const ownTrees = new Map(
     [...selection].flatMap(([task, group]) => (task === undefined ? [] : [[task, treeOf(group)]])),
   )
-  const isEmpty = ({ files, directories, links }: Required<Manifest>): boolean =>
+  const isEmpty = ({ files, directories, links }: TreeEntries): boolean =>
     files.length + directories.length + links.length === 0
   if (!each && [...ownTrees.values()].every(isEmpty)) return { manifest }
   return {

@@ -40,11 +40,12 @@ interface TreeParts {
 export async function resultTree(parts: TreeParts, job: JobId, number: number): Reply<ResultTree> {
   const tree = await declaredOutputs(parts, job, number)
   if (!tree.ok) return tree
-  const { files, directories, links = [], directoryModes } = tree.value
+  const { files, directories, links = [], directoryModes, changes } = tree.value
   const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
   const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
   const unreturned = task.report?.unreturned
-  const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
+  const hasAttributes =
+    changes !== undefined || links.length > 0 || files.some((file) => file.modifiedEpochUs)
   const inherited = firstInputs(viewOf(parts.tables), task)
   const given = inherited ? (await loadTree(parts.chunks, inherited)).manifest : undefined
   const lines = await linesOfChanged(parts.chunks, given, files)
@@ -55,6 +56,7 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
     ...(given && { given: listingOf(given) }),
     ...(directoryModes && { directoryModes }),
     ...(hasAttributes && { links }),
+    ...(changes && { changes }),
     ...(unreturned && { unreturned }),
     ...(data?.out_to &&
       task.report?.upload && {

@@ -1,5 +1,5 @@
-// Stores the times, modes and symbolic links of a tree. Released sites reject a manifest with
-// unknown fields, so these attributes are transferred as an extra file in the tree, which newer
+// Stores the times, modes, symbolic links and change set of a tree. Released sites reject a manifest
+// with unknown fields, so these attributes are transferred as an extra file in the tree, which newer
 // sites read and remove from the manifest.
 //
 // Invariant: attributes apply only to the exact list of files for which they were written. A
@@ -7,6 +7,7 @@
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { decode, encode } from '../../base/encoding.ts'
+import { compareBytes } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import {
   hash,
@@ -30,6 +31,14 @@ export interface DirectoryMode {
   readonly mode: number
 }
 
+/** [STAGE-11] What a host has verified about the results of a task. */
+export interface ChangeSet {
+  /** Every write of the task is in the tree, and nothing but the task changed its directory. */
+  readonly complete: boolean
+  /** The input files, links and directories at whose paths nothing exists anymore. */
+  readonly deleted: readonly string[]
+}
+
 /** An attribute is absent if it is unknown. */
 export interface FileAttributes {
   readonly modifiedEpochUs?: number
@@ -48,6 +57,7 @@ interface Attributes {
   readonly files: readonly FileAttributes[]
   readonly links: readonly ManifestLink[]
   readonly directoryModes: readonly DirectoryMode[]
+  readonly changes?: ChangeSet
 }
 
 /** [STAGE-9] */
@@ -56,6 +66,8 @@ export const linksMax = 10_000
 export const directoryModesMax = 50_000
 export const attributesBytesMax = 32 * 1024 * 1024
 
+const deletedMax = 2 * limits.filesPerManifest
+const deletedBytesMax = attributesBytesMax / 2
 const attributesKind = 'gridnode/v1/attributes'
 /** Spacing between adjusted times, which preserves their order. */
 const stepUs = 1_000
@@ -68,6 +80,15 @@ const modeShape = integer({ min: 0, max: 0o777 })
 export const attributesShape = openRecord({
   /** Like `modified_us`, for the time of the last status change. It orders the results of a task. */
   changed_us: optional(timesShape),
+  /** The change set of a task's results [STAGE-11]. */
+  changes: optional(
+    openRecord({
+      /** 1 if every write of the task is in the tree. */
+      complete: integer({ min: 0, max: 1 }),
+      /** The inputs that no longer exist. */
+      deleted: list(text({ bytesMax: limits.pathBytes }), { max: deletedMax }),
+    }),
+  ),
   /** The permission bits of directories, in the order of their paths. */
   directory_modes: optional(
     list(openRecord({ mode: modeShape, path: text({ bytesMax: limits.pathBytes }) }), {
@@ -91,11 +112,23 @@ export const attributesShape = openRecord({
   modified_us: timesShape,
 })
 
+/** Sorts the deleted paths. A list that exceeds the limits is truncated, and so incomplete. */
+export function changeSetOf({ complete, deleted }: ChangeSet): ChangeSet {
+  const encoder = new TextEncoder()
+  let bytes = 0
+  const listed = deleted
+    .toSorted(compareBytes)
+    .slice(0, deletedMax)
+    .filter((path) => (bytes += encoder.encode(path).length) <= deletedBytesMax)
+  return { complete: complete && listed.length === deleted.length, deleted: listed }
+}
+
 /** Encodes the attributes file. Returns undefined if there is nothing to store. */
 export function encodeAttributes(
   files: readonly TimedFile[],
   links: readonly ManifestLink[],
   directoryModes: readonly DirectoryMode[] = [],
+  changes?: ChangeSet,
 ): Uint8Array | undefined {
   const column = (name: keyof FileAttributes): number[] | undefined =>
     files.some((file) => file[name]) ? files.map((file) => file[name] ?? 0) : undefined
@@ -104,10 +137,12 @@ export function encodeAttributes(
     column('changedEpochUs'),
     column('mode'),
   ]
-  if (links.length + directoryModes.length === 0 && !modified && !modes) return undefined
+  if (links.length + directoryModes.length === 0 && !modified && !modes && !changes)
+    return undefined
   return new TextEncoder().encode(
     encode({
       ...(changed && { changed_us: changed }),
+      ...(changes && { changes: { complete: Number(changes.complete), deleted: changes.deleted } }),
       ...(directoryModes.length > 0 && {
         directory_modes: directoryModes.map(({ path, mode }) => ({ mode, path })),
       }),
@@ -128,7 +163,7 @@ export function decodeAttributes(
   const value = decode(new TextDecoder().decode(bytes), { bytesMax: attributesBytesMax })
   const read = value.ok ? shaped(attributesShape, value.value) : value
   if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
-  const { modified_us: times, changed_us: changed, modes, links } = read.value
+  const { modified_us: times, changed_us: changed, modes, links, changes } = read.value
   if ([times, changed, modes].some((one) => one && one.length !== files.length)) return undefined
   return {
     files: times.map((time, at) => ({
@@ -137,6 +172,7 @@ export function decodeAttributes(
       ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
     })),
     links,
+    ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
     directoryModes: (read.value.directory_modes ?? []).map(({ path, mode }) => ({
       path,
       mode: directoryModeOf(mode),

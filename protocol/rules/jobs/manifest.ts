@@ -18,6 +18,7 @@ import {
   isBelowLink,
   isLinked,
   linksMax,
+  type ChangeSet,
   type DirectoryMode,
   type FileAttributes,
   type ManifestLink,
@@ -38,7 +39,11 @@ export interface Manifest {
   readonly links?: readonly ManifestLink[]
   /** An entry does not imply that the tree has the directory. */
   readonly directoryModes?: readonly DirectoryMode[]
+  /** Only in the results of a task. Released hosts do not send it. */
+  readonly changes?: ChangeSet
 }
+
+export type TreeEntries = Required<Omit<Manifest, 'changes'>>
 
 /** Lists the chunks that contain a manifest's canonical text. */
 interface TreeRoot {
@@ -151,6 +156,7 @@ export function manifestOf(found: Manifest): Outcome<Manifest, StageRefusal> {
     directories,
     ...(links.length > 0 && { links }),
     ...(directoryModes.length > 0 && { directoryModes }),
+    ...(found.changes && { changes: found.changes }),
   })
 }
 
@@ -211,9 +217,9 @@ export function packedSizeOf(manifest: Manifest): number {
 
 /** Encodes the attributes, unless the tree is already at the file limit. */
 function attributesOf(manifest: Manifest): Uint8Array | undefined {
-  const { files, directories, links = [], directoryModes } = manifest
+  const { files, directories, links = [], directoryModes, changes } = manifest
   const isFull = files.length + directories.length >= limits.filesPerManifest
-  return isFull ? undefined : encodeAttributes(files, links, directoryModes)
+  return isFull ? undefined : encodeAttributes(files, links, directoryModes, changes)
 }
 
 export interface PackedTree {
@@ -288,11 +294,14 @@ export function applyAttributes(unpacked: Manifest, content: Uint8Array): Manife
   const files = unpacked.files.filter(({ path }) => path !== attributesName)
   const attributes = decodeAttributes(content, files)
   if (!attributes || checkLinks(attributes.links)) return { files, directories }
-  const { links, directoryModes } = attributes
+  const { links, directoryModes, changes } = attributes
   const hasModes = directoryModes.length > 0 && !checkOrder(directoryModes.map(({ path }) => path))
   return {
     files: files.map((file, at) => ({ ...file, ...attributes.files[at] })),
     directories,
+    ...(changes && {
+      changes: changes.deleted.some(pathErrorOf) ? { complete: false, deleted: [] } : changes,
+    }),
     ...(hasModes && { directoryModes }),
     ...(links.length > 0 && { links }),
   }

@@ -4,7 +4,7 @@
 import { isDataPath } from './data/data-list.ts'
 import type { JobDocument } from './job.ts'
 import type { Manifest, ManifestFile } from './manifest.ts'
-import { matchOutputs, parseOutputPatterns } from './output-patterns.ts'
+import { matchOutputs, parseOutputPatterns, type OutputPattern } from './output-patterns.ts'
 
 export const streamNames: readonly string[] = ['stdout', 'stderr']
 
@@ -29,7 +29,22 @@ export function ownersResults(
     directories: matched.directories,
     links: links.filter(({ path }) => outputs.has(path)),
     ...(tree.directoryModes && { directoryModes: tree.directoryModes }),
+    ...(tree.changes && {
+      changes: { ...tree.changes, deleted: matchingPaths(patterns, tree.changes.deleted) },
+    }),
   }
+}
+
+/** Returns the paths that the patterns match as a file or as a directory. */
+export function matchingPaths(
+  patterns: readonly OutputPattern[],
+  paths: readonly string[],
+): string[] {
+  const { files, directories } = matchOutputs(patterns, { files: paths, directories: paths })
+  const matched = new Set([...files, ...directories])
+  return paths.filter(
+    (path) => matched.has(path) && !isDataPath(path) && !streamNames.includes(path),
+  )
 }
 
 function withoutUnchanged(tree: Manifest, inputs: Manifest): Manifest {

@@ -1,0 +1,109 @@
+// Tests the change set that a host reports with the results of a task.
+
+import { openTreeBuilder } from '../../../node/staging/tree-builder.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { linksMax } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { assert, suite } from '../../harness.ts'
+import { MiB, openSpool } from '../staging/sites.ts'
+import { openHost } from './task-rig.ts'
+
+const t = suite('the change set of a task')
+const inputs = 'mkdir -p raw/empty; echo A >raw/a; echo T >top'
+const raw = ['raw', 'raw/a', 'raw/empty']
+
+t('[STAGE-11] every collection path lists the deleted inputs', async (ctx) => {
+  const { run } = await openHost(ctx, `${inputs}; head -c 3000000 /dev/zero >big; ln -s raw link`)
+  for (const outputs of [['**'], ['**/**']]) {
+    for (const [command, deleted] of [
+      [':', []],
+      ['rm -r *', ['big', 'link', ...raw, 'top']],
+      ['rm link raw/a', ['link', 'raw/a']],
+      ['rm -r raw', raw],
+      ['mv raw run; ln -s run raw', ['raw/a', 'raw/empty']],
+      ['rm -r raw top; mkdir top; touch raw', ['raw/a', 'raw/empty']],
+    ] as const) {
+      const { changes } = await run(command, { document: { outputs } })
+      assert.equal(changes, { complete: true, deleted }, command)
+    }
+  }
+})
+
+t(
+  '[STAGE-11] an unreturned write makes the tree incomplete, and it keeps the inputs',
+  async (ctx) => {
+    const { run } = await openHost(ctx, inputs)
+    for (const [command, reason] of [
+      ['head -c 2000000 /dev/zero >>top', 'limit'],
+      ["mv raw/a $'a\\r'", 'name'],
+      ["mv raw/a $'\\xe9'", 'name'],
+      ['mv raw/a stdout', 'stream_name'],
+      ['rm top; mkfifo top', 'special'],
+    ]) {
+      const { changes, unreturned, paths } = await run(`${command}; rm -r raw`)
+      assert.equal(changes, { complete: false, deleted: raw }, command)
+      assert.equal([unreturned?.files[0]?.reason, paths], [reason, ['raw/a', 'top']])
+    }
+  },
+)
+
+t('[STAGE-11] a write outside the patterns is reported if it withholds a deletion', async (ctx) => {
+  const { run } = await openHost(ctx, `${inputs}; touch -d yesterday top`)
+  const outcome = async (command: string) => {
+    const { changes, unreturned } = await run(command, { document: { outputs: ['raw'] } })
+    return [changes?.complete, changes?.deleted, unreturned?.files.map(({ path }) => path)]
+  }
+  assert.equal(await outcome('rm raw/a top'), [true, ['raw/a'], undefined])
+  assert.equal(await outcome('touch scratch'), [false, [], undefined])
+  assert.equal(await outcome('mkdir new; mv raw/a new'), [false, ['raw/a'], ['new/a']])
+  assert.equal(await outcome('mv raw/a top'), [false, ['raw/a'], ['top']])
+})
+
+t('[STAGE-11] the change set covers all runs of a requeued task', async (ctx) => {
+  const { run, sent } = await openHost(ctx, inputs)
+  const resume = async (tree: string, command: string) =>
+    (await run(command, { tranche: { restarts: 1, inputs: { tree, bytes: MiB } } })).changes
+  const save = async (command: string, tranche = {}) =>
+    (await run(command, { how: 'requeued', tranche })).tree
+  assert.equal(await resume(await save('rm -r raw'), 'rm top; mkdir raw'), {
+    complete: true,
+    deleted: ['raw/a', 'raw/empty', 'top'],
+  })
+  assert.equal(await resume(await save("mv top $'\\r'"), ':'), {
+    complete: false,
+    deleted: ['top'],
+  })
+  const named = await save('mv raw/a raw/b; mv top scratch', { checkpoint: ['raw'] })
+  assert.equal(await resume(named, ':'), { complete: true, deleted: ['raw/a'] })
+  // The checkpoint of a released host has no change set.
+  assert.equal(await resume(sent.treeHash, 'rm top'), { complete: false, deleted: ['top'] })
+})
+
+t('[STAGE-11] a gateway site cannot verify a deletion', async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  assert.equal((await run('rm top', { scheduler: 'federation' })).changes?.complete, false)
+})
+
+t('files in directories without search permission are returned', async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  const { changes, paths } = await run('mkdir new; touch new/b; chmod 644 raw new .')
+  assert.equal([changes, paths], [{ complete: true, deleted: [] }, ['new/b', 'raw/a', 'top']])
+})
+
+t(
+  '[STAGE-11] at the limits, new files and links are omitted and counted, never inputs',
+  async (ctx) => {
+    const file = (path: string) => ({ path, executable: 0 as const, sizeBytes: 0, chunks: [] })
+    const given = { files: [file('z')], directories: ['y'], links: [{ path: 'x', target: 'z' }] }
+    const builder = openTreeBuilder({ store: await openSpool(ctx), bytesMax: MiB, inputs: given })
+    for (let at = 0; at < limits.filesPerManifest; at++) builder.stored(file(`f${at}`))
+    for (let at = 0; at <= linksMax; at++) builder.link({ path: `l${at}`, target: 'z' })
+    builder.stored(file('z'))
+    builder.emptyDirectory('y')
+    builder.link(given.links[0]!)
+    const { manifest, problemCount } = builder.finish({ complete: true, deleted: [] })
+    const { files, directories, links, changes } = manifest
+    assert.equal([files.at(-1)?.path, directories, links?.at(-1)?.path], ['z', ['y'], 'x'])
+    assert.equal([files.length, links?.length], [limits.filesPerManifest - 2, linksMax])
+    assert.equal([problemCount, changes?.complete], [5, false])
+  },
+)

@@ -1,0 +1,100 @@
+// Stages one task with the host's own code, runs a shell command in its directory, and collects it.
+
+import { execFileSync } from 'node:child_process'
+import { collectTask } from '../../../node/host/collect-task.ts'
+import { stageTranche, type HostParts } from '../../../node/host/host-work.ts'
+import { loadTree } from '../../../node/staging/stored-tree.ts'
+import type { Hash, TrancheId } from '../../../protocol/base/ids.ts'
+import type { EventOf } from '../../../protocol/machine/model/events.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
+import { assert, type Context } from '../../harness.ts'
+import { MiB, openSite, plant } from '../staging/sites.ts'
+
+interface TaskOptions {
+  readonly document?: object
+  readonly tranche?: object
+  readonly how?: string
+  readonly scheduler?: string
+}
+
+export function shell(cwd: string, command: string): string {
+  return execFileSync('bash', ['-ec', command], { cwd, encoding: 'utf8' })
+}
+
+/** @param setup a command that creates the inputs */
+export async function openHost(ctx: Context, setup: string) {
+  const { store, workspace, directory: spool } = await openSite(ctx)
+  let tranches = 0
+  const nextId = () => String(++tranches).padStart(16, '0') as TrancheId
+  const source = workspace.directory(nextId(), 0)
+  plant(source, { '.': null })
+  shell(source, setup)
+  const all = parseOutputPatterns(['**'])
+  assert.ok(all.ok)
+  const sent = await workspace.collect(source, all.value, {
+    owner: 'job',
+    bytesMax: 256 * MiB,
+    attributes: true,
+  })
+  const signal = new AbortController().signal
+  const stage = async (options: TaskOptions = {}) => {
+    const [id, site] = [nextId(), 'host.example']
+    const document = {
+      inputs: sent.treeHash,
+      inputs_bytes: 256 * MiB,
+      script: '#!/bin/sh\n',
+      args: [],
+      tasks: '0',
+      name: 'job',
+      user: 'ada',
+      requirements: '',
+      environment: [],
+      outputs: ['**'],
+      seen_at: '/home/ada/work',
+      ...options.document,
+    }
+    const tranche = {
+      id,
+      contract: id,
+      home: site,
+      tasks: [[0, 0]],
+      restarts: 0,
+      salt: '',
+      ...options.tranche,
+    }
+    const events: EventOf<'taskCollected' | 'taskCollectFailed'>[] = []
+    const tables = new Map<string, Map<string, unknown>>([
+      ['hostTranches', new Map([[id, tranche]])],
+      ['hostContracts', new Map([[id, { id }]])],
+      ['hostJobs', new Map([[id, { document, job: id }]])],
+      ['hostTasks', new Map([[taskKey(id, 0), { how: options.how ?? 'exited' }]])],
+    ])
+    const parts = {
+      site,
+      store,
+      workspace,
+      loop: { tables, push: (event: never) => events.push(event) },
+      driver: { kind: options.scheduler ?? 'embedded' },
+      data: { jobsDirectory: `${spool}/jobs` },
+      outbox: { prepare: () => Promise.resolve() },
+      jobsSpace: { checkWriting: () => Promise.resolve({}) },
+      logger: { warn: () => undefined },
+      outputBytesMax: MiB,
+    } as unknown as HostParts
+    await stageTranche(parts, id, signal)
+    assert.equal(events.pop(), { kind: 'trancheStaged', tranche: id })
+    const collect = () => collectTask(parts, id, 0, signal).then(() => events.pop()!)
+    return { directory: workspace.directory(id, 0), collect }
+  }
+  const run = async (command: string, options?: TaskOptions) => {
+    const { directory, collect } = await stage(options)
+    shell(directory, command)
+    const event = await collect()
+    assert.ok(event.kind === 'taskCollected', JSON.stringify(event))
+    const { manifest } = await loadTree(store, event.tree as Hash)
+    const paths = manifest.files.map(({ path }) => path)
+    return { ...event, manifest, paths, changes: manifest.changes }
+  }
+  return { store, sent, stage, run }
+}
