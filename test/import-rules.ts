@@ -19,7 +19,7 @@ export const orders: Readonly<Record<string, string>> = {
     'explain-rows | interpreter | site-defaults | site-templates | dependencies → ' +
     'job-document → node-selection | container-calls → script-modules → script-warnings | directives → ' +
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
-    'option-layers | job-times | work-directory | data-names → options',
+    'option-layers | job-times | work-directory | data-names → options | shell',
   node:
     'start | service-manager | check-config | downgrade → ' +
     'open-frontends → open-core → open-storage | open-network → ' +

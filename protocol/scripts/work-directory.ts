@@ -1,6 +1,7 @@
 // Interprets the working directory that a script requests, such as with `--chdir` or `-wd`.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
+import { normalized } from './shell/posix-path.ts'
 
 /**
  * Returns the path under which a task sees its working directory, or undefined if the host chooses
@@ -32,15 +33,4 @@ export function requestedDirectory(requested: string, cwd: string): string {
 
 function withPwd(path: string, cwd: string): string {
   return path.replace(/^\$(PWD|\{PWD\})(?=\/|$)/, () => cwd)
-}
-
-function normalized(path: string): string {
-  const root = path.startsWith('/') ? '/' : ''
-  const names: string[] = []
-  for (const name of path.split('/')) {
-    const goesUp = name === '..' && (root !== '' || (names.at(-1) ?? '..') !== '..')
-    if (goesUp) names.pop()
-    else if (name !== '' && name !== '.') names.push(name)
-  }
-  return root + names.join('/')
 }

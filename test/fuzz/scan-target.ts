@@ -1,7 +1,8 @@
 // Fuzzes the scan of job scripts, which accepts any text and reports only normalized paths.
 
 import { resolve } from 'node:path'
-import { scanJob } from '../../cli/submit/scan/scan-job.ts'
+import { localFiles } from '../../cli/submit/local-files.ts'
+import { scanJob } from '../../protocol/scripts/shell/scan-job.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
 
@@ -23,7 +24,13 @@ export const scanTarget: Target = {
   ],
   check(script) {
     const env = { HOME: '/nonexistent/ada', PATH: '/usr/bin' }
-    const scan = scanJob({ script, args: ['-a', 'b'], directory, env, mayFollow: () => false })
+    const scan = scanJob({
+      script,
+      args: ['-a', 'b'],
+      directory,
+      env,
+      files: localFiles(() => false),
+    })
     for (const { path, line } of scan.paths) {
       requireThat(path === resolve(path) && line >= 1, `a normalized path and a line: ${path}`)
       requireThat(!/[\0\uFDD0-\uFDD5]/.test(path), `a path without unknown parts: ${path}`)

@@ -3,8 +3,8 @@
 
 import { basename, dirname } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import type { NamedPath, Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { resolveLinks, type PassedLink } from '../local-paths.ts'
-import type { NamedPath, Origin, PathUse } from '../scan/scan-result.ts'
 import { readableEntries } from './select-files.ts'
 
 /**

@@ -7,8 +7,8 @@
 
 import { dirname } from 'node:path'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import type { PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
-import type { PathUse } from '../scan/scan-result.ts'
 import { readElf } from '../software/elf.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'

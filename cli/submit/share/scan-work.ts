@@ -4,10 +4,11 @@
 import { basename, dirname } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
+import type { NamedPath, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { localFiles } from '../local-files.ts'
 import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
-import { scanJob } from '../scan/scan-job.ts'
-import type { NamedPath, Scan } from '../scan/scan-result.ts'
 import type { PathRules } from './path-rules.ts'
 import { startupSettings } from './startup-settings.ts'
 
@@ -80,8 +81,9 @@ function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
     args,
     directory,
     env,
-    mayFollow: (path) =>
-      !hostCommands.test(basename(path)) && !rules.privacyOf(resolveLinks(path).real),
+    files: localFiles(
+      (path) => !hostCommands.test(basename(path)) && !rules.privacyOf(resolveLinks(path).real),
+    ),
   })
   const text = scan.scripts.flatMap(({ lines }) => lines.map((one) => one.text)).join('\n')
   const usesModules =

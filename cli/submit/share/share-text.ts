@@ -4,7 +4,7 @@ import { basename, relative } from 'node:path'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { stepImageWarnings, submissionWarnings } from '../../../protocol/scripts/script-warnings.ts'
-import type { Origin } from '../scan/scan-result.ts'
+import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { JobShare } from './job-share.ts'
 import { isUnder, type Draft, type Obstacle } from './share-draft.ts'
 

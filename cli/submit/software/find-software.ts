@@ -5,7 +5,7 @@
 import { basename, dirname, join, resolve } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
-import type { NamedPath, Scan } from '../scan/scan-result.ts'
+import type { NamedPath, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import {
   activate,
   activatesBase,

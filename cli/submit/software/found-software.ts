@@ -1,6 +1,6 @@
 // Defines the software that a job uses at its home, as the search of its scan finds it.
 
-import type { Origin } from '../scan/scan-result.ts'
+import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
 
 /** A directory of installed software, which is sent whole and mounted read-only. */
 export interface Installation {

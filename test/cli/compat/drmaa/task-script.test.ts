@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { failedStat } from '../../../../cli/compat/drmaa/task-end.ts'
 import { taskScript, type TaskCommand } from '../../../../cli/compat/drmaa/task-script.ts'
 import { endRecordName } from '../../../../cli/results/records.ts'
-import { scanJob } from '../../../../cli/submit/scan/scan-job.ts'
+import { localFiles } from '../../../../cli/submit/local-files.ts'
+import { scanJob } from '../../../../protocol/scripts/shell/scan-job.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('the script of a DRMAA job')
@@ -124,7 +125,13 @@ t('the stdin file of each task is sent, even from outside the job directory', (c
   for (const name of ['in.1', 'in.2', 'in.3']) writeFileSync(join(top, name), '')
   const directory = join(top, 'run')
   const script = scriptIn(directory, { input: '../in.$drmaa_incr_ph$', tasks: [1, 3] })
-  const { paths } = scanJob({ script, args: [], directory, env: {}, mayFollow: () => false })
+  const { paths } = scanJob({
+    script,
+    args: [],
+    directory,
+    env: {},
+    files: localFiles(() => false),
+  })
   // The scan reads the task number in the redirection as a pattern, which also matches in.2.
   const inputs = paths.map(({ path }) => path).filter((path) => path.startsWith(`${top}/in.`))
   assert.equal(

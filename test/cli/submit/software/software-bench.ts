@@ -3,9 +3,10 @@
 
 import { chmodSync, mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { scanJob } from '../../../../cli/submit/scan/scan-job.ts'
+import { localFiles } from '../../../../cli/submit/local-files.ts'
 import { findSoftware } from '../../../../cli/submit/software/find-software.ts'
 import type { FoundSoftware } from '../../../../cli/submit/software/found-software.ts'
+import { scanJob } from '../../../../protocol/scripts/shell/scan-job.ts'
 import type { Context } from '../../../harness.ts'
 import { writeFiles } from '../data-bench.ts'
 import { elfSample } from './elf-sample.ts'
@@ -57,7 +58,7 @@ export function softwareBench(ctx: Context, layout: Layout): Bench {
         args: [],
         directory,
         env: inheritsEnvironment ? env : login,
-        mayFollow: (path) => path.startsWith(directory),
+        files: localFiles((path) => path.startsWith(directory)),
       })
       // No file has this owner, so only the home directory is the user's.
       const found = findSoftware(scan, { env, directory, inheritsEnvironment, script, uid: -1 })

@@ -2,8 +2,9 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { scanJob } from '../../../../cli/submit/scan/scan-job.ts'
-import type { Scan, ScanRequest } from '../../../../cli/submit/scan/scan-result.ts'
+import { localFiles } from '../../../../cli/submit/local-files.ts'
+import { scanJob } from '../../../../protocol/scripts/shell/scan-job.ts'
+import type { Scan, ScanRequest } from '../../../../protocol/scripts/shell/scan-result.ts'
 
 /**
  * Creates files below `home`, and scans a script that starts in `home/job`. In the script and the
@@ -30,7 +31,7 @@ export function scanIn(
     SLURM_SUBMIT_DIR: directory,
     ...request.env,
   }
-  const given = { args: [], mayFollow: () => true, ...request }
+  const given = { args: [], files: localFiles(() => true), ...request }
   return scanJob({ ...given, script: script.replaceAll('@@', home), directory, env })
 }
 

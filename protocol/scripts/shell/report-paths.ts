@@ -1,8 +1,7 @@
 // Determines which paths a value names, and records them. A value with wildcards or unknown parts
 // names the existing files that match it, and the fixed directory above them.
 
-import { dirname, isAbsolute, relative, resolve } from 'node:path'
-import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { systemDirectories } from '../../rules/jobs/roots.ts'
 import { expandTilde } from './expand-word.ts'
 import {
   isDirectory,
@@ -12,6 +11,7 @@ import {
   spend,
   statusOf,
 } from './file-lookup.ts'
+import { dirname, isAbsolute, relative, resolve } from './posix-path.ts'
 import type { NamedPath, PathUse } from './scan-result.ts'
 import type { Scanner, Shell } from './shell-state.ts'
 import {

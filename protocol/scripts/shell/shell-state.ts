@@ -1,10 +1,10 @@
 // Holds the state of a scan and of the shell that it simulates. After a branch whose condition is
 // unknown, a variable and the working directory have the values of both sides.
 
-import type { ScriptLine } from '../../../protocol/scripts/script-warnings.ts'
+import type { ScriptLine } from '../script-warnings.ts'
 import { spend, type Lookup } from './file-lookup.ts'
 import type { NamedPath, Origin, ScannedCommand, ScanRequest } from './scan-result.ts'
-import type { Statement } from './shell-syntax.ts'
+import type { Statement } from './syntax/shell-syntax.ts'
 import {
   digits,
   distinct,

@@ -6,7 +6,7 @@ import { expandPattern, expandText, expandWords } from './expand-word.ts'
 import { isDirectory } from './file-lookup.ts'
 import { absoluteForms, reportPath } from './report-paths.ts'
 import type { Result, Shell } from './shell-state.ts'
-import { plainText, type Word } from './shell-syntax.ts'
+import { plainText, type Word } from './syntax/shell-syntax.ts'
 import { compilePattern, hasWildcard, isFixed, matches, type Values } from './values.ts'
 
 const comparisons = new Map<string, (difference: number) => boolean>([

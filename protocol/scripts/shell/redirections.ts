@@ -4,7 +4,7 @@ import { linesOfFiles } from './command-output.ts'
 import { expandText, expandWords } from './expand-word.ts'
 import { reportPaths } from './report-paths.ts'
 import type { Shell, Streams } from './shell-state.ts'
-import type { Redirection } from './shell-syntax.ts'
+import type { Redirection } from './syntax/shell-syntax.ts'
 
 const documentVariantsMax = 64
 

@@ -1,8 +1,7 @@
 // Interprets a simple command: expands it, removes wrappers, records it, and passes it to the
 // rules for its program.
 
-import { basename, isAbsolute, join } from 'node:path'
-import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { systemDirectories } from '../../rules/jobs/roots.ts'
 import { reportArguments, reportOptions } from './argument-uses.ts'
 import { filterName, parseArguments, textAt, valuesOf } from './arguments.ts'
 import { changeDirectory, runBuiltin, runDeclaration } from './builtins.ts'
@@ -19,6 +18,7 @@ import {
   sourceFile,
 } from './follow-scripts.ts'
 import { isInterpreter, runInterpreter } from './interpreters.ts'
+import { basename, isAbsolute, join } from './posix-path.ts'
 import { applyRedirections } from './redirections.ts'
 import { absoluteForms, reportPaths } from './report-paths.ts'
 import {
@@ -32,7 +32,7 @@ import {
   type Shell,
   type Streams,
 } from './shell-state.ts'
-import { plainText, type SimpleCommand } from './shell-syntax.ts'
+import { plainText, type SimpleCommand } from './syntax/shell-syntax.ts'
 import { displayed, isFixed, onlyValue, unknown, type Values } from './values.ts'
 import { assign, assignedName, assignWord } from './variable-assignment.ts'
 import { segmentsOf, unwrap, type Unwrapped } from './wrappers.ts'

@@ -2,9 +2,9 @@
 
 import { reportArguments, reportOptions } from './argument-uses.ts'
 import { textAt } from './arguments.ts'
-import { followModule, scanCode } from './follow-literals.ts'
 import { executeFile, followArguments, runShellText } from './follow-scripts.ts'
-import { languageOfProgram, type Language } from './languages.ts'
+import { followModule, scanCode } from './literals/follow-literals.ts'
+import { languageOfProgram, type Language } from './literals/languages.ts'
 import { reportPaths } from './report-paths.ts'
 import {
   bounded,

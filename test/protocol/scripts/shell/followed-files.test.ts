@@ -1,5 +1,6 @@
 // Tests the scan of helper scripts, other languages and workflow steps, and its limits.
 
+import { localFiles } from '../../../../cli/submit/local-files.ts'
 import { assert, suite } from '../../../harness.ts'
 import { scanIn, summary } from './scan-fixture.ts'
 
@@ -116,7 +117,7 @@ t('finds paths in the string literals and sourced files of an R script', (ctx) =
 t('does not scan the contents of files that the caller excludes', (ctx) => {
   const home = ctx.tmp()
   const files = { 'a.sh': 'tool /a/b', list: '/c/d' }
-  const scan = scanIn(home, files, 'sh a.sh; tool $(cat list)', { mayFollow: () => false })
+  const scan = scanIn(home, files, 'sh a.sh; tool $(cat list)', { files: localFiles(() => false) })
   assert.equal(summary(home, scan), ['read list', 'run a.sh'])
 })
 

@@ -1,12 +1,10 @@
 // Expands shell words to their possible values: braces, tildes, parameters, substitutions and field
 // splitting. Wildcards are marked, and are matched against files only where a value is used.
 
-import { readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { unreachable } from '../../../protocol/base/assert.ts'
-import { attempt } from '../local-paths.ts'
+import { unreachable } from '../../base/assert.ts'
 import { expandBraces } from './expand-braces.ts'
 import { isDirectory, markIncomplete, spend } from './file-lookup.ts'
+import { dirname, join } from './posix-path.ts'
 import {
   bounded,
   itemsOf,
@@ -17,8 +15,8 @@ import {
   subshellOf,
   type Shell,
 } from './shell-state.ts'
-import { plainText, type Parameter, type Word, type WordPart } from './shell-syntax.ts'
 import { applyOperator } from './string-operators.ts'
+import { plainText, type Parameter, type Word, type WordPart } from './syntax/shell-syntax.ts'
 import {
   digits,
   displayed,
@@ -94,7 +92,7 @@ export function expandTilde(shell: Shell, text: string): string {
       return directory
     }
     if (user === request.env['USER']) return resolved(home)
-    const passwd = lookup.texts.get('passwd') ?? attempt(() => readFileSync('/etc/passwd', 'utf8'))
+    const passwd = lookup.texts.get('passwd') ?? lookup.files.textOf('/etc/passwd')
     lookup.texts.set('passwd', passwd)
     const entry = passwd?.split('\n').find((line) => line.startsWith(`${user}:`))
     // Node cannot query a directory service for another user, whose home is usually a sibling.

@@ -1,11 +1,11 @@
 // Assigns variables, and reports the paths that an assignment alone reveals: entries of search
 // paths, outputs, and directories that programs may find in their environment.
 
-import { isAbsolute, resolve } from 'node:path'
-import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { isInside } from '../../rules/jobs/roots.ts'
 import { expandText, expandWords } from './expand-word.ts'
 import { spend } from './file-lookup.ts'
 import { reportModuleDirectory } from './module-files.ts'
+import { isAbsolute, resolve } from './posix-path.ts'
 import { expandPathnames, reportArgument, reportPath } from './report-paths.ts'
 import {
   bounded,
@@ -16,7 +16,7 @@ import {
   type Assignment,
   type Shell,
 } from './shell-state.ts'
-import { textWord, type Word } from './shell-syntax.ts'
+import { textWord, type Word } from './syntax/shell-syntax.ts'
 import { valuesMax, type Values } from './values.ts'
 
 const searchVariables =

@@ -1,9 +1,9 @@
 // Updates PATH when a script activates a conda or virtual environment, whose own scripts the scan
 // does not follow. Otherwise later commands would resolve to the environment of the submission.
 
-import { basename, dirname, join } from 'node:path'
 import { parseArguments, textAt } from './arguments.ts'
 import { isDirectory, spend } from './file-lookup.ts'
+import { basename, dirname, join } from './posix-path.ts'
 import { absoluteForms } from './report-paths.ts'
 import { bounded, peek, setVariable, type Shell } from './shell-state.ts'
 import { unknown, type Values } from './values.ts'

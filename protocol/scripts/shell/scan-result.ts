@@ -1,7 +1,7 @@
 // Defines what the scan of a job script finds. The same result determines which files are sent and
 // what is reported, so the two cannot differ.
 
-import type { ScriptLine } from '../../../protocol/scripts/script-warnings.ts'
+import type { ScriptLine } from '../script-warnings.ts'
 
 export interface ScanRequest {
   readonly script: string
@@ -10,8 +10,28 @@ export interface ScanRequest {
   readonly directory: string
   /** The variables with which the script starts, including HOME, USER and the submission directory. */
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Whether the scan may read a file, given by its absolute path. */
+  /** Without it, the scan finds no file. */
+  readonly files?: FileAccess
+}
+
+/** The file system of the submitter. Paths are absolute, and no function throws. */
+export interface FileAccess {
+  readonly uid: number | undefined
+  /** Whether the scan may read a file that the job names. */
   mayFollow(path: string): boolean
+  statusOf(path: string): FileStatus | undefined
+  textOf(path: string): string | undefined
+  namesIn(directory: string): Iterable<string>
+  /** Resolves symbolic links. Returns the path itself if it does not exist. */
+  realPathOf(path: string): string
+}
+
+export interface FileStatus {
+  readonly size: number
+  readonly mode: number
+  readonly uid: number
+  isFile(): boolean
+  isDirectory(): boolean
 }
 
 /** A line of the job script, whose `file` is '', or of a file that the scan followed. */

@@ -1,19 +1,18 @@
 // Gives a scan cached and bounded access to the file system, and records the first limit that the
 // scan reaches. A file that cannot be read is treated as missing.
 
-import { opendirSync, readFileSync, type Stats } from 'node:fs'
-import { dirname, join } from 'node:path'
-import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
-import { attempt, statusOf as currentStatus } from '../local-paths.ts'
+import { systemDirectories } from '../../rules/jobs/roots.ts'
+import { dirname, join } from './posix-path.ts'
+import type { FileAccess, FileStatus } from './scan-result.ts'
 import { compilePattern, isFixed, matches, star } from './values.ts'
 
 export interface Lookup {
-  readonly statuses: Map<string, Stats | undefined>
+  readonly statuses: Map<string, FileStatus | undefined>
   readonly listings: Map<string, readonly string[]>
   readonly texts: Map<string, string | undefined>
   readonly used: Partial<Record<Resource, number>>
   incomplete: string | undefined
-  mayFollow(path: string): boolean
+  readonly files: FileAccess
 }
 
 const limits = {
@@ -34,9 +33,18 @@ export const pathLengthMax = 4096
 const entriesMax = 50_000
 const matchesMax = 10_000
 
-export function newLookup(mayFollow: (path: string) => boolean): Lookup {
+const noFiles: FileAccess = {
+  uid: undefined,
+  mayFollow: () => false,
+  statusOf: () => undefined,
+  textOf: () => undefined,
+  namesIn: () => [],
+  realPathOf: (path) => path,
+}
+
+export function newLookup(files = noFiles): Lookup {
   const caches = { statuses: new Map(), listings: new Map(), texts: new Map() }
-  return { ...caches, used: {}, incomplete: undefined, mayFollow }
+  return { ...caches, used: {}, incomplete: undefined, files }
 }
 
 export function markIncomplete(lookup: Lookup, reason: string): void {
@@ -51,10 +59,10 @@ export function spend(lookup: Lookup, resource: Resource, amount = 1): boolean {
   return false
 }
 
-export function statusOf(lookup: Lookup, path: string): Stats | undefined {
+export function statusOf(lookup: Lookup, path: string): FileStatus | undefined {
   if (lookup.statuses.has(path)) return lookup.statuses.get(path)
   if (!isFixed(path) || !spend(lookup, 'file lookups')) return undefined
-  const status = currentStatus(path)
+  const status = lookup.files.statusOf(path)
   lookup.statuses.set(path, status)
   return status
 }
@@ -71,11 +79,12 @@ export function isFile(lookup: Lookup, path: string): boolean {
 export function textOf(lookup: Lookup, path: string): string | undefined {
   if (lookup.texts.has(path)) return lookup.texts.get(path)
   const status = systemDirectories.test(path) ? undefined : statusOf(lookup, path)
-  if (!status?.isFile() || status.size > fileBytesMax || !lookup.mayFollow(path)) return undefined
+  if (!status?.isFile() || status.size > fileBytesMax || !lookup.files.mayFollow(path))
+    return undefined
   if (!spend(lookup, 'followed files') || !spend(lookup, 'bytes of text', status.size)) {
     return undefined
   }
-  const contents = attempt(() => readFileSync(path, 'utf8'))
+  const contents = lookup.files.textOf(path)
   const text = contents?.includes('\0') ? undefined : contents
   lookup.texts.set(path, text)
   return text
@@ -97,17 +106,14 @@ export function entriesOf(lookup: Lookup, directory: string): readonly string[] 
   const names: string[] = []
   lookup.listings.set(directory, names)
   if (!isDirectory(lookup, directory)) return names
-  // `readdirSync` would read a directory of any size.
-  const handle = attempt(() => opendirSync(directory, { bufferSize: 512 }))
-  for (let entry; (entry = attempt(() => handle?.readSync()));) {
+  for (const name of lookup.files.namesIn(directory)) {
     if (names.length >= entriesMax) {
       markIncomplete(lookup, `more than ${entriesMax} entries in ${directory}`)
       break
     }
     if (!spend(lookup, 'directory entries')) break
-    names.push(entry.name)
+    names.push(name)
   }
-  attempt(() => handle?.closeSync())
   names.sort((a, b) => (a < b ? -1 : 1))
   return names
 }

@@ -1,7 +1,7 @@
 // Interprets the compound statements of a script. It takes every branch that may run, and repeats a
 // loop only while that gives more precise values.
 
-import { unreachable } from '../../../protocol/base/assert.ts'
+import { unreachable } from '../../base/assert.ts'
 import { evaluateArithmetic, expandPattern, expandText, expandWords } from './expand-word.ts'
 import { markIncomplete, spend } from './file-lookup.ts'
 import { applyRedirections } from './redirections.ts'
@@ -26,7 +26,7 @@ import {
   type ForLoop,
   type Statement,
   type WhileLoop,
-} from './shell-syntax.ts'
+} from './syntax/shell-syntax.ts'
 import { compilePattern, matches, onlyValue, unknown, type Values } from './values.ts'
 
 const depthMax = 200

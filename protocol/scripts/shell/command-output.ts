@@ -1,8 +1,6 @@
 // Computes the possible output lines of the programs with which scripts build paths, such as
 // `dirname`, `ls` and `sed -n`. The output of any other program is unknown.
 
-import { basename, dirname, join, relative } from 'node:path'
-import { realPathOf } from '../software/file-lookup.ts'
 import { filterOptions, hasOption, parseArguments, textAt, valuesOf } from './arguments.ts'
 import { numberRange } from './expand-braces.ts'
 import { joined } from './expand-word.ts'
@@ -17,6 +15,7 @@ import {
   treeOf,
 } from './file-lookup.ts'
 import { filteredLines } from './line-filters.ts'
+import { basename, dirname, join, relative } from './posix-path.ts'
 import { absoluteForms, isBroad, wordsMatching } from './report-paths.ts'
 import { bounded, itemsOf, type Shell, type Streams } from './shell-state.ts'
 import {
@@ -136,7 +135,7 @@ function isOpaque(value: string): boolean {
 function realPaths(shell: Shell, value: string): Values {
   const paths = absoluteForms(shell, value)
   if (paths.length === 0 || !spend(shell.scanner.lookup, 'file lookups')) return [unknown]
-  return paths.map(realPathOf)
+  return paths.map((path) => shell.scanner.lookup.files.realPathOf(path))
 }
 
 function sequence(args: readonly Values[]): Values {

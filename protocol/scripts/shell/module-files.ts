@@ -1,7 +1,7 @@
 // Follows the directories that a script adds to the search path of modules. A user's modulefiles are
 // sent with the software that they name. The site's are not, because each host has its own.
 
-import { isOwnModuleDirectory, requiredModules } from '../../../protocol/scripts/script-modules.ts'
+import { isOwnModuleDirectory, requiredModules } from '../script-modules.ts'
 import { entriesOf, isFile, markIncomplete, statusOf, textOf } from './file-lookup.ts'
 import { absoluteForms, reportPath } from './report-paths.ts'
 import { itemsOf, type Shell } from './shell-state.ts'
@@ -17,7 +17,8 @@ const absolutePath = /(?<=^|[\s"'{:])\/[\w.+@/-]+/gm
 export function reportModuleDirectory(shell: Shell, value: string): void {
   const { lookup, request, moduleDirectories } = shell.scanner
   for (const path of absoluteForms(shell, value).filter(isFixed)) {
-    const isOwn = statusOf(lookup, path)?.uid === process.getuid?.()
+    const status = statusOf(lookup, path)
+    const isOwn = status !== undefined && status.uid === lookup.files.uid
     if (!isOwn && !isOwnModuleDirectory(path, request.env['HOME'])) continue
     reportPath(shell, path, { use: 'search' })
     if (moduleDirectories.size < directoriesMax) moduleDirectories.add(path)

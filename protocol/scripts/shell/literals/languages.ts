@@ -1,6 +1,6 @@
 // Recognizes the language of a script from its interpreter, its first line or its name.
 
-import { basename } from 'node:path'
+import { basename } from '../posix-path.ts'
 
 export type Language =
   | 'shell'

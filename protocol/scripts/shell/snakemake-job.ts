@@ -1,11 +1,10 @@
 // Reads the files that Snakemake declares for a step: the `properties` line of its job script, and
 // the files for which the step waits.
 
-import { attempt } from '../local-paths.ts'
-import { textOf } from '../software/file-lookup.ts'
 import { textAt } from './arguments.ts'
 import { linesOfFiles } from './command-output.ts'
 import { reportExamined } from './conditions.ts'
+import { statusOf } from './file-lookup.ts'
 import { reportPaths } from './report-paths.ts'
 import type { Shell } from './shell-state.ts'
 import type { Values } from './values.ts'
@@ -21,11 +20,12 @@ interface Declaration {
 
 const input = { use: 'read', isPath: true } as const
 const recordNameLengthMax = 254
+const recordBytesMax = 1024 * 1024
 const recordsReadMax = 1_000
 
 export function declarationOf(script: string): Declaration | undefined {
   const match = /^# properties = (\{.*)/m.exec(script)
-  const properties = match && attempt((): unknown => JSON.parse(match[1] ?? ''))
+  const properties = match && parsed(match[1] ?? '')
   if (!match || typeof properties !== 'object' || properties === null) return undefined
   if (!('input' in properties && 'output' in properties)) return undefined
   const listed = (key: string): Values => {
@@ -43,9 +43,18 @@ export function declarationOf(script: string): Declaration | undefined {
   }
 }
 
+function parsed(json: string): unknown {
+  try {
+    return JSON.parse(json)
+  } catch {
+    return undefined
+  }
+}
+
 /** Returns the file in which Snakemake records how an output was created. */
 function recordOf(output: string): string {
-  const name = Buffer.from(output).toString('base64').replaceAll('+', '-').replaceAll('/', '_')
+  const bytes = Array.from(new TextEncoder().encode(output), (byte) => String.fromCharCode(byte))
+  const name = btoa(bytes.join('')).replaceAll('+', '-').replaceAll('/', '_')
   const directories = new RegExp(`.{${recordNameLengthMax}}(?=.)`, 'g')
   return `.snakemake/metadata/${name.replaceAll(directories, '@$&/')}`
 }
@@ -59,7 +68,7 @@ export function reportDeclaredFiles(
   start: Shell,
   { line, inputs, outputs, logs, rule }: Declaration,
 ): string | undefined {
-  const { request, commands } = start.scanner
+  const { request, commands, lookup } = start.scanner
   const step = [...commands.values()].find(({ words }) => words.includes('snakemake'))
   const directory = [step?.directory ?? request.directory]
   const shell = { ...start, directory, origin: { file: '', line } }
@@ -67,8 +76,13 @@ export function reportDeclaredFiles(
   const records = rule === undefined ? [] : outputs.map(recordOf)
   reportPaths(shell, [...outputs, ...logs, ...records], { use: 'write', isPath: true })
   // A step repeats earlier steps of its own rule, unless their records show that they are current.
-  const isOfSameRule = (path: string): boolean =>
-    textOf(`${directory[0]}/${recordOf(path)}`).includes(`"rule": ${JSON.stringify(rule)}`)
+  const isOfSameRule = (path: string): boolean => {
+    const record = `${directory[0]}/${recordOf(path)}`
+    const status = statusOf(lookup, record)
+    if (!status?.isFile()) return false
+    if (status.size > recordBytesMax) return true
+    return lookup.files.textOf(record)?.includes(`"rule": ${JSON.stringify(rule)}`) === true
+  }
   const needsOthers =
     rule === undefined || inputs.length > recordsReadMax || inputs.some(isOfSameRule)
   return needsOthers ? undefined : directory[0]

@@ -1,6 +1,6 @@
 // Performs the brace expansion of a shell word, as in `{a,b}.txt` and `part{01..20}`.
 
-import { textWord, type Word, type WordPart } from './shell-syntax.ts'
+import { textWord, type Word, type WordPart } from './syntax/shell-syntax.ts'
 import { digits, unknown } from './values.ts'
 
 /** The unquoted braces and commas of a word, and the parts between them. */

@@ -1,12 +1,11 @@
 // Follows the scripts that a job runs or sources, and the shell text that it evaluates. Installed
 // software and shell start-up files are not followed, because they describe a site and not the job.
 
-import { basename } from 'node:path'
-import { commandLines } from '../../../protocol/scripts/script-warnings.ts'
+import { commandLines } from '../script-warnings.ts'
 import { markIncomplete, spend } from './file-lookup.ts'
-import { followData, followedText, scanCode, scanData } from './follow-literals.ts'
-import { languageOfName, languageOfText, type Language } from './languages.ts'
-import { parseShell } from './parse-shell.ts'
+import { followData, followedText, scanCode, scanData } from './literals/follow-literals.ts'
+import { languageOfName, languageOfText, type Language } from './literals/languages.ts'
+import { basename } from './posix-path.ts'
 import {
   bounded,
   childOf,
@@ -17,6 +16,7 @@ import {
   type Shell,
   type Streams,
 } from './shell-state.ts'
+import { parseShell } from './syntax/parse-shell.ts'
 import { unknown, type Values } from './values.ts'
 
 const scriptBytesMax = 4 * 1024 * 1024

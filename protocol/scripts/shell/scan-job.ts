@@ -16,7 +16,7 @@ export function scanJob(request: ScanRequest): Scan {
   const scanner: Scanner = {
     request,
     isWorkflowStep: declaration !== undefined,
-    lookup: newLookup((path) => request.mayFollow(path)),
+    lookup: newLookup(request.files),
     paths: new Map(),
     commands: new Map(),
     variables: new Set(),

@@ -1,10 +1,10 @@
 // Determines whether a program reads or writes the files in its arguments. Standard programs have
 // their own rules. For any other, the name of an option indicates an output.
 
-import { isAbsolute } from 'node:path'
 import { filterOptions, hasOption, parseArguments, textAt, valuesOf } from './arguments.ts'
 import { reportExamined } from './conditions.ts'
 import { reportModuleCommand } from './module-files.ts'
+import { isAbsolute } from './posix-path.ts'
 import { reportArgument, reportPath, reportPaths } from './report-paths.ts'
 import type { Shell, Streams } from './shell-state.ts'
 import { digits, isFixed, unique, type Values } from './values.ts'

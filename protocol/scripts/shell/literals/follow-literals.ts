@@ -1,10 +1,7 @@
 // Reports the path-like literals of programs and data files that are not shell scripts, and follows
 // the local modules that they import. A literal is only a guess, because the code may not use it.
 
-import { basename, dirname, isAbsolute, join } from 'node:path'
-import { codeLiterals, type Literal } from './code-literals.ts'
-import { dataLiterals } from './data-literals.ts'
-import { expandTilde } from './expand-word.ts'
+import { expandTilde } from '../expand-word.ts'
 import {
   fileBytesMax,
   isDirectory,
@@ -14,17 +11,20 @@ import {
   spend,
   statusOf,
   textOf,
-} from './file-lookup.ts'
-import { languageOfName, type Language } from './languages.ts'
+} from '../file-lookup.ts'
+import { basename, dirname, isAbsolute, join } from '../posix-path.ts'
 import {
   absoluteForms,
   fixedDirectoryOf,
   record,
   reportArgument,
   reportPath,
-} from './report-paths.ts'
-import { itemsOf, markUsed, peek, type Shell } from './shell-state.ts'
-import { isFixed, unknown, type Values } from './values.ts'
+} from '../report-paths.ts'
+import { itemsOf, markUsed, peek, type Shell } from '../shell-state.ts'
+import { isFixed, unknown, type Values } from '../values.ts'
+import { codeLiterals, type Literal } from './code-literals.ts'
+import { dataLiterals } from './data-literals.ts'
+import { languageOfName, type Language } from './languages.ts'
 
 const settingsNames = /\.(ya?ml|json|toml|ini|cfg|conf|config|inp|in|nml|namd|par|params?)$/
 const listNames = /\.(txt|tsv|csv|list|lst|fofn)$/
@@ -37,7 +37,11 @@ const importDepthMax = 100
 export function followedText({ scanner: { lookup } }: Shell, path: string): string | undefined {
   const status = statusOf(lookup, path)
   if (!status?.isFile() || isInstalled(lookup, path)) return undefined
-  if (status.size > fileBytesMax && languageOfName(path) === 'shell' && lookup.mayFollow(path)) {
+  if (
+    status.size > fileBytesMax &&
+    languageOfName(path) === 'shell' &&
+    lookup.files.mayFollow(path)
+  ) {
     markIncomplete(lookup, `more than ${fileBytesMax} bytes in ${path}`)
   }
   return textOf(lookup, path)

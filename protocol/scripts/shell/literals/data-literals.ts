@@ -1,9 +1,9 @@
 // Extracts the words that may be paths from a configuration file, a list or a Makefile.
 
+import { pathLengthMax } from '../file-lookup.ts'
+import { unknown } from '../values.ts'
+import { namesOutput } from '../variable-assignment.ts'
 import type { Literal } from './code-literals.ts'
-import { pathLengthMax } from './file-lookup.ts'
-import { unknown } from './values.ts'
-import { namesOutput } from './variable-assignment.ts'
 
 /** Each word costs a file lookup, and most bare words of a long table are data. */
 const bareWordsMax = 200

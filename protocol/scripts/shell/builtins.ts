@@ -15,7 +15,7 @@ import {
   type Shell,
   type Streams,
 } from './shell-state.ts'
-import { plainText, type Word } from './shell-syntax.ts'
+import { plainText, type Word } from './syntax/shell-syntax.ts'
 import { digits, isFixed, onlyValue, unknown, type Values } from './values.ts'
 import { assign, assignedName, assignWord, exportVariable } from './variable-assignment.ts'
 

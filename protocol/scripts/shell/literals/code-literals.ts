@@ -1,12 +1,12 @@
 // Extracts the strings that may be paths from Python, R, Perl, Julia, MATLAB and similar code. It
 // evaluates simple concatenations and joins of strings, variables and environment variables.
 
-import { dirname } from 'node:path'
-import { pathLengthMax } from './file-lookup.ts'
+import { pathLengthMax } from '../file-lookup.ts'
+import { dirname } from '../posix-path.ts'
+import type { PathUse } from '../scan-result.ts'
+import { unknown, withWildcards } from '../values.ts'
+import { namesOutput } from '../variable-assignment.ts'
 import type { Language } from './languages.ts'
-import type { PathUse } from './scan-result.ts'
-import { unknown, withWildcards } from './values.ts'
-import { namesOutput } from './variable-assignment.ts'
 
 export interface Literal {
   readonly value: string
