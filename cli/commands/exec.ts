@@ -11,7 +11,7 @@ import type { Sink } from '../base/terminal.ts'
 import { freshNonce } from '../base/user-key.ts'
 import { requestFromTask, type JobHome } from '../jobs/job-home.ts'
 import { homeByUniqueName } from '../jobs/job-lookup.ts'
-import { selectTask } from '../jobs/select-task.ts'
+import { selectRunningTask } from '../jobs/select-task.ts'
 import { openSession, TooOld, type Session, type SessionStart } from '../jobs/session.ts'
 
 const task: OptionTable = {
@@ -64,7 +64,7 @@ async function runExec(context: Context): Promise<number> {
     throw usageFailure('expected a job and a command, such as 3f2a -- ps ax')
   }
   const home = await homeByUniqueName(context, jobArg)
-  const number = selectTask(context, home)
+  const number = await selectRunningTask(context, home)
   const forwardsInput = context.args.flag('input')
   return runSession(context, home, { task: number, command, terminal: 0, forwardsInput })
 }
@@ -73,7 +73,7 @@ async function runShell(context: Context): Promise<number> {
   const { args, terminal } = context
   const [jobArg, ...more] = args.words
   const home = await homeByUniqueName(context, jobArg)
-  const number = selectTask(context, home)
+  const number = await selectRunningTask(context, home)
   const line = [...more, ...(args.rest ?? [])].join(' ')
   if (line !== '') {
     const command = ['/bin/sh', '-c', line]

@@ -10,7 +10,7 @@ import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { age, itemTable, printable } from '../base/output.ts'
 import { requestFromTask, type JobHome, type JobReader, type LogRequest } from '../jobs/job-home.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
-import { selectTask } from '../jobs/select-task.ts'
+import { selectRunningTask } from '../jobs/select-task.ts'
 import { printBoth } from '../jobs/task-output.ts'
 import { taskRowsOf } from '../jobs/task-rows.ts'
 
@@ -162,7 +162,7 @@ async function runPeek(context: Context): Promise<number> {
     throw usageFailure(`expected a job and a path, got ${args.words.length} arguments`)
   }
   const home = await homeByIdOrName(context, jobArg)
-  const task = selectTask(context, home)
+  const task = await selectRunningTask(context, home)
   const clean = path.replace(/^\.?\/+/, '').replace(/\/+$/, '')
   const read = (offset: number): Promise<PeekResponse> =>
     requestFromTask(context, home, { verb: 'peek', args: { task, path: clean, offset } })

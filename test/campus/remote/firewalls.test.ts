@@ -28,8 +28,6 @@ async function trade(homeId: SiteId, hostId: SiteId): Promise<void> {
     job=$(gridnode submit -q --sites ${host.name} -t 5m --in data --out copy -- sh -c '${script}')
     gridnode logs -f $job | {
       read -r line; echo $line
-      # The output can reach the home before the report that the task is running.
-      timeout 120 sh -c "until gridnode exec $job -- true; do sleep 0.2; done" >&2 </dev/null
       gridnode exec $job -- sh -c 'echo entered >new; mv new go' >&2 </dev/null
       cat
     }
