@@ -257,3 +257,23 @@ t('the chunks of an owner with several pages survive a downgrade and an upgrade'
   assert.equal(await Promise.all(hashes.map((hash) => second.read(hash))), contents)
   await second.close()
 })
+
+t('the conversion deletes only the unused invitations that depend on a key', async (ctx) => {
+  const { store } = await storeOf(ctx, scene().home)
+  const open = { expiresEpochMs: times.nowEpochMs + dayMs, usedBy: '' }
+  const issuer = 'ab'.repeat(32)
+  const invites = {
+    key: { ...open, issuer },
+    socket: open,
+    used: { ...open, issuer, usedBy: 'b.example' },
+  }
+  await store.commit(
+    Object.entries(invites).map(([key, value]) => ({ table: 'invites', key, value })),
+  )
+  await convertRecords(store, times)
+  const kept = new Map(await listOf(resident(store, 'invites')))
+  assert.equal(
+    Object.keys(invites).filter((key) => kept.has(key)),
+    ['socket', 'used'],
+  )
+})

@@ -73,8 +73,13 @@ const placements = (home: Site, { id }: SignedJob): string[] =>
     .filter(({ job }) => job === id)
     .map(({ host, tasks }) => `${host} ${formatRanges(tasks)}`)
 
-function setFree(world: World, host: Site, coresFree: number): void {
-  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree }) })
+function setFree(
+  world: World,
+  host: Site,
+  coresFree: number,
+  change: Parameters<typeof capacity>[0] = {},
+): void {
+  dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree, ...change }) })
   pass(world, 1_000)
   const notes = [view(host).get('offers', host.name)!.note]
   for (const site of world.sites.values()) tell(world, host, site, { kind: 'offers', notes })
@@ -276,6 +281,32 @@ t('[QUEUE-8] an array claims the cores that its queue slot frees before the resu
   setFree(world, host!, 8)
   assert.equal(placed(), [2, 0])
 })
+
+for (const [first, second] of [
+  [1, 1],
+  [0, 1],
+  [1, 0],
+] as const) {
+  const yields = first === second
+  t(
+    `[QUEUE-8] a task with ${second} GPUs ${yields ? 'yields' : 'does not yield'} the queue to an array with ${first}`,
+    () => {
+      const [world, home, host] = federation(2, [fair])
+      const gpus = { abilities: ['gpus'], nodesTotal: 1, gpusTotal: 4, gpusFree: 0 } as const
+      setFree(world, host!, 0, { more: { ...gpus, licences: [], queues: [], attributes: [] } })
+      const size = (count: number) => ({ cores: 8, ...(count > 0 && { gpus: count }) })
+      const array = submitted(world, home!, { tasks: '1-3', array: 1, ...size(first) })
+      const [tranche] = submitAll(world, host!)
+      observe(world, host!, tranche!, { kind: 'running', startedEpochMs: world.nowMs })
+      const later = submitted(world, home!, size(second))
+      pass(world, 5_000)
+      assert.equal(
+        [array, later].map((job) => placements(home!, job).length),
+        [1, yields ? 0 : 1],
+      )
+    },
+  )
+}
 
 t('[QUEUE-8] an array waits only for the round of an earlier job that may need the queue', () => {
   const refills = (points: number, coresFree: number): boolean => {
