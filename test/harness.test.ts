@@ -198,7 +198,9 @@ files('runs its suites automatically, with hooks in order', (ctx) => {
     t('two', async () => { assert.equal(1, 1) })`,
   )
   assert.equal(code, 0)
-  assert.equal(result, {
+  const { files: parts, ...totals } = result
+  assert.equal(parts.length, 1)
+  assert.equal(totals, {
     passed: 2,
     failures: [],
     causes: {},

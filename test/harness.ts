@@ -5,6 +5,7 @@
 // counts as JSON for test/run.ts. `node test/x.test.ts WORDS` runs only the tests whose name
 // contains WORDS; `node test/harness.ts FILES...` runs several files in one process.
 
+import { subscribe } from 'node:diagnostics_channel'
 import { mkdtempSync, realpathSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -12,9 +13,11 @@ import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { suite as Open } from 'uvu'
 import { assert, show } from './assertions.ts'
+import { invariant, isViolation } from './invariant.ts'
+import { statOf } from './runner/process-stat.ts'
 import { eventually, exitOf, watchWaits, within } from './waiting.ts'
 
-export { assert, eventually, exitOf }
+export { assert, eventually, exitOf, invariant }
 
 /** The argument of a test or a `before` hook. */
 export interface Context {
@@ -38,7 +41,7 @@ export interface Hook {
 }
 export interface Suite {
   (name: string, body: Body, limits?: Limits): void
-  /** Adds a test that plain `npm test` omits and counts as omitted. */
+  /** Adds a test that a sampled run omits and counts as omitted. */
   slow(name: string, body: Body, limits?: Limits): void
   readonly before: Hook
   readonly after: Hook
@@ -59,15 +62,29 @@ export interface FileResult {
   /** Tests that only the full suite runs. */
   leftOut: number
   complete: boolean
+  /** One entry for each file that was loaded, in order. */
+  files: FilePart[]
+  /** Set if a test failed in `invariant`. */
+  hasViolation?: true
+}
+
+/** The share of one file's suites in the result of a process. */
+export interface FilePart {
+  cpuSeconds: number
+  seconds: number
+  failures: number
+  skipped: number
+  /** Whether a test started a process that ran concurrently with it. */
+  hasProcesses: boolean
 }
 
 /**
- * True under plain `npm test`, which finds most defects in a few minutes. The full suite, and a
- * file that is run directly, run every case.
+ * True in a sampled run: plain `npm test`, and most files of the gate. The full suite, and a file
+ * that is named or run directly, run every case.
  */
 export const isQuick = process.env['GRIDNODE_TEST_QUICK'] === '1'
 
-/** All of `cases` in the full suite, and every `step`-th in the quick one. */
+/** All of `cases` in the full suite, and every `step`-th in a sampled run. */
 export function sampled<Case>(cases: readonly Case[], step: number): readonly Case[] {
   return isQuick ? cases.filter((_, at) => at % step === 0) : cases
 }
@@ -87,6 +104,7 @@ interface Case extends Timed {
 }
 interface SuiteState {
   readonly name: string
+  readonly part: FilePart
   readonly cases: Case[]
   readonly before: Timed[]
   readonly after: Timed[]
@@ -103,6 +121,7 @@ const result: FileResult = {
   skipped: [],
   leftOut: 0,
   complete: false,
+  files: [emptyPart()],
 }
 const causeLinesMax = 20
 const causeColumnsMax = 300
@@ -111,6 +130,7 @@ let phase: 'collecting' | 'running' | 'done' = 'collecting'
 /** Set by SIGTERM. No further tests are started. */
 let stopped = false
 let current = '(loading the file)'
+let processesStarted = 0
 let waits: readonly string[] = []
 /** Set while one of several files is loaded. */
 let loading = ''
@@ -122,6 +142,7 @@ export function suite(name: string): Suite {
   requireCollecting(name)
   const state: SuiteState = {
     name: loading === '' ? name : `${loading}: ${name}`,
+    part: result.files.at(-1)!,
     cases: [],
     before: [],
     after: [],
@@ -269,6 +290,7 @@ const ownFrame = /^ +at .*(\/test\/harness\.ts|\/test\/assertions\.ts|\/uvu\/dis
 /** Counts a failure and prints it immediately: the first error with its causes, then the others. */
 function fail(name: string, ...errors: readonly unknown[]): void {
   result.failures.push(name)
+  if (errors.some(isViolation)) result.hasViolation = true
   const [first, ...others] = errors
   const error = first instanceof Error ? first : { stack: `thrown, no Error: ${show(first)}` }
   const notes = [
@@ -301,7 +323,9 @@ async function runAll(exec: () => Promise<void>, open: typeof Open, words: strin
     const scope = openScope()
     const registered = open(state.name)
     let broken: unknown
+    let endPart: () => void
     registered.before(async () => {
+      endPart = beginPart(state.part)
       for (const step of state.before) {
         announce(`${state.name} › before`)
         const error = await attempt('before', step.timeoutSeconds, () => step.body(scope.ctx))
@@ -316,10 +340,34 @@ async function runAll(exec: () => Promise<void>, open: typeof Open, words: strin
         if (error) fail(current, error.cause)
       }
       for (const error of await scope.close()) fail(current, error)
+      endPart()
     })
     registered.run()
   }
   await exec()
+}
+
+function emptyPart(): FilePart {
+  return { cpuSeconds: 0, seconds: 0, failures: 0, skipped: 0, hasProcesses: false }
+}
+
+/** Returns a function that adds to `part` what has happened since this call. */
+function beginPart(part: FilePart): () => void {
+  const totals = () => ({
+    cpuSeconds: statOf('self')?.cpuSeconds ?? 0,
+    seconds: performance.now() / 1_000,
+    failures: result.failures.length,
+    skipped: result.skipped.length,
+    processesStarted,
+  })
+  const before = totals()
+  return () => {
+    const after = totals()
+    for (const key of ['cpuSeconds', 'seconds', 'failures', 'skipped'] as const) {
+      part[key] += after[key] - before[key]
+    }
+    part.hasProcesses ||= after.processesStarted > before.processesStarted
+  }
 }
 
 function wrapHook(what: string, cause: unknown): Error {
@@ -338,6 +386,7 @@ async function main(files: readonly string[], words: string): Promise<void> {
   process.stdout.on('error', () => undefined)
   // Other accounts must be able to read what a test creates for them.
   process.umask(0o022)
+  subscribe('child_process', () => void (processesStarted += 1))
   watchWaits((pending) => {
     waits = pending
     announce(current)
@@ -348,7 +397,8 @@ async function main(files: readonly string[], words: string): Promise<void> {
   const uvu = await import('uvu')
   shared.UVU_QUEUE = [[null]]
   // A single file is the program's entry: importing it again waits for its evaluation to end.
-  for (const file of files) {
+  for (const [at, file] of files.entries()) {
+    result.files[at] ??= emptyPart()
     if (files.length > 1) loading = relative(import.meta.dirname, file).replace('.test.ts', '')
     try {
       await import(pathToFileURL(file).href)

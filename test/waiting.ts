@@ -11,6 +11,8 @@ export interface WaitOptions {
   readonly unless?: () => string | undefined
 }
 
+/** The runner shortens this in the first attempt of `npm test` and the gate. */
+export const waitSeconds = Number(process.env['GRIDNODE_TEST_WAIT_SECONDS'] ?? 600)
 /** Shorter waits are not reported, because most waits are short and a report writes a file. */
 const longWaitMs = 1_000
 const longWaits = new Set<{ readonly what: string }>()
@@ -54,7 +56,7 @@ export async function eventually<Answer>(
 
 async function poll<Answer>(
   question: () => Answer | PromiseLike<Answer>,
-  { timeoutSeconds = 600, what, unless }: WaitOptions,
+  { timeoutSeconds = waitSeconds, what, unless }: WaitOptions,
 ): Promise<NonNullable<Answer>> {
   const end = performance.now() + timeoutSeconds * 1_000
   const firstPauseMs = 5

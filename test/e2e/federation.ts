@@ -12,7 +12,7 @@ import type { JobDetail, OfferRow, PeerRow, WhyResponse } from '../../protocol/a
 import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../protocol/api/ledger.ts'
 import type { InviteResponse } from '../../protocol/api/site.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
-import { assert, eventually, type Context } from '../harness.ts'
+import { assert, eventually, invariant, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { isRemoteRun, remoteConfig } from './remote/switch.ts'
 import { program, siteAt, type Site } from './site.ts'
@@ -248,22 +248,24 @@ export async function untilExportsHold(
   federation: Pick<Federation, 'sites' | 'directory'>,
   verify: (directory: string) => Promise<VerifyReport>,
 ): Promise<VerifyReport> {
-  return await eventually(
-    async () => {
-      const directory = joinPath(federation.directory, `exports-${exports++}`)
-      mkdirSync(directory)
-      for (const { name, client } of federation.sites.filter((one) => one.running())) {
-        await client.post<ExportResponse>('/v1/ledger/export', {
-          directory: joinPath(directory, name),
-        })
-      }
-      const report = await verify(directory)
-      assert.equal([report.verdict, report.findings], ['holds', []])
-      assert.equal(report.openHolds, [], 'no hold is open')
-      await balancesAgree(federation)
-      return report
-    },
-    { what: 'all ledgers hold' },
+  return await invariant(() =>
+    eventually(
+      async () => {
+        const directory = joinPath(federation.directory, `exports-${exports++}`)
+        mkdirSync(directory)
+        for (const { name, client } of federation.sites.filter((one) => one.running())) {
+          await client.post<ExportResponse>('/v1/ledger/export', {
+            directory: joinPath(directory, name),
+          })
+        }
+        const report = await verify(directory)
+        assert.equal([report.verdict, report.findings], ['holds', []])
+        assert.equal(report.openHolds, [], 'no hold is open')
+        await balancesAgree(federation)
+        return report
+      },
+      { what: 'all ledgers hold' },
+    ),
   )
 }
 
@@ -277,6 +279,7 @@ export async function balancesAgree({ sites }: Pick<Federation, 'sites'>): Promi
   }
   for (const [names, balance] of said) {
     const other = said.get(names.split('>').toReversed().join('>'))
-    if (other !== undefined) assert.equal(other, -balance, `both sides of ${names}`)
+    if (other !== undefined)
+      invariant(() => assert.equal(other, -balance, `both sides of ${names}`))
   }
 }

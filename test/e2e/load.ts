@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'
-import { assert } from '../harness.ts'
+import { assert, invariant } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import { seededRandom, type Random } from '../sim/random.ts'
 import { ended, entriesOf, jobOf } from './federation.ts'
@@ -242,12 +242,16 @@ export async function paidForWhatRan(load: Load): Promise<void> {
     }
     for (const [sid, tasks] of claimed) {
       const ran = runs.filter(({ contract }) => sid.startsWith(contract)).length
-      assert.ok(tasks <= ran, `${home.name}: ${tasks} tasks claimed, ${ran} ran under ${sid}`)
+      invariant(() =>
+        assert.ok(tasks <= ran, `${home.name}: ${tasks} tasks claimed, ${ran} ran under ${sid}`),
+      )
     }
     const details = await Promise.all(jobs.map(({ job }) => jobOf(home, job)))
     const spent = details.reduce((sum, one) => sum + BigInt(one.spent), 0n)
     const paid = [...accepted.values()].reduce((sum, one) => sum + one, 0n)
-    assert.equal(spent, paid, `${home.name}: what its jobs have cost is what it has accepted`)
+    invariant(() =>
+      assert.equal(spent, paid, `${home.name}: what its jobs have cost is what it has accepted`),
+    )
   }
 }
 
@@ -256,16 +260,20 @@ export function ranOnce(load: Load): void {
   const runs = load.runs()
   const seen = new Set<string>()
   const twice = runs.filter(({ line }) => seen.has(line) || !seen.add(line))
-  assert.equal(
-    twice.map(({ line }) => line),
-    [],
-    'no task ran twice under one contract',
+  invariant(() =>
+    assert.equal(
+      twice.map(({ line }) => line),
+      [],
+      'no task ran twice under one contract',
+    ),
   )
   const known = new Set(load.answered.map(({ job }) => job))
   const strange = runs.filter(({ job }) => !known.has(job))
-  assert.equal(
-    strange.map(({ line }) => line),
-    [],
-    'only submitted jobs ran',
+  invariant(() =>
+    assert.equal(
+      strange.map(({ line }) => line),
+      [],
+      'only submitted jobs ran',
+    ),
   )
 }

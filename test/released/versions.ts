@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { Context } from '../harness.ts'
+import { isQuick, type Context } from '../harness.ts'
 
 export interface Released {
   /** N for release 0.N.0, and the name of its directory in GRIDNODE_TEST_RELEASED_DATA. */
@@ -16,15 +16,24 @@ export const allReleased: readonly Released[] = [
   { name: '1', commit: '7157bef451623133532340d8b6e84931361c9d0e' },
   { name: '2', commit: '0dbea28e27af301df03fe08c80c7dd22505acfc6' },
   { name: '3', commit: '6a1114ee348a5d1c626dcdba58af9b8978777828' },
-  { name: '4', commit: 'a4255c5a6c250f6b227af5b1b6f1cb9a4bbe0f01' },
+  // Also represents a4255c5a, the first commit released as 0.4.0, which has the same stored format.
+  { name: '4', commit: 'e4c2da05e298837761fd6c13367471cf83918801' },
 ]
 
 export const checkout = join(import.meta.dirname, '..', '..')
-/** Skipped tests are failures in CI, whose clone may end before the oldest release. */
-const inCi = /^(1|true)$/i.test(process.env['CI'] ?? '')
-export const released = inCi
-  ? allReleased.filter(({ commit }) => missing(commit) === undefined)
-  : allReleased
+export const latest = allReleased.at(-1)!
+
+/** The arguments of `lastBefore`: the versions that added a feature with a test of older peers. */
+const milestones = ['3', '4'] as const
+
+/**
+ * The versions that this run tests: the latest in a sampled run, all before a release, and otherwise
+ * the oldest, the latest, and the last before each milestone.
+ */
+export const released = allReleased.filter((version, at) => {
+  if (version === latest || process.env['GRIDNODE_TEST_RELEASES'] === 'all') return true
+  return !isQuick && (at === 0 || milestones.some((name) => lastBefore(name) === version))
+})
 
 /** Whether `version` is older than the version called `name`, and so lacks what that one added. */
 export function predates(version: Released, name: string): boolean {
@@ -32,18 +41,16 @@ export function predates(version: Released, name: string): boolean {
 }
 
 /** Returns the last version that lacks what the version called `name` added. */
-export function lastBefore(name: string): Released {
+export function lastBefore(name: (typeof milestones)[number]): Released {
   return allReleased[indexOf(name) - 1]!
 }
 
-/** Returns the installable versions that have what the version called `name` added. */
+/** Returns the tested versions that have what the version called `name` added. */
 export function since(name: string): Released[] {
   return released.filter((version) => !predates(version, name))
 }
 
-export const latest = allReleased.at(-1)!
-
-/** Omits the versions that CI cannot install. */
+/** Omits the versions that this run does not test. */
 export function available(...versions: readonly Released[]): Released[] {
   return versions.filter((version) => released.includes(version))
 }
@@ -64,6 +71,7 @@ function missing(commit: string): string | undefined {
 export function programOf(ctx: Context, { name, commit }: Released): string {
   const why = missing(commit)
   if (why !== undefined) {
+    // With CI=true, the runner counts this as a failure.
     ctx.skip(
       `version ${name}, commit ${commit}, is not in the history of this checkout; a clone ` +
         `without all of it gets it by 'git fetch --unshallow' (${why})`,

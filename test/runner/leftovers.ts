@@ -2,15 +2,13 @@
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { sendSignal } from '../../node/scheduler/processes/process-table.ts'
+import { statOf, type ProcessStat } from './process-stat.ts'
 
 /** A leftover process may start another one while it is being killed. */
 const roundsMax = 10
 
-interface Seen {
+interface Seen extends ProcessStat {
   readonly pid: number
-  readonly name: string
-  readonly group: number
-  readonly hasTerminal: boolean
 }
 
 /** Formatted as `name (pid)`. */
@@ -30,10 +28,7 @@ export function endGroup(group: number | undefined): void {
  * terminal is spared, because it may be the shell of a developer who is inspecting the directory.
  */
 export function endStrays(folder: string): void {
-  const isStray = ({ pid, hasTerminal }: Seen): boolean =>
-    !hasTerminal &&
-    (`${orEmpty(() => readlinkSync(`/proc/${pid}/cwd`))}/`.startsWith(`${folder}/`) ||
-      orEmpty(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).includes(`${folder}/`))
+  const isStray = ({ pid, hasTerminal }: Seen): boolean => !hasTerminal && usesFolder(pid, folder)
   for (let round = 0; round < roundsMax; round++) {
     const strays = living().filter(isStray)
     if (strays.length === 0) return
@@ -41,15 +36,20 @@ export function endStrays(folder: string): void {
   }
 }
 
-function living(): Seen[] {
+export function usesFolder(pid: number, folder: string): boolean {
+  return (
+    `${orEmpty(() => readlinkSync(`/proc/${pid}/cwd`))}/`.startsWith(`${folder}/`) ||
+    orEmpty(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).includes(`${folder}/`)
+  )
+}
+
+export function living({ withZombies = false } = {}): Seen[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .flatMap((pid) => {
-      const stat = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
-      const [, name, state, group, terminal] =
-        /^\d+ \((.*)\) (\S) \d+ (\d+) \d+ (-?\d+) /s.exec(stat) ?? []
-      if (name === undefined || state === 'Z') return []
-      return [{ pid: Number(pid), name, group: Number(group), hasTerminal: terminal !== '0' }]
+      const stat = statOf(pid)
+      if (!stat || (stat.isZombie && !withZombies)) return []
+      return [{ ...stat, pid: Number(pid) }]
     })
 }
 

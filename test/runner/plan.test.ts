@@ -1,21 +1,16 @@
-// Tests which tests a run selects: all in the full suite, and the quick ones under plain `npm
-// test`, which reports what it omitted.
+// Tests how the runner groups and orders files, what it omits and repeats, and what it records.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { assert, suite, type Context } from '../harness.ts'
+import { readCosts } from './costs.ts'
+import { testFileOf } from './files.ts'
 import { planOf } from './plan.ts'
+import { atSize } from './tiers.ts'
 
 const harness = join(import.meta.dirname, '../harness.ts')
 const runner = join(import.meta.dirname, '../run.ts')
-const heads = {
-  'sim/walks.test.ts': '// Long walks.\n//\n// takes 80 s\n',
-  'real/slurm.test.ts': '// full suite only\n// time limit: 60 s\n',
-  'protocol/rules/a.test.ts': '',
-  'protocol/rules/b.test.ts': '',
-  'protocol/rules/long.test.ts': '// takes 9 s\n',
-}
 
 function plant(ctx: Context, files: Readonly<Record<string, string>>): string {
   const root = ctx.tmp()
@@ -28,32 +23,48 @@ function plant(ctx: Context, files: Readonly<Record<string, string>>): string {
   return root
 }
 
+function run(root: string, ...args: readonly string[]): { code: number | null; text: string } {
+  const { CI: _, GRIDNODE_TEST_WAIT_SECONDS: __, ...env } = process.env
+  const ran = spawnSync(process.execPath, [runner, '--root', root, ...args], {
+    encoding: 'utf8',
+    env,
+  })
+  return { code: ran.status, text: ran.stdout + ran.stderr }
+}
+
+const testOf = (body: string): string => `import { assert, invariant, suite } from '${harness}'
+  import { spawn } from 'node:child_process'
+  import { once } from 'node:events'
+  suite('s')('t', async (ctx) => { ${body} })`
+const withProcess = "await once(spawn('true'), 'close');"
+const failsFirst = "assert.ok(!process.env.GRIDNODE_TEST_WAIT_SECONDS, 'short deadline')"
+
 const plans = suite('a plan')
 
-plans('starts with the longest file, and groups small files into one process', (ctx) => {
-  const { batches, leftOut } = planOf(plant(ctx, heads), [], false)
-  assert.equal(leftOut, [])
+plans('starts with the longest file, and groups small files into one process', () => {
+  const files = [
+    testFileOf('test/sim/walks.test.ts', '', { estimate: 80 }),
+    testFileOf('test/real/slurm.test.ts', '// time limit: 60 s\n', { estimate: 1 }),
+    testFileOf('test/protocol/rules/a.test.ts', ''),
+    testFileOf('test/protocol/rules/jobs/b.test.ts', ''),
+    testFileOf('test/protocol/rules/zone.test.ts', "process.env['TZ'] = 'UTC'"),
+    testFileOf('test/protocol/rules/long.test.ts', '', { estimate: 19 }),
+    testFileOf('test/tidy.test.ts', ''),
+  ]
   assert.equal(
-    batches.map(({ name, seconds, limitSeconds }) => [name, seconds, limitSeconds]),
+    planOf(atSize(files, 'full')).map(({ name, limitSeconds }) => [name, limitSeconds]),
     [
-      ['test/sim/walks.test.ts', 80, 1_800],
-      ['test/protocol/rules/long.test.ts', 9, 1_800],
-      ['test/protocol/rules/ (2 files)', 2, 1_800],
-      ['test/real/slurm.test.ts', 1, 60],
+      ['test/tidy.test.ts', 1_800],
+      ['test/sim/walks.test.ts', 1_800],
+      ['test/protocol/rules/long.test.ts', 1_800],
+      ['test/protocol/rules/ (2 files)', 1_800],
+      ['test/protocol/rules/zone.test.ts', 1_800],
+      ['test/real/slurm.test.ts', 60],
     ],
   )
 })
 
-plans('omits full-suite files from a quick run', (ctx) => {
-  const root = plant(ctx, heads)
-  assert.equal(planOf(root, [], true).leftOut, ['test/real/slurm.test.ts'])
-  assert.equal(
-    planOf(root, ['real/'], false).batches.map(({ paths }) => paths),
-    [['test/real/slurm.test.ts']],
-  )
-})
-
-const runs = suite('a quick run')
+const runs = suite('a run')
 
 runs('ends by reporting the omitted tests and how to run them', (ctx) => {
   const root = plant(ctx, {
@@ -61,26 +72,82 @@ runs('ends by reporting the omitted tests and how to run them', (ctx) => {
       const t = suite('s')
       t('counts', () => assert.equal(sampled([0, 1, 2, 3, 4], 2).length, isQuick ? 3 : 5))
       t.slow('walks far', () => undefined)`,
-    'b.test.ts': `// full suite only
+    'b.test.ts': `// tier: full
       import { suite } from '${harness}'
       suite('s')('b', () => undefined)`,
     'outside/large.ts': `import { suite } from '${harness}'
       suite('s').slow('large', () => undefined)`,
     'outside/campus/shared.ts': '',
   })
-  const lines = (...args: readonly string[]): string[] => {
-    const { CI: _, GRIDNODE_TEST_QUICK: __, ...env } = process.env
-    return spawnSync(process.execPath, [runner, '--root', root, ...args], { encoding: 'utf8', env })
-      .stdout.trimEnd()
+  const lines = (...args: readonly string[]): string[] =>
+    run(root, ...args)
+      .text.trimEnd()
       .split('\n')
-  }
   const quick = lines()
   assert.equal(quick.at(-1), '1 passed, 0 failed')
-  assert.match(quick.at(-3)!, /^left out: 1 files? and 1 tests? .*npm run test:all$/)
+  assert.match(quick.at(-3)!, /^left out: 1 files .* and 1 slow tests.*npm run test:all$/)
   assert.equal(lines('--all').at(-1), '3 passed, 0 failed')
   // Naming a file runs all of its tests.
   assert.equal(lines('a.test').at(-1), '2 passed, 0 failed')
   const outside = lines('--outside')
   assert.match(outside.join('\n'), /^ok +test\/outside\/large\.ts /m)
   assert.equal(outside.at(-1), '1 passed, 0 failed')
+})
+
+runs('ends after a failed first stage, and --failed runs only the failed file', (ctx) => {
+  const root = plant(ctx, {
+    'unit/a.test.ts': testOf(withProcess),
+    'unit/b.test.ts': testOf(failsFirst),
+    'e2e/c.test.ts': `// tier: gate\n${testOf('')}`,
+  })
+  const { code, text } = run(root, '--gate', '--record')
+  assert.equal(code, 1)
+  assert.match(text, /^not run: 1 files.*^1 passed, 1 failed$/ms)
+  assert.match(run(root, '--failed', '--record').text, /^ok +test\/unit\/b.*^1 passed, 0 failed$/ms)
+  assert.equal(run(root, '--failed', '--list').text, '')
+  const { 'test/unit/a.test.ts': a, 'test/unit/b.test.ts': b, ...others } = readCosts(root)
+  assert.equal([a?.sampled?.outcome, b?.full?.outcome, others], ['passed', 'passed', {}])
+})
+
+runs('repeats a file with real processes with the long deadlines, and reports it', (ctx) => {
+  const root = plant(ctx, { 'a.test.ts': testOf(withProcess + failsFirst) })
+  const { code, text } = run(root, '--gate', '--record')
+  assert.equal(code, 0)
+  assert.match(text, /short deadline.*^FLAKY test\/a.test.ts: s › t\n\n1 passed, 0 failed\n$/ms)
+  assert.equal(readCosts(root)['test/a.test.ts']?.sampled?.outcome, 'flaky')
+})
+
+runs('fails if the second attempt fails too', (ctx) => {
+  const { code, text } = run(plant(ctx, { 'a.test.ts': testOf(`${withProcess} assert.ok(0)`) }))
+  assert.equal([code, text.match(/^(repeating|FLAKY)/gm)], [1, ['repeating']])
+})
+
+runs('repeats no failed safety check, and at most three files', (ctx) => {
+  const flaky = testOf(withProcess + failsFirst)
+  for (const files of [
+    { 'a.test.ts': testOf(`${withProcess} await invariant(async () => ${failsFirst})`) },
+    { 'access.test.ts': flaky },
+    Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [`${name}.test.ts`, flaky])),
+  ]) {
+    const { code, text } = run(plant(ctx, files))
+    assert.equal(
+      [code, text.includes('short deadline'), text.includes('repeating')],
+      [1, true, false],
+    )
+  }
+})
+
+runs('records the CPU time of a detached process', (ctx) => {
+  const work =
+    'while (process.cpuUsage().user + process.cpuUsage().system < 1.5e6); console.log(); setInterval(Date, 1e3)'
+  const root = plant(ctx, {
+    'a.test.ts': testOf(`
+      const options = { cwd: process.env.TMPDIR, detached: true, stdio: ['ignore', 'pipe', 'ignore'] }
+      const child = spawn(process.execPath, ['-e', '${work}'], options)
+      await once(child.stdout, 'data')
+      child.stdout.destroy()
+      child.unref()`),
+  })
+  assert.equal(run(root, '--all', '--record').code, 0)
+  assert.ok(readCosts(root)['test/a.test.ts']!.full!.cpu >= 1.5)
 })

@@ -8,8 +8,10 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { FileResult } from '../harness.ts'
+import { watchDescendants } from './cpu-time.ts'
 import { endGroup, endStrays, groupMembers } from './leftovers.ts'
 import type { Batch } from './plan.ts'
+import { statOf } from './process-stat.ts'
 
 /**
  * The delay between SIGTERM, on which the harness runs its cleanups, and SIGKILL for the process
@@ -31,11 +33,14 @@ const running = new Map<ChildProcess, { readonly name: string; readonly folder: 
 
 export interface Report {
   readonly name: string
+  readonly batch: Batch
   readonly result: FileResult
   readonly output: string
   readonly seconds: number
-  /** Includes the process and all children that it waited for. */
+  /** Includes the process and all children that it waited for; see also `measures`. */
   readonly cpuSeconds: number
+  /** The failed run that this one repeats. */
+  readonly firstAttempt?: Report
 }
 
 export interface Place {
@@ -43,17 +48,22 @@ export interface Place {
   /** A new directory for the exclusive use of this process. */
   readonly folder: string
   readonly env: Readonly<Record<string, string>>
+  /** Whether to count the CPU time of detached descendants too, which itself costs CPU time. */
+  readonly measures: boolean
 }
 
-export async function runBatch(batch: Batch, { root, folder, env }: Place): Promise<Report> {
+export async function runBatch(batch: Batch, place: Place): Promise<Report> {
+  const { root, folder, env, measures } = place
   const begin = performance.now()
+  // Discards the time of the runner's own commands.
+  if (running.size === 0) newlyReaped()
   mkdirSync(folder)
   const progress = join(folder, 'progress')
   const temporary = join(folder, 't')
   mkdirSync(temporary)
-  const [path = ''] = batch.paths
+  const paths = batch.files.map(({ path }) => path)
   const harness = join(import.meta.dirname, '..', 'harness.ts')
-  const words = batch.paths.length === 1 ? [path] : [harness, ...batch.paths]
+  const words = paths.length === 1 ? paths : [harness, ...paths]
   const child = spawn(process.execPath, words, {
     cwd: root,
     detached: true,
@@ -62,19 +72,22 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
       ...process.env,
       ...emptyHome(folder),
       ...env,
+      GRIDNODE_TEST_QUICK: batch.size === 'sampled' ? '1' : '',
       TMPDIR: temporary,
       GRIDNODE_TEST_PROGRESS: progress,
     },
   })
   running.set(child, { name: batch.name, folder })
   const output = collect(child)
+  const withDescendants = measures && child.pid ? watchDescendants(child.pid, folder) : undefined
   let timedOut = false
   const soft = setTimeout(() => {
     timedOut = true
     child.kill('SIGTERM')
   }, batch.limitSeconds * 1_000)
   const hard = setTimeout(() => endGroup(child.pid), (batch.limitSeconds + graceSeconds) * 1_000)
-  const { how, cpuSeconds } = await ending(child)
+  const { how, cpuSeconds: ownSeconds } = await ending(child)
+  const cpuSeconds = withDescendants?.(ownSeconds) ?? ownSeconds
   clearTimeout(soft)
   clearTimeout(hard)
   const leftovers = await leftoversOf(child.pid)
@@ -92,6 +105,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     skipped: [],
     leftOut: 0,
     complete: false,
+    files: [],
   }
   if (timedOut) result.failures.push(`${batch.limitSeconds} s were over, in: ${readText(progress)}`)
   if (!timedOut && !result.complete && result.failures.length === 0) {
@@ -103,6 +117,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
   await rm(folder, { recursive: true, force: true, maxRetries: 10 }).catch(() => {})
   return {
     name: batch.name,
+    batch,
     result,
     output: text.replace(/^#test-result .*\n?/m, '').trimEnd(),
     seconds: (performance.now() - begin) / 1_000,
@@ -176,20 +191,16 @@ function ending(child: ChildProcess): Promise<Ending> {
   })
 }
 
-let reapedTicks = 0
+let reapedSeconds = 0
 
 /**
  * CPU seconds of the children that have ended since the last call. The kernel adds a child's
  * time to its parent's when the child is waited for, which happens just before its exit event.
  */
 function newlyReaped(): number {
-  const fields = readText('/proc/self/stat')
-    .replace(/^.*\) /s, '')
-    .split(' ')
-  const ticks = Number(fields[13]) + Number(fields[14])
-  const more = ticks - reapedTicks
-  reapedTicks = ticks
-  return more / 100
+  const before = reapedSeconds
+  reapedSeconds = statOf('self')?.reapedSeconds ?? 0
+  return reapedSeconds - before
 }
 
 function readResult(text: string): FileResult | undefined {

@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { chromium, type BrowserContext, type Page } from 'playwright-core'
 import { assert, eventually, type Context } from '../../../harness.ts'
+import { waitSeconds } from '../../../waiting.ts'
 
 export type { Page }
 
@@ -20,7 +21,7 @@ const quiet = [
  * This timeout only ends a test that hangs. Set a lower one while writing a test, to see failures
  * sooner.
  */
-const patienceMs = 1_000 * Number(process.env['GRIDNODE_TEST_BROWSER_SECONDS'] ?? 600)
+const patienceMs = 1_000 * Number(process.env['GRIDNODE_TEST_BROWSER_SECONDS'] ?? waitSeconds)
 
 /** Skips the test if no browser is installed, or fails it in CI. */
 export async function openChromium(ctx: Context): Promise<BrowserContext> {
