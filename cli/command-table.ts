@@ -83,21 +83,11 @@ export const commandTable: CommandTable = {
   job: {
     role: 'user',
     summary: 'hold, alter or move a job, or access its running tasks',
-    subcommands: members(
-      'hold',
-      'release',
-      'alter',
-      'signal',
-      'suspend',
-      'resume',
-      'requeue',
-      'move',
-      'purge',
-      'peek',
-      'exec',
-      'shell',
-      'forward',
-    ),
+    subcommands: {
+      ...members('hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue', 'move'),
+      restore: { command: 'restore-files' },
+      ...members('purge', 'peek', 'exec', 'shell', 'forward'),
+    },
     load: async () => (await import('./commands/groups.ts')).job,
   },
   hold: {
@@ -139,6 +129,11 @@ export const commandTable: CommandTable = {
     role: 'user',
     summary: 'move tasks to other sites',
     load: async () => (await import('./commands/job-control.ts')).move,
+  },
+  'restore-files': {
+    role: 'user',
+    summary: 'restore the files that a job has deleted or replaced',
+    load: async () => (await import('./commands/jobs/restore.ts')).restore,
   },
   purge: {
     role: 'user',

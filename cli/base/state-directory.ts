@@ -5,14 +5,14 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Terminal } from './terminal.ts'
 
-/** Removes the oldest files of a directory that has more than `max`. */
+/** Removes the oldest entries of a directory that has more than `max`. */
 export function prune(directory: string, max: number): void {
   const names = readdirSync(directory)
   if (names.length <= max) return
   const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
   aged.sort((a, b) => a.at - b.at)
   for (const { name } of aged.slice(0, names.length - max * 0.9)) {
-    rmSync(join(directory, name), { force: true })
+    rmSync(join(directory, name), { force: true, recursive: true })
   }
 }
 

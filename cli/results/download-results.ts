@@ -14,7 +14,7 @@ import { inBundles, isSmall } from '../jobs/fetch-small.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Destination } from '../submit/share/share.ts'
-import { parentsOf, statusOf } from './result-paths.ts'
+import { existingParents } from './result-paths.ts'
 
 export type ResultFile = ResultTree['files'][number]
 
@@ -35,6 +35,8 @@ export interface Downloads extends Disposable {
   partOf(file: ResultFile): Promise<string>
 }
 
+const zeros = Buffer.alloc(64 * 1024)
+
 /** @param all every file that may be downloaded */
 export function openDownloads(
   source: Omit<TaskSource, 'rules'>,
@@ -42,20 +44,15 @@ export function openDownloads(
 ): Downloads {
   const { share, job, task } = source
   const name = `${partPrefix}${job}-${task}`
-  const existingParents = (path: string): string[] => {
-    const parents = parentsOf(share, path)
-    const end = parents.findIndex((one, at) => at > 0 && !statusOf(one)?.isDirectory())
-    return end < 0 ? parents : parents.slice(0, end)
-  }
   const remove = (directory: string): void => rmSync(directory, { recursive: true, force: true })
-  for (const parent of new Set(all.flatMap(({ path }) => existingParents(path)))) {
+  for (const parent of new Set(all.flatMap(({ path }) => existingParents(share, path)))) {
     remove(join(parent, name))
   }
   const directories = new Set<string>()
   const parts = new Map<string, string>()
   // The nearest existing parent is on the file system of the target, and has its group.
   const newPart = ({ path }: ResultFile): string => {
-    const directory = join(existingParents(path).at(-1)!, name)
+    const directory = join(existingParents(share, path).at(-1)!, name)
     if (!directories.has(directory)) mkdirSync(directory, { recursive: true, mode: 0o700 })
     directories.add(directory)
     parts.set(path, join(directory, String(parts.size)))
@@ -72,8 +69,7 @@ export function openDownloads(
     }
     for (const file of missing) {
       if (parts.has(file.path)) continue
-      await using handle = await open(newPart(file), 'w')
-      for await (const piece of resultBytes(source, file)) await handle.writeFile(piece)
+      await writeSparse(newPart(file), resultBytes(source, file))
     }
   }
   return {
@@ -84,6 +80,27 @@ export function openDownloads(
     },
     [Symbol.dispose]: () => directories.forEach(remove),
   }
+}
+
+/** Creates a file, and leaves holes for runs of zeros, so that a sparse file is not filled. */
+export async function writeSparse(
+  path: string,
+  pieces: AsyncIterable<Uint8Array>,
+  mode?: number,
+): Promise<void> {
+  await using handle = await open(path, 'w', mode)
+  let size = 0
+  for await (const piece of pieces) {
+    for (let at = 0; at < piece.length;) {
+      const block = piece.subarray(at, at + zeros.length)
+      const isHole = zeros.subarray(0, block.length).equals(block)
+      at += isHole
+        ? block.length
+        : (await handle.write(block, { position: size + at })).bytesWritten
+    }
+    size += piece.length
+  }
+  await handle.truncate(size)
 }
 
 /** @throws `cut_short` after the last piece, if the file is incomplete */

@@ -4,7 +4,12 @@
 
 import { lstatSync, type Stats } from 'node:fs'
 import { join, relative } from 'node:path'
-import { absolutePathOf, isInside, isRootPath } from '../../protocol/rules/jobs/roots.ts'
+import {
+  absolutePathOf,
+  ancestorsOf,
+  isInside,
+  isRootPath,
+} from '../../protocol/rules/jobs/roots.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { Destination } from '../submit/share/share.ts'
 
@@ -31,6 +36,19 @@ export function parentsOf(share: Destination, path: string): string[] {
   const parents = [root]
   for (const name of below.split('/').slice(0, -1)) parents.push(join(parents.at(-1)!, name))
   return parents
+}
+
+/** Returns the tree paths of the directories between a path and its root, outermost first. */
+export function treeParentsOf(share: Destination, path: string): string[] {
+  const count = ancestorsOf(locate(share, path).below).length
+  return count === 0 ? [] : ancestorsOf(path).slice(-count)
+}
+
+/** Like `parentsOf`, but ends before the first one below the root that is not a directory. */
+export function existingParents(share: Destination, path: string): string[] {
+  const parents = parentsOf(share, path)
+  const end = parents.findIndex((one, at) => at > 0 && !statusOf(one)?.isDirectory())
+  return end < 0 ? parents : parents.slice(0, end)
 }
 
 /** Returns the local path, or undefined if a component below the root is a link or a file. */

@@ -11,8 +11,9 @@ import type { Context } from '../base/command.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
-import { mergeResults, type Merge } from './merge-results.ts'
+import { mergeResults, type MergeOutcome } from './merge-results.ts'
 import { endRecordName, type JobRecord } from './records.ts'
+import { statusOf } from './result-paths.ts'
 import { outputFilesOf, writeStreams } from './write-streams.ts'
 
 export interface Task {
@@ -25,20 +26,16 @@ export interface Task {
   readonly task: number
   /** Files for which this job has reached the limit on conflict copies. */
   readonly crowded: Set<string>
+  /** Throws if another process has taken over the copy-back. */
+  readonly checkLock?: () => void
 }
 
-export interface TaskOutcome extends Pick<Merge, 'notes' | 'conflicts'> {
-  /** The numbers of local files and links that `gridnode job restore` can bring back. */
-  readonly deleted: number
-  readonly replaced: number
-  /** The number of result files that exist only at the home site. */
-  readonly unapplied: number
-}
+export type TaskOutcome = MergeOutcome
 
 const noChanges = { deleted: 0, replaced: 0, unapplied: 0 }
 
 export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome> {
-  const { rules, record, row, task, crowded } = one
+  const { rules, record, row, task, crowded, checkLock } = one
   const client = context.client()
   let tree: ResultTree
   try {
@@ -51,14 +48,18 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)
+  if (!record.returnsOnlyRoots && !statusOf(record.root)) {
+    const note =
+      `nothing was copied back, because ${record.root} no longer exists; download the results ` +
+      `with 'gridnode fetch ${row.job}'`
+    return { ...noChanges, notes: [note], conflicts: [], unapplied: tree.files.length }
+  }
   await writeStreams(context, one, tree)
   const files = tree.files.filter(
     ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
   )
   const results = returnedResults(record, { ...tree, files })
-  const given = tree.given ?? one.sent
-  // A sent file that is missing from partial results has not been deleted.
-  const sent = record.hasPartialResults ? returnedPart(given, results) : given
+  const sent = tree.given ?? one.sent
   const { unreturned, uploads } = tree
   const hasFailed = row.taskRows.some((other) => other.task === task && other.state === 'failed')
   const notes = [
@@ -68,7 +69,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
   ]
-  if (sent.links?.length && !tree.links && !record.directories?.length) {
+  if (sent.links?.length && !results.links && !tree.changes && !record.directories?.length) {
     notes.push(
       'the host runs an earlier version of gridnode, which does not preserve symbolic links or ' +
         'file times',
@@ -76,29 +77,20 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
   const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
-  const merge = { ...source, record: one.record, sent, outputFiles, crowded, notes, conflicts: [] }
-  await mergeResults(merge, results)
-
-  return { ...noChanges, notes, conflicts: merge.conflicts }
+  const merge = { ...source, record, outputFiles, crowded, checkLock }
+  const outcome = await mergeResults(merge, sent, results)
+  return { ...outcome, notes: [...notes, ...outcome.notes] }
 }
 
 function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {
   if (!returnsOnlyRoots) return tree
+  const { changes } = tree
   return {
+    ...tree,
     files: tree.files.filter(({ path }) => isRootPath(path)),
     directories: tree.directories.filter(isRootPath),
     links: tree.links?.filter(({ path }) => isRootPath(path)) ?? [],
-  }
-}
-
-function returnedPart(sent: TreeListing, tree: ResultTree): TreeListing {
-  const paths = new Set([...tree.files, ...(tree.links ?? [])].map(({ path }) => path))
-  const directories = new Set(tree.directories)
-  return {
-    ...sent,
-    files: sent.files.filter(([path]) => paths.has(path)),
-    directories: sent.directories.filter((path) => directories.has(path)),
-    links: sent.links?.filter(({ path }) => paths.has(path)) ?? [],
+    ...(changes && { changes: { ...changes, deleted: changes.deleted.filter(isRootPath) } }),
   }
 }
 

@@ -21,6 +21,7 @@ import { loadPackedTree, loadTreeIfStored, retainTree } from '../staging/stored-
 import { fetchTree, type TransferProgress } from '../staging/transfer.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { retainDisplaced } from './displaced-inputs.ts'
 import { resultPieces } from './job-pieces.ts'
 
 export interface HomeParts {
@@ -112,12 +113,20 @@ export async function fetchResult(
     const document = get(parts.loop.tables, 'jobNotes', job)?.document
     const result = { tree: treeHash, task, bytes }
     const pieces = document ? await resultPieces(parts.store, result, document) : []
+    // A checkpoint becomes the result if the task is cancelled.
+    const displacedBytes =
+      known &&
+      (await retainDisplaced({ tables: parts.loop.tables, chunks: parts.store }, known, {
+        tree: treeHash,
+        owner: resultsOwner(job),
+      }))
     const isLarge = (known?.report?.tree_bytes ?? 0) >= largeBytesMin
     const measured = isLarge ? parts.network.transfersWith(host).received : undefined
     parts.loop.push({
       kind: 'resultTaken',
       ...ids,
       ...(pieces.length > 0 && { pieces }),
+      ...(displacedBytes ? { displacedBytes } : {}),
       ...(measured && { bytesPerMs: Math.ceil(measured.bytesPerSecond / 1_000) }),
     })
   } catch (error) {

@@ -292,7 +292,10 @@ export interface Routes {
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
   'GET /v1/jobs/:id/tree': { query: { task?: number }; response: ResultTree }
-  'GET /v1/jobs/:id/tree/file': { query: { task?: number; path: string }; response: Uint8Array }
+  'GET /v1/jobs/:id/tree/file': {
+    query: { task?: number; path: string; version?: 'result' | 'input' }
+    response: Uint8Array
+  }
   'GET /v1/view/changes': {
     query: { since?: string; wait?: number; pages?: number }
     response: ChangesResponse

@@ -40,6 +40,7 @@ import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { batchJobsMax, batchText } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
+import { displacedFile } from '../../views/jobs/displaced-file.ts'
 import { withFailures, withMessages } from '../../views/jobs/failures.ts'
 import { rerunsOf } from '../../views/jobs/failures/reruns.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
@@ -379,9 +380,13 @@ export const jobEndpoints = [
     query({
       task: count({ ...task, otherwise: 0 }),
       path: required('with the path of a file in the tree', atMost(limits.pathBytes)),
+      version: oneOf(['result', 'input'], 'result'),
     }),
     ofJob(
-      async (node, job, params) => treeFile(node, job.id, params).catch(stagingRefusal),
+      async (node, job, params) =>
+        (params.version === 'input' ? displacedFile : treeFile)(node, job.id, params).catch(
+          stagingRefusal,
+        ),
       'contents',
     ),
   ),

@@ -132,7 +132,8 @@ export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   if (known?.state !== 'returning' || known.tranche !== event.tranche) return
   notePieces(turn, known.host, event.pieces ?? [])
   if (event.bytesPerMs !== undefined) noteResultRate(turn, known.host, event.bytesPerMs)
-  finish(turn, known)
+  const { displacedBytes } = event
+  finish(turn, displacedBytes ? { ...known, displacedBytes } : known)
 }
 
 export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void {

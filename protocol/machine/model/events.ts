@@ -420,6 +420,8 @@ export type Event = { readonly at: number } & (
       readonly tranche: TrancheId
       /** The large outputs, which remain at the host [PLACE-1]. */
       readonly pieces?: readonly Piece[]
+      /** [ARCHIVE-5] The size of the deleted and replaced inputs that are retained. */
+      readonly displacedBytes?: number
       /** The measured rate from the host, if the results are large [PLACE-2]. */
       readonly bytesPerMs?: number
     }

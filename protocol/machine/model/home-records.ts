@@ -385,6 +385,8 @@ export interface HomeTask {
   readonly sourceFailedAt?: readonly SiteName[]
   /** When the host first reported the task as running. */
   readonly runsSinceEpochMs?: number
+  /** [ARCHIVE-5] The size of the deleted and replaced inputs that are retained. */
+  readonly displacedBytes?: number
   /** Number of failed attempts to fetch the results. */
   readonly tries: number
   /** [ADOPT-3] Earlier placements that can still be adopted. Each has used an attempt. */

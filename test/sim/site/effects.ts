@@ -479,6 +479,6 @@ function take(
       read(process, 'homeTasks', taskKey(job, task))?.report?.how,
     )
     if (isCheckpoint) spool.laid.add(tree)
-    result(machine, process, { kind: 'resultTaken', ...named })
+    result(machine, process, { kind: 'resultTaken', ...named, displacedBytes: named.task % 3 })
   })
 }

@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import type { ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { withDirectoriesAbove } from '../../../../cli/submit/local-paths.ts'
 import { listShare, selectAgain } from '../../../../cli/submit/share/list-share.ts'
 import type { ResultTree } from '../../../../protocol/api/batch.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
@@ -144,7 +145,8 @@ export async function openRig(
               executable: false,
               digest: digest(text),
             }))
-            return { json: { files, directories: rig.directories, ...rig.tree } }
+            const changes = { complete: true, deleted: deletedPaths(rig, leftBy(query['task'])) }
+            return { json: { files, directories: rig.directories, changes, ...rig.tree } }
           }
         }
         if (name.endsWith('/tree/file')) {
@@ -212,6 +214,15 @@ function sentManifest({ node: { chunks } }: Rig, tree: string): Manifest {
   const root = assert.accepted(unpackRoot(chunks.get(tree)!))
   const packed = Buffer.concat(root.chunks.map((hash) => chunks.get(hash)!))
   return assert.accepted(unpackManifest(root, packed))
+}
+
+function deletedPaths(rig: Rig, left: Files): string[] {
+  const inputs = String(rig.job().body['inputs'])
+  if (inputs === '') return []
+  const { files, directories } = sentManifest(rig, inputs)
+  const before = withDirectoriesAbove([...files.map(({ path }) => path), ...directories])
+  const after = withDirectoriesAbove([...Object.keys(left), ...rig.directories])
+  return [...before].filter((path) => !after.has(path))
 }
 
 /** Returns the symbolic links of the last job's tree. */

@@ -1,0 +1,211 @@
+// Applies the planned steps of a merge to the local directory.
+//
+// Invariants: an entry is in the undo log before it is replaced. A file or link appears atomically.
+// Files appear last, in the order in which the task wrote them.
+
+import {
+  chownSync,
+  constants,
+  copyFileSync,
+  mkdirSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  unlinkSync,
+  utimesSync,
+  type Stats,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
+import { isNewer, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
+import { attempt, isOwn } from '../submit/local-paths.ts'
+import { partPrefix } from '../submit/share/select-files.ts'
+import type { Downloads, ResultFile } from './download-results.ts'
+import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
+import type { Step } from './plan-merge.ts'
+import { localPath, parentsOf, safePath, statusOf, treeParentsOf } from './result-paths.ts'
+import { fileOf, isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
+import { displacedEntry } from './undo-log.ts'
+
+/** The mode of a directory at a host that did not receive its mode. */
+const defaultDirectoryMode = 0o755
+
+export async function applySteps(
+  merge: Merge,
+  steps: readonly Step[],
+  downloads: Downloads,
+): Promise<void> {
+  const ordered = steps.toSorted(inWrittenOrder)
+  const displaced = displacedBy(merge, ordered)
+  merge.undo.add(displaced.map((path) => displacedEntry(merge, path)))
+  const publishers: (readonly [string, () => Promise<void> | void])[] = []
+  const parts = new Set<string>()
+  // Older hosts send no file times. Equal times ensure that no file is older than its source.
+  const nowEpochUs = merge.context.terminal.nowEpochMs() * 1_000
+  for (const step of ordered) {
+    merge.checkLock?.()
+    await tryPath(merge.unapplied, step.origin ?? step.path, async () => {
+      createDirectories(merge, step)
+      const file = fileOf(step.after)
+      let part = file && step.action !== 'keep' ? await downloads.partOf(file) : ''
+      // A file of a directory that is kept whole has two destinations.
+      if (part && parts.has(part)) copyFileSync(part, (part += '+'), constants.COPYFILE_FICLONE)
+      parts.add(part)
+      publishers.push([step.origin ?? step.path, publisherOf(merge, step, { part, nowEpochUs })])
+    })
+  }
+  for (const [path, publish] of publishers) {
+    merge.checkLock?.()
+    await tryPath(merge.unapplied, path, publish)
+  }
+  noteBrokenLinks(merge, ordered)
+}
+
+/**
+ * Orders by change time, because `mv` and `cp -p` preserve the modification time. Files of one clock
+ * tick are ordered by size, because a file that signals completion is small.
+ */
+function inWrittenOrder(first: Step, second: Step): number {
+  const [a, b] = [fileOf(first.after), fileOf(second.after)]
+  if (!a || !b) return Number(a !== undefined) - Number(b !== undefined)
+  const timeOf = (file: ResultFile): number => file.changedEpochUs ?? file.modifiedEpochUs ?? 0
+  return timeOf(a) - timeOf(b) || b.sizeBytes - a.sizeBytes
+}
+
+/** Returns the sent files and links that the steps change, or replace with a directory. */
+function displacedBy({ share, sent, local, outputFiles }: Merge, steps: readonly Step[]): string[] {
+  const paths = steps.flatMap(({ path, action }) =>
+    action === 'keep' ? [] : [...treeParentsOf(share, path), path],
+  )
+  return [...new Set(paths)].filter((path) => {
+    const entry = sent.has(path) ? local(path) : undefined
+    return entry?.status.isDirectory() === false && !outputFiles.includes(entry.location)
+  })
+}
+
+function createDirectories(merge: Merge, { path, origin = path, after }: Step): void {
+  const { share } = merge
+  const needed = (one: string): string[] => [
+    ...treeParentsOf(share, one),
+    ...(after.kind === 'directory' ? [one] : []),
+  ]
+  const origins = needed(origin)
+  mkdirSync(parentsOf(share, path)[0]!, { recursive: true })
+  for (const [at, directory] of needed(path).entries()) {
+    const location = localPath(share, directory)
+    const status = statusOf(location)
+    if (status?.isDirectory()) continue
+    if (status) {
+      requireUnchanged(location, merge.sent.has(directory) ? merge.local(directory) : undefined)
+      unlinkSync(location)
+    }
+    const entry = merge.returned.get(origins[at] ?? '')
+    const mode = entry?.kind === 'directory' ? entry.mode : undefined
+    mkdirSync(location, { recursive: true, mode: resultMode({ mode, executable: true }) })
+    if (mode !== undefined) setDirectoryMode(location, mode)
+  }
+}
+
+/** Prepares a step, and returns the function that makes it visible. */
+function publisherOf(
+  merge: Merge,
+  step: Step,
+  { part, nowEpochUs }: { readonly part: string; readonly nowEpochUs: number },
+): () => Promise<void> | void {
+  const { path, origin = path, after } = step
+  const location = localPath(merge.share, path)
+  const replaceWith = (source: string): void => {
+    requireUnchanged(location, merge.local(path))
+    renameSync(source, location)
+  }
+  if (after.kind !== 'file') {
+    if (after.kind === 'directory' || step.action === 'keep') return () => undefined
+    return () => {
+      const link = join(dirname(location), `${partPrefix}${merge.job}-${merge.task}.link`)
+      rmSync(link, { force: true })
+      symlinkSync(after.target, link)
+      replaceWith(link)
+    }
+  }
+  const [{ file }, before] = [after, fileOf(merge.sent.get(origin))]
+  if (step.action === 'keep') return () => touch(location, file, before)
+  const status = merge.local(origin)?.status
+  const mode = modeFor(file, before, status)
+  if (step.action === 'append') return () => step.append(mode)
+  const time = utimeOf(file.modifiedEpochUs ?? nowEpochUs)
+  utimesSync(part, time, time)
+  // This fails if the user is not a member of the group.
+  if (status?.isFile()) attempt(() => chownSync(part, -1, status.gid))
+  setMode(part, mode)
+  return () => replaceWith(part)
+}
+
+/** Writing in place would change files that the job does not name, and could leave half a file. */
+function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
+  const broken = new Map<string, string>()
+  for (const { path, action, before, after } of steps) {
+    const status = merge.local(path)?.status
+    const isRewritten = action === 'write' && fileOf(before) && fileOf(after)
+    if (!status || !isRewritten || merge.unapplied.has(path)) continue
+    if (status.isSymbolicLink()) broken.set(path, 'so the target of the symbolic link is unchanged')
+    else if (status.nlink > 1) broken.set(path, 'so its other hard links are unchanged')
+  }
+  merge.notes.push(...reasonLines(merge, broken).map((line) => `replaced by a new file, ${line}`))
+}
+
+/** Applies the times and modes of the entries whose content the task has not changed. */
+export async function applyAttributes(merge: Merge): Promise<void> {
+  const { share, rules, sent, tree } = merge
+  for (const [path, after] of merge.returned) {
+    const before = sent.get(path)
+    if (after.kind === 'file' && before?.kind === 'file') {
+      const isTouched = isNewer(after.file, before.file) || hasNewMode(after.file, before.file)
+      if (!isTouched || after.file.digest !== before.file.digest) continue
+      if (protectionAt(merge, path)) continue
+      await tryPath(merge.unapplied, path, async () => {
+        const local = merge.local(path)
+        if (!local?.status.isFile()) return
+        if (await isSame(local, after)) touch(local.location, after.file, before.file)
+        else setMode(local.location, modeFor(after.file, before.file, local.status))
+      })
+    } else if (after.kind === 'directory' && before?.kind === 'directory') {
+      const { mode } = after
+      if (mode === undefined || (before.mode ?? mode) === mode) continue
+      if (mode === defaultDirectoryMode && !tree.changes) continue
+      if (protectionAt(merge, path) || rules.isIgnored(localPath(share, path), true)) continue
+      await tryPath(merge.unapplied, path, () => {
+        const location = safePath(share, path)
+        if (location !== undefined) setDirectoryMode(location, mode)
+      })
+    }
+  }
+}
+
+function hasNewMode(file: ResultFile, before: SentFile): boolean {
+  const isKnown = file.mode !== undefined && before.mode !== undefined
+  return isKnown ? file.mode !== before.mode : file.executable !== before.executable
+}
+
+/** An existing file keeps its local mode, unless the task has changed the mode. */
+function modeFor(file: ResultFile, before: SentFile | undefined, status: Stats | undefined) {
+  if (!status?.isFile()) return resultMode(file)
+  const local = status.mode & 0o777
+  // The task did not see this file, so neither side's restrictions are lifted.
+  if (!before) return resultMode(file) & (local | 0o111)
+  if (!hasNewMode(file, before)) return local
+  if (file.mode !== undefined && before.mode !== undefined) return resultMode(file)
+  return file.executable ? local | ((local & 0o444) >> 2) : local & ~0o111
+}
+
+/** Updates a file that already has the task's content, such as a stamp file of make(1). */
+function touch(location: string, file: ResultFile, before: SentFile | undefined): void {
+  const { modifiedEpochUs: time } = file
+  const status = statusOf(location)
+  if (!status?.isFile()) return
+  const mode = modeFor(file, before, status)
+  if (mode !== (status.mode & 0o777)) setMode(location, mode)
+  if (time === undefined || status.mtimeMs * 1_000 >= time || !isOwn(status)) return
+  if (before?.digest !== file.digest || isNewer(file, before)) {
+    utimesSync(location, utimeOf(time), utimeOf(time))
+  }
+}

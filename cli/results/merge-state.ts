@@ -1,0 +1,84 @@
+// Holds what the steps of one task's merge share, and words the reports of what was not applied.
+
+import type { ResultTree } from '../../protocol/api/batch.ts'
+import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
+import { protectionOf } from '../submit/share/share.ts'
+import type { ResultFile, TaskSource } from './download-results.ts'
+import type { JobRecord } from './records.ts'
+import { localPath } from './result-paths.ts'
+import type { Entries, LocalTree } from './tree-entries.ts'
+import type { UndoLog } from './undo-log.ts'
+
+export interface MergeTask extends TaskSource {
+  readonly record: JobRecord
+  /** The real paths of the files that have received the task's standard output and error. */
+  readonly outputFiles: readonly string[]
+  /** Paths that have reached this job's limit on conflict copies, and were reported. */
+  readonly crowded: Set<string>
+  /** Throws if another process has taken over the copy-back. */
+  readonly checkLock?: (() => void) | undefined
+}
+
+export interface Merge extends MergeTask {
+  /** The task's results, without the standard streams. */
+  readonly tree: ResultTree
+  readonly sent: Entries
+  readonly returned: Entries<ResultFile>
+  readonly local: LocalTree
+  readonly undo: UndoLog
+  readonly notes: string[]
+  /** Messages about results that are stored under another name. */
+  readonly conflicts: string[]
+  /** The results that are stored nowhere on this machine, with the reason; '' if it is in `notes`. */
+  readonly unapplied: Map<string, string>
+}
+
+const pathsNamedMax = 5
+
+/** Errors that concern one path. After any other, such as a full disk, the merge is retried. */
+const pathErrors: Readonly<Record<string, string>> = {
+  EACCES: 'permission is denied',
+  EPERM: 'the operation is not permitted',
+  EROFS: 'the file system is read-only',
+  ENAMETOOLONG: 'the name is too long',
+  EINVAL: 'the file system rejects the name',
+  EILSEQ: 'the file system rejects the name',
+  ENOTSUP: 'the file system does not support the operation',
+  EFBIG: 'the file is too large',
+  ELOOP: 'the path has a loop of symbolic links',
+  EBUSY: 'the path is in use',
+  EXDEV: 'the path is a mount point',
+}
+
+/** Runs `work` for one path. If that path cannot be accessed, records why and returns undefined. */
+export async function tryPath<T>(
+  failed: Map<string, string>,
+  path: string,
+  work: () => Promise<T> | T,
+): Promise<T | undefined> {
+  try {
+    return await work()
+  } catch (error) {
+    const why = pathErrors[(error as NodeJS.ErrnoException).code ?? '']
+    if (why === undefined) throw error
+    failed.set(path, `because ${why}`)
+    return undefined
+  }
+}
+
+export function protectionAt({ share, rules }: TaskSource, path: string) {
+  return protectionOf(share, rules, localPath(share, path))
+}
+
+/** Returns `REASON: PATH, PATH and N more` for each reason. */
+export function reasonLines({ share }: TaskSource, reasons: ReadonlyMap<string, string>): string[] {
+  const groups = Map.groupBy(reasons.keys(), (path) => reasons.get(path)!)
+  groups.delete('')
+  return Array.from(groups, ([reason, paths]) => {
+    const named = paths
+      .slice(0, pathsNamedMax)
+      .map((path) => (isRootPath(path) ? localPath(share, path) : path))
+    const more = paths.length - named.length
+    return `${reason}: ${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
+  })
+}

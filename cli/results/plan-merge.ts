@@ -1,0 +1,217 @@
+// Decides what becomes of each change of a task, by comparing it with the sent and the local entry.
+// The rule is the same for files, links and directories: the task's entry replaces a local one that
+// is still as it was sent. Otherwise it is stored as a conflict copy.
+//
+// Invariant: planning changes no local file, and an interrupted merge gets an equivalent plan.
+
+import { readFile } from 'node:fs/promises'
+import { basename, dirname } from 'node:path'
+import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
+import { linesDigestOf } from '../../protocol/rules/jobs/redirections.ts'
+import { readableEntries } from '../submit/share/select-files.ts'
+import { planAppend, type AppendResult } from './append-results.ts'
+import type { Downloads } from './download-results.ts'
+import { databaseOf, isInUse } from './files-in-use.ts'
+import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import { localPath, safePath, treeParentsOf } from './result-paths.ts'
+import { fileOf, isAsSent, isSame, type Change, type LocalEntry } from './tree-entries.ts'
+
+/**
+ * `keep`: the local entry already equals the task's. `defer`: it replaces a directory, which must be
+ * deleted first. `origin` is the path at which the task wrote a conflict copy.
+ */
+export type Step = Change & { readonly origin?: string } & (
+    | { readonly action: 'keep' | 'write' | 'defer' }
+    | { readonly action: 'append'; readonly append: AppendResult }
+  )
+
+type Verdict = Step | (Change & { readonly action: 'conflict'; readonly problem: string })
+
+const siblingsMax = 100_000
+
+export async function planMerge(
+  merge: Merge,
+  changes: readonly Change[],
+  downloads: Downloads,
+): Promise<Step[]> {
+  const verdicts: Verdict[] = []
+  for (const change of changes) {
+    await tryPath(merge.unapplied, change.path, async () => {
+      const placed = await besideObstacle(merge, change)
+      if (placed) verdicts.push(await judge(merge, placed, downloads))
+    })
+  }
+  const steps: Step[] = []
+  for (const one of await withWholeDirectories(merge, verdicts)) {
+    const step = one.action === 'conflict' ? await planConflictCopy(merge, one, one.problem) : one
+    if (step) steps.push(step)
+  }
+  return steps
+}
+
+async function judge(merge: Merge, change: Change, downloads: Downloads): Promise<Verdict> {
+  const { path, before, after } = change
+  const local = merge.local(path)
+  const target = safePath(merge.share, path)
+  if (after.kind === 'file' && target !== undefined && (!before || before.kind === 'file')) {
+    const part = await downloads.partOf(after.file)
+    const append = await planAppend(merge, { ...after, before: fileOf(before), part, target })
+    if (append) return { ...change, action: 'append', append }
+  }
+  if (await isSame(local, after)) return { ...change, action: 'keep' }
+  const conflict = (problem: string): Verdict => ({ ...change, action: 'conflict', problem })
+  if (!local && before?.kind === 'file' && after.kind === 'file') {
+    return conflict('was deleted by another task or program')
+  }
+  if (local && !(await isAsSent(local, before)) && !(await hasGivenLines(change, local))) {
+    const wasUnsent = !before && local.status.ctimeMs < merge.record.submittedEpochMs
+    return conflict(
+      wasUnsent
+        ? 'exists but was not sent with the job'
+        : 'was also changed by another task or program',
+    )
+  }
+  if (await isInUse(merge, path)) return conflict('is in use by another program')
+  return { ...change, action: local?.status.isDirectory() ? 'defer' : 'write' }
+}
+
+/** Lines that earlier tasks appended may be in another order than in the file that was inherited. */
+async function hasGivenLines({ before, after }: Change, local: LocalEntry): Promise<boolean> {
+  const lines = fileOf(after)?.givenLines
+  const { status, location } = local
+  if (!lines || !status.isFile() || status.size !== fileOf(before)?.sizeBytes) return false
+  return linesDigestOf(await readFile(location, 'latin1')) === lines
+}
+
+/**
+ * Redirects a result below a local file or link, unless the task has replaced that entry. A host that
+ * could write through a link could replace any file at its destination.
+ */
+async function besideObstacle(merge: Merge, change: Change): Promise<Change | undefined> {
+  const { share, local, conflicts } = merge
+  const obstacle = treeParentsOf(share, change.path).find(
+    (path) => local(path)?.status.isDirectory() === false,
+  )
+  if (obstacle === undefined) return change
+  const isReplaced =
+    !protectionAt(merge, obstacle) &&
+    (await isAsSent(local(obstacle)!, merge.sent.get(obstacle))) &&
+    !(await isInUse(merge, obstacle))
+  if (isReplaced) return change
+  const below = change.path.slice(obstacle.length)
+  const beside = conflictCopyNames(obstacle, merge.job).find((one) => safePath(share, one + below))
+  if (beside === undefined) return noteCrowded(merge, obstacle)
+  const problem = local(obstacle)!.status.isSymbolicLink()
+    ? 'through the symbolic link'
+    : 'in place of the file'
+  const text =
+    `results are not written ${problem} ${localPath(share, obstacle)}; they are ` +
+    `stored in ${localPath(share, beside)}/ instead`
+  if (conflicts.at(-1) !== text) conflicts.push(text)
+  return { path: beside + below, before: undefined, after: change.after }
+}
+
+/**
+ * Stores a new directory with a conflict whole, because its files belong together. Those without a
+ * conflict also go to their own paths, as on a shared file system, unless each task would have chosen
+ * another name there.
+ */
+async function withWholeDirectories(merge: Merge, all: readonly Verdict[]): Promise<Verdict[]> {
+  const { share, sent, returned } = merge
+  const copies = new Map<string, string | undefined>()
+  for (const { path } of all.filter(({ action }) => action === 'conflict')) {
+    const created = treeParentsOf(share, path).filter(
+      (one) => returned.has(one) && !sent.has(one) && !protectionAt(merge, dirname(one)),
+    )
+    const directory = created.findLast((one) => isFirstFreeName(merge, one)) ?? created.at(-1)
+    if (directory === undefined || copies.has(directory)) continue
+    copies.set(directory, directoryCopyOf(merge, directory))
+  }
+  const verdicts: Verdict[] = []
+  const used = new Set<string>()
+  for (const one of all) {
+    const directory = copies.size > 0 && treeParentsOf(share, one.path).find((at) => copies.get(at))
+    if (!directory || (one.action !== 'conflict' && !isFirstFreeName(merge, directory))) {
+      verdicts.push(one)
+    }
+    if (!directory) continue
+    used.add(directory)
+    const path = copies.get(directory)! + one.path.slice(directory.length)
+    await tryPath(merge.unapplied, one.path, async () => {
+      const step = await copyAt(merge, one, path)
+      if (step) verdicts.push(step)
+      else merge.unapplied.set(one.path, 'because its conflict copy was changed')
+    })
+  }
+  for (const directory of used) {
+    merge.conflicts.push(
+      `${localPath(share, directory)}/ was also created by another task or program, with other ` +
+        `contents; this task's version is in ${localPath(share, copies.get(directory)!)}/`,
+    )
+  }
+  return verdicts
+}
+
+/** Recognizes a name such as `version_0`, or `run8` beside `run7`. */
+function isFirstFreeName({ sent }: Merge, directory: string): boolean {
+  const [, stem, digits = ''] = /^(.*?)(\d{1,9})$/.exec(directory) ?? []
+  if (stem === undefined) return false
+  const previous = String(Number(digits) - 1)
+  const names = [previous, previous.padStart(digits.length, '0')]
+  return Number(digits) <= 1 || names.some((one) => sent.has(stem + one))
+}
+
+/** Returns undefined if the job has reached its limit on copies of a directory that tasks share. */
+function directoryCopyOf(merge: Merge, directory: string): string | undefined {
+  const names = conflictCopyNames(directory, merge.job)
+  const own = merge.isArray ? `${names[0]}_${merge.task}` : names[0]!
+  if (isFirstFreeName(merge, directory)) return own
+  const others = readableEntries(dirname(localPath(merge.share, own)), siblingsMax).filter(
+    ({ name }) => name.startsWith(basename(names[0]!)) && name !== basename(own),
+  )
+  return others.length < names.length ? own : undefined
+}
+
+/** @param problem a phrase that follows the path */
+export function planConflictCopy(
+  merge: Merge,
+  change: Change,
+  problem: string,
+): Promise<Step | undefined> {
+  const { share, job } = merge
+  const { path } = change
+  // SQLite finds a journal by the name of its database.
+  const main = databaseOf(merge, path)
+  return tryPath(merge.unapplied, path, async () => {
+    for (const name of merge.crowded.has(path) ? [] : conflictCopyNames(main, job)) {
+      const other = main === path ? undefined : merge.local(name)
+      if (other && !(await isSame(other, merge.returned.get(main)))) continue
+      const step = await copyAt(merge, change, name + path.slice(main.length))
+      if (!step) continue
+      merge.conflicts.push(
+        `${localPath(share, path)} ${problem}; this task's version is in ${localPath(share, step.path)}`,
+      )
+      return step
+    }
+    return noteCrowded(merge, path)
+  })
+}
+
+/** Returns undefined if the path has other content. */
+async function copyAt(merge: Merge, change: Change, path: string): Promise<Step | undefined> {
+  const { after, path: origin } = change
+  const [local, own] = [merge.local(path), merge.returned.get(path)]
+  const isTaken = local ? !(await isSame(local, after)) : own !== undefined
+  if (isTaken || safePath(merge.share, path) === undefined) return undefined
+  return { path, origin, before: undefined, after, action: local ? 'keep' : 'write' }
+}
+
+function noteCrowded({ share, job, crowded, notes, unapplied }: Merge, path: string): undefined {
+  unapplied.set(path, '')
+  if (crowded.has(path)) return
+  crowded.add(path)
+  notes.push(
+    `too many tasks changed ${localPath(share, path)} to keep a copy for each; download all ` +
+      `versions with 'gridnode fetch ${job}'`,
+  )
+}

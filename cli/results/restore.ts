@@ -1,0 +1,132 @@
+// Restores the files, links and directories that the copy-back of a job has deleted or replaced.
+//
+// Invariants: nothing is lost. Only an entry that is exactly the job's result is overwritten, and
+// `fetch` still has it; anything else in the way is renamed. Nothing is written through a link.
+
+import { lchownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
+import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
+import type { Context } from '../base/command.ts'
+import { failure, hasCode, messageOf } from '../base/failure.ts'
+import { setMode } from '../base/file-modes.ts'
+import { attempt } from '../submit/local-paths.ts'
+import { digestNow } from '../submit/share/file-hashes.ts'
+import { partPrefix } from '../submit/share/select-files.ts'
+import { writeSparse } from './download-results.ts'
+import { statusOf } from './result-paths.ts'
+import { isSame, localEntry, requireUnchanged } from './tree-entries.ts'
+import { readUndoLog, type Displaced } from './undo-log.ts'
+
+export interface RestoreOptions {
+  /** Absolute paths of files or directories. Default: all. */
+  readonly paths?: readonly string[]
+  /** An absolute path that takes the place of the job's directory. */
+  readonly into?: string | undefined
+}
+
+export interface Restored {
+  readonly path: string
+  readonly outcome: 'restored' | 'unchanged' | 'failed'
+  /** The new name of the entry that was in the way. */
+  readonly renamedTo?: string
+  readonly error?: string
+}
+
+/** Returns the earliest version of each selected entry, parents first. */
+export function restorable(
+  { terminal }: Context,
+  job: string,
+  { paths = [] }: RestoreOptions,
+): Displaced[] {
+  const log = readUndoLog(terminal, job).toReversed()
+  const all = [...new Map(log.map((one) => [one.location, one])).values()]
+  const unknown = paths.find((path) => !all.some(({ location }) => isInside(location, path)))
+  if (unknown !== undefined) {
+    throw failure('not_found', `job ${job} did not delete or replace ${unknown}`)
+  }
+  const isSelected = ({ location }: Displaced): boolean =>
+    paths.length === 0 || paths.some((one) => isInside(location, one) || isInside(one, location))
+  return all.filter(isSelected).toSorted((a, b) => (a.location < b.location ? -1 : 1))
+}
+
+export async function restoreFiles(
+  context: Context,
+  job: string,
+  options: RestoreOptions,
+): Promise<Restored[]> {
+  const { into } = options
+  const entries = restorable(context, job, options).map((one) =>
+    into === undefined
+      ? one
+      : { ...one, root: into, location: join(into, one.path), after: undefined },
+  )
+  if (into !== undefined && entries.length > 0) mkdirSync(into, { recursive: true })
+  const results: Restored[] = []
+  for (const entry of entries) {
+    try {
+      results.push(await restoreEntry(context, job, entry))
+    } catch (error) {
+      if (hasCode(error, 'unreachable')) throw error
+      results.push({ path: entry.location, outcome: 'failed', error: messageOf(error) })
+    }
+  }
+  return results
+}
+
+async function restoreEntry(context: Context, job: string, entry: Displaced): Promise<Restored> {
+  const { location, root, before } = entry
+  if (!statusOf(root)) throw failure('not_found', `${root} no longer exists; use --to DIR`)
+  const obstacle = ancestorsOf(location).find(
+    (one) => one.length > root.length && statusOf(one)?.isDirectory() === false,
+  )
+  if (obstacle) throw failure('conflict', `${obstacle} is not a directory; use --to DIR`)
+  const local = localEntry(location)
+  if (await isSame(local, before)) return { path: location, outcome: 'unchanged' }
+
+  mkdirSync(dirname(location), { recursive: true })
+  const part = join(dirname(location), `${partPrefix}${job}-restore`)
+  const removePart = (): void => rmSync(part, { recursive: true, force: true })
+  removePart()
+  try {
+    await createPart(context, job, { ...entry, location: part })
+    const isResult = !local?.status.isDirectory() && (await isSame(local, entry.after))
+    const renamedTo = local && !isResult ? renameAside(location, job) : undefined
+    requireUnchanged(location, local)
+    if (before.kind === 'directory') rmSync(location, { force: true })
+    renameSync(part, location)
+    return { path: location, outcome: 'restored', ...(renamedTo && { renamedTo }) }
+  } finally {
+    removePart()
+  }
+}
+
+async function createPart(
+  context: Context,
+  job: string,
+  { task, path, location, gid, before }: Displaced,
+): Promise<void> {
+  if (before.kind === 'link') return symlinkSync(before.target, location)
+  if (before.kind === 'directory') mkdirSync(location, { mode: 0o700 })
+  else {
+    const query = { task, path, version: 'input' } as const
+    const bytes = context.client().bytes('GET /v1/jobs/:id/tree/file', { id: job, query })
+    await writeSparse(location, bytes, 0o600)
+    if ((await digestNow(location)) !== before.file.digest) {
+      throw failure('cut_short', 'the home site did not return the earlier version')
+    }
+    const time = utimeOf(before.file.modifiedEpochUs!)
+    utimesSync(location, time, time)
+  }
+  // This fails if the user is not a member of the group.
+  attempt(() => lchownSync(location, -1, gid))
+  setMode(location, before.kind === 'file' ? before.file.mode! : before.mode! | 0o700)
+}
+
+function renameAside(location: string, job: string): string {
+  const name = conflictCopyNames(location, job).find((one) => !statusOf(one))
+  if (name === undefined) throw failure('conflict', 'the path has changed; use --to DIR')
+  renameSync(location, name)
+  return name
+}

@@ -1,0 +1,126 @@
+// Selects the changes of a task that copy-back may apply. A host's result is not authority: nothing
+// outside the job's writable paths is written, and no link may lead to a file that was not sent.
+
+import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
+import { dirname, isAbsolute, normalize } from 'node:path'
+import {
+  isBelowLink,
+  linkDestination,
+  type ManifestLink,
+} from '../../protocol/rules/jobs/file-attributes.ts'
+import { isInside, treePathOf } from '../../protocol/rules/jobs/roots.ts'
+import { partPrefix } from '../submit/share/select-files.ts'
+import { layoutOf } from '../submit/share/share.ts'
+import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import { existingParents, localPath, safePath, statusOf } from './result-paths.ts'
+import { entriesOf, isSame, versionOf, type Change } from './tree-entries.ts'
+
+const protectionTexts = {
+  ignored: 'because of .gridnodeignore',
+  outside: 'to directories that the job does not name (see --share)',
+}
+
+/** Returns the new and changed files, links and empty directories. Records the others. */
+export async function selectChanges(merge: Merge): Promise<Change[]> {
+  const { share, sent, unapplied } = merge
+  const entries = await withoutUnsafeLinks(merge)
+  const parents = new Set(Array.from(entries.keys(), (path) => dirname(path)))
+  const changes: Change[] = []
+  for (const [path, after] of entries) {
+    const before = sent.get(path)
+    if (parents.has(path) || versionOf(before) === versionOf(after)) continue
+    const isNewDirectory = after.kind === 'directory' && !before
+    if (isNewDirectory && existsSync(`${localPath(share, path)}/`)) continue
+    const protection = protectionAt(merge, path)
+    if (protection && !(isNewDirectory && isIgnoredOnly(merge, path))) {
+      unapplied.set(path, protectionTexts[protection])
+      continue
+    }
+    await tryPath(unapplied, path, () => {
+      let parent = existingParents(share, path).at(-1)!
+      while (!statusOf(parent)) parent = dirname(parent)
+      accessSync(parent, constants.W_OK | constants.X_OK)
+      changes.push({ path, before, after })
+    })
+  }
+  return changes
+}
+
+function isIgnoredOnly(merge: Merge, path: string): boolean {
+  const isIgnored = merge.rules.isIgnored(localPath(merge.share, path), true)
+  return isIgnored && protectionAt(merge, path) !== 'outside'
+}
+
+/** A link that is refused gives way to its copy, if the tree has one. */
+async function withoutUnsafeLinks(merge: Merge): Promise<Merge['returned']> {
+  const { tree, sent, returned } = merge
+  const refused = new Map<string, string>()
+  for (const [path, entry] of returned) {
+    if (entry.kind !== 'link' || versionOf(sent.get(path)) === versionOf(entry)) continue
+    if (protectionAt(merge, path)) continue
+    const isSafe = await tryPath(
+      merge.unapplied,
+      path,
+      async () => (await isSame(merge.local(path), entry)) || isSafeLink(merge, { ...entry, path }),
+    )
+    if (!isSafe) refused.set(path, entry.target)
+  }
+  if (refused.size === 0) return returned
+  const links = tree.links!.filter(
+    ({ path }) => returned.get(path)?.kind === 'link' && !refused.has(path),
+  )
+  const directories = [...tree.directories, ...Array.from(refused.keys(), (path) => dirname(path))]
+  const entries = entriesOf({ ...tree, links, directories })
+  for (const [path, target] of refused) {
+    const outcome = entries.has(path) ? 'was returned as a copy' : 'was not created'
+    if (!entries.has(path)) merge.unapplied.set(path, '')
+    if (tree.unreturned?.files.some((one) => one.path === path)) continue
+    merge.notes.push(
+      `the symbolic link ${path} -> ${target} ${outcome}: its target is not among the results`,
+    )
+  }
+  return entries
+}
+
+async function isSafeLink(merge: Merge, link: ManifestLink): Promise<boolean> {
+  const { share, rules, sent, returned } = merge
+  const { target } = link
+  const isPlain = isAbsolute(target) && normalize(target) === target
+  if (isPlain && share.covered?.some((one) => isInside(target, one))) return true
+  const to = isPlain
+    ? treePathOf(layoutOf(share), target.replace(/\/$/, ''))
+    : linkDestination(link)
+  if (to === undefined || to === '') return to === ''
+  const location = localPath(share, to)
+  if (rules.isIgnored(location) || rules.privacyOf(location)) return false
+  if (sent.has(to)) return true
+  const isBehindLink = isBelowLink(to, { has: (path) => returned.get(path)?.kind === 'link' })
+  if (isBehindLink) return isSafeBehindLink(merge, to)
+  if (protectionAt(merge, to)) return false
+  if (safePath(share, to) === undefined) return returned.has(to) && !statusOf(location)
+  return hasOnlyResults(merge, to)
+}
+
+/** Follows one link that leads to a directory of the tree, as in `latest/model.pt`. */
+async function isSafeBehindLink(merge: Merge, to: string): Promise<boolean> {
+  let path = to
+  while (!merge.returned.has(path)) path = dirname(path)
+  const entry = merge.returned.get(path)!
+  if (entry.kind !== 'link') return false
+  const real = `${linkDestination({ ...entry, path })}${to.slice(path.length)}`
+  const local = merge.local(path)
+  if (!merge.returned.has(real) || (local && !(await isSame(local, entry)))) return false
+  return isSafeLink(merge, { path: '', target: real })
+}
+
+/** Returns whether a local path is missing, or has only what an interrupted attempt has written. */
+async function hasOnlyResults(merge: Merge, path: string): Promise<boolean> {
+  const local = merge.local(path)
+  if (!local) return true
+  if (!(await isSame(local, merge.returned.get(path)))) return false
+  for (const name of local.status.isDirectory() ? readdirSync(local.location) : []) {
+    if (!name.startsWith(partPrefix) && !(await hasOnlyResults(merge, `${path}/${name}`)))
+      return false
+  }
+  return true
+}

@@ -1,0 +1,108 @@
+// Records the local entries that copy-back deletes or replaces, for `gridnode job restore`. The log
+// has one file for each task, and no contents: the home keeps those with the job's results.
+
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  writeFileSync,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
+import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { prune, stateDirectory } from '../base/state-directory.ts'
+import type { Terminal } from '../base/terminal.ts'
+import { isMissingFile } from '../submit/share/file-hashes.ts'
+import type { TaskSource } from './download-results.ts'
+import { parentsOf, statusOf } from './result-paths.ts'
+import { fileOf, type Entries, type Entry, type LocalTree } from './tree-entries.ts'
+
+export interface Displaced {
+  readonly task: number
+  /** The path in the task's tree. */
+  readonly path: string
+  /** The local path, and the job's root that contains it. */
+  readonly location: string
+  readonly root: string
+  readonly gid: number
+  readonly before: Entry
+  /** Absent if the task deleted the entry. */
+  readonly after?: Entry | undefined
+}
+
+export interface UndoLog {
+  /** Stores entries before they are changed. Those of an interrupted attempt take precedence. */
+  add(entries: readonly Displaced[]): void
+  /** Removes the entries of paths that could not be changed. */
+  withdraw(paths: readonly string[]): void
+  counts(): { readonly deleted: number; readonly replaced: number }
+}
+
+const jobsMax = 20_000
+
+export function openUndoLog({ context, job, task }: TaskSource): UndoLog {
+  const directory = directoryOf(context.terminal, job)
+  const file = join(directory, String(task))
+  const all = new Map(readEntries(file).map((one) => [one.path, one]))
+  const store = (): void => {
+    if (mkdirSync(directory, { recursive: true, mode: 0o700 })) prune(dirname(directory), jobsMax)
+    writeFileSync(`${file}.part`, JSON.stringify([...all.values()]), { mode: 0o600, flush: true })
+    renameSync(`${file}.part`, file)
+  }
+  return {
+    add(entries) {
+      const added = entries.filter(({ path }) => !all.has(path))
+      for (const one of added) all.set(one.path, one)
+      if (added.length > 0) store()
+    },
+    withdraw(paths) {
+      if (paths.filter((path) => all.delete(path)).length > 0) store()
+    },
+    counts() {
+      const files = [...all.values()].filter(({ before }) => before.kind !== 'directory')
+      const deleted = files.filter(({ after }) => !after).length
+      return { deleted, replaced: files.length - deleted }
+    },
+  }
+}
+
+/** Describes a sent entry that exists locally, with its local attributes. */
+export function displacedEntry(
+  merge: TaskSource & Readonly<{ sent: Entries; returned: Entries; local: LocalTree }>,
+  path: string,
+): Displaced {
+  const { location, status } = merge.local(path)!
+  const mode = status.mode & 0o7777
+  const modifiedEpochUs = epochUsOf(status.mtimeMs)
+  const before: Entry = status.isSymbolicLink()
+    ? { kind: 'link', target: readlinkSync(location) }
+    : status.isDirectory()
+      ? { kind: 'directory', mode }
+      : { kind: 'file', file: { ...fileOf(merge.sent.get(path))!, mode, modifiedEpochUs } }
+  const [root, after] = [parentsOf(merge.share, path)[0]!, merge.returned.get(path)]
+  return { task: merge.task, path, location, root, gid: status.gid, before, after }
+}
+
+/** Returns the entries of all tasks of a job, in the order in which they were copied back. */
+export function readUndoLog(terminal: Terminal, job: string): Displaced[] {
+  const directory = directoryOf(terminal, job)
+  return (statusOf(directory) ? readdirSync(directory) : [])
+    .filter((name) => /^\d+$/.test(name))
+    .map((name) => ({ name, at: statusOf(join(directory, name))?.mtimeMs ?? 0 }))
+    .toSorted((a, b) => a.at - b.at)
+    .flatMap(({ name }) => readEntries(join(directory, name)))
+}
+
+function directoryOf(terminal: Terminal, job: string): string {
+  return join(stateDirectory(terminal), 'undo', job)
+}
+
+function readEntries(file: string): Displaced[] {
+  try {
+    return JSON.parse(readFileSync(file, 'utf8')) as Displaced[]
+  } catch (error) {
+    if (isMissingFile(error)) return []
+    throw error
+  }
+}
