@@ -460,6 +460,12 @@ export const resultFile = named(
         'Modes of the innermost parent directories that no earlier entry has, outermost first.',
       ),
     ),
+    omittedLinks: optional(
+      list(
+        string(),
+        "On a task's stdout: its first symbolic links that no file of the list represents.",
+      ),
+    ),
     directory: optional(boolean('The entry is an empty directory.')),
     url: optional(string('The host has uploaded the file here, so the home does not have it.')),
     sha256: optional(string('The checksum of an uploaded file.')),
