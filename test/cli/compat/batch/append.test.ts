@@ -154,7 +154,7 @@ t('a failed download leaves the file unchanged', async (ctx) => {
 t(
   "an append interrupted by a full disk is completed before the next job's output is appended",
   async (ctx) => {
-    const source = join(import.meta.dirname, '../../../../cli/compat/batch')
+    const source = join(import.meta.dirname, '../../../../cli/results')
     const before = '-'.repeat(1_500)
     const text = 'a'.repeat(1_000)
     for (const foreign of ['', 'from the user\n']) {

@@ -413,3 +413,13 @@ t('an incomplete or partly applied result deletes nothing', async (ctx) => {
     assert.equal(readFileSync(join(rig.cwd, 'a'), 'utf8'), 'only copy')
   }
 })
+
+t('results do not recreate a directory that was renamed', async (ctx) => {
+  const rig = await openRig(ctx)
+  put(rig, script)
+  await rig.call('slurm/sbatch', 'job.sh')
+  renameSync(rig.cwd, join(ctx.tmp(), 'moved'))
+  rig.left = { ...script, result: 'r', stdout: 'out' }
+  assert.match((await rig.call('slurm/squeue')).err, `${rig.cwd} no longer exists`)
+  assert.equal(existsSync(rig.cwd), false)
+})
