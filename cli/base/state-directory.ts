@@ -9,7 +9,10 @@ import type { Terminal } from './terminal.ts'
 export function prune(directory: string, max: number): void {
   const names = readdirSync(directory)
   if (names.length <= max) return
-  const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
+  const aged = names.map((name) => ({
+    name,
+    at: statSync(join(directory, name), { throwIfNoEntry: false })?.mtimeMs ?? 0,
+  }))
   aged.sort((a, b) => a.at - b.at)
   for (const { name } of aged.slice(0, names.length - max * 0.9)) {
     rmSync(join(directory, name), { force: true, recursive: true })

@@ -53,7 +53,7 @@ function writeCache(file: string, sourceCrc: number, { code, runs }: Cache): voi
   const header = Buffer.alloc(headerBytes)
   header.writeUInt32LE(crc32(code, sourceCrc), 0)
   header.writeUInt32LE(runs, 4)
-  const part = `${file}.${process.pid}`
+  const part = `${file}.${process.pid}-${process.hrtime.bigint()}`
   try {
     try {
       writeFileSync(part, Buffer.concat([header, code]), { mode: 0o600 })

@@ -8,6 +8,7 @@ import { shellWord, singleQuoted } from '../../protocol/base/shell-word.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime } from '../base/output.ts'
+import { uniqueSuffix } from '../base/shared-files.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
 import { compatNotes, compatSummary } from '../compat/notes.ts'
@@ -124,7 +125,7 @@ function launcherText(site: string, as: string): string {
 }
 
 function write(path: string, text: string): void {
-  const part = `${path}.${process.pid}`
+  const part = `${path}.${uniqueSuffix()}`
   writeFileSync(part, text)
   chmodSync(part, 0o755)
   renameSync(part, path)

@@ -7,21 +7,22 @@
 // Invariants: a process completes any job's stored intent before it appends to the same file. A
 // receipt is retained until the job's record lists its task as copied back.
 
-import { readFileSync, renameSync, writeFileSync, mkdirSync, type Stats } from 'node:fs'
+import { readFileSync, mkdirSync, type Stats } from 'node:fs'
 import {
   access,
   constants,
   open,
   readdir,
-  readFile,
   realpath,
   rm,
   stat,
   type FileHandle,
 } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { failure } from '../base/failure.ts'
+import { confirmLocks } from '../base/lock-file.ts'
+import { replaceThrough, revalidate, revalidateAbsence } from '../base/shared-files.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { JobRecord, Records } from './records.ts'
@@ -35,6 +36,8 @@ export interface Append {
   readonly key: string
   readonly target: string
 }
+
+type ReceiptKey = Omit<Append, 'target'>
 
 interface Intent {
   readonly spool: string
@@ -63,6 +66,7 @@ export async function appendPiece(
   append: Append,
   next: (receipt: string | undefined) => ((handle: FileHandle) => Promise<string>) | undefined,
 ): Promise<void> {
+  revalidate([resolve(append.target)])
   const target = await realpath(append.target).catch(async () =>
     join(await realpath(dirname(append.target)), basename(append.target)),
   )
@@ -72,32 +76,45 @@ export async function appendPiece(
   try {
     const name = sha256Hex(`${records.appendDirectory} ${target}`).slice(0, 32)
     const intentFile = join(records.appendDirectory, `${name}.json`)
+    revalidateAbsence(intentFile)
     await complete(intentFile, target)
-    const write = next(readReceipt(records, append))
+    const write = next(lockedReceipt(records, append))
     if (!write) return
     const spool = join((await spoolDirectory(target)) ?? records.appendDirectory, partPrefix + name)
-    const text = await download(spool, write)
-    const offset = (await statOf(target))?.size ?? 0
-    const intent: Intent = { spool, offset, receipt: receiptPath(records, append), text }
-    replace(intentFile, JSON.stringify(intent))
+    try {
+      const text = await download(spool, write)
+      revalidate([target])
+      const offset = (await statOf(target))?.size ?? 0
+      const intent: Intent = { spool, offset, receipt: receiptPath(records, append), text }
+      replace(intentFile, JSON.stringify(intent))
+    } catch (error) {
+      await remove(spool)
+      throw error
+    }
     await complete(intentFile, target)
   } finally {
     release()
   }
 }
 
-/** An interrupted append may not have stored its receipt yet. */
-export function readReceipt(records: Records, append: Append): string | undefined {
-  try {
-    return readFileSync(receiptPath(records, append), 'utf8')
-  } catch (error) {
-    if (isMissingFile(error)) return undefined
-    throw error
-  }
+/** The receipt may be outdated, and an interrupted append may not have stored it yet. */
+export function readReceipt(records: Records, key: ReceiptKey): string | undefined {
+  return readText(receiptPath(records, key))
 }
 
-export function writeReceipt(records: Records, append: Append, text: string): void {
-  replace(receiptPath(records, append), text)
+/** Returns the current receipt. The caller must hold the lock under which it is written. */
+export function lockedReceipt(records: Records, key: ReceiptKey): string | undefined {
+  const path = receiptPath(records, key)
+  const known = readText(path)
+  if (known !== undefined) return known
+  mkdirSync(dirname(path), { recursive: true })
+  confirmLocks()
+  revalidateAbsence(path)
+  return readText(path)
+}
+
+export function writeReceipt(records: Records, key: ReceiptKey, text: string): void {
+  replace(receiptPath(records, key), text)
 }
 
 /** Removes the receipts of the tasks that have been copied back. */
@@ -109,14 +126,28 @@ export async function removeReceipts(records: Records, { job, brought }: JobReco
   }
 }
 
-function receiptPath(records: Records, { record, task, key }: Append): string {
+function receiptPath(records: Records, { record, task, key }: ReceiptKey): string {
   return join(records.appendDirectory, record.job, `${task}-${sha256Hex(key)}`)
 }
 
 function replace(path: string, text: string): void {
   mkdirSync(dirname(path), { recursive: true })
-  writeFileSync(`${path}.part`, text)
-  renameSync(`${path}.part`, path)
+  confirmLocks()
+  replaceThrough({ path, part: `${path}.part` }, text)
+}
+
+function remove(path: string): Promise<void> {
+  confirmLocks()
+  return rm(path, { force: true })
+}
+
+function readText(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8')
+  } catch (error) {
+    if (isMissingFile(error)) return undefined
+    throw error
+  }
 }
 
 /** Prefers the target's directory, because large output may exceed the home directory's quota. */
@@ -132,37 +163,35 @@ async function download(
   spool: string,
   write: (handle: FileHandle) => Promise<string>,
 ): Promise<string> {
-  await rm(spool, { force: true })
+  revalidate([spool])
+  await remove(spool)
   await using handle = await open(spool, 'wx', 0o600)
-  try {
-    return await write(handle)
-  } catch (error) {
-    await rm(spool, { force: true })
-    throw error
-  }
+  return await write(handle)
 }
 
 /** Executes the stored intent, if any. It is safe to retry after an interruption at any point. */
 async function complete(intentFile: string, target: string): Promise<void> {
-  if (!(await statOf(intentFile))) return
-  const {
-    spool,
-    offset,
-    receipt,
-    text = '',
-  } = JSON.parse(await readFile(intentFile, 'utf8')) as Intent
+  const stored = readText(intentFile)
+  if (stored === undefined) return
+  // An intent is empty if the machine crashed before it reached the disk.
+  if (stored === '') return remove(intentFile)
+  const { spool, offset, receipt, text = '' } = JSON.parse(stored) as Intent
+  revalidate([spool, target, receipt])
   // If the spool is missing, the job that owns the intent downloads the output again.
-  if (await statOf(spool)) {
+  if (readText(receipt) !== text && (await statOf(spool))) {
     await using source = await open(spool)
     const start = await bytesPresent(source, target, offset)
     await using file = await open(target, 'a')
     for await (const block of source.createReadStream({ start, autoClose: false })) {
+      confirmLocks()
       await file.writeFile(block as Buffer)
     }
+    // NFS reports a full disk only when the file is closed.
+    await file.close()
     replace(receipt, text)
   }
-  await rm(intentFile)
-  await rm(spool, { force: true })
+  await remove(spool)
+  await remove(intentFile)
 }
 
 /** Counts the leading bytes of `source` that the target already contains at `offset`. */

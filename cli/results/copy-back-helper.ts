@@ -2,9 +2,9 @@
 // it, and it exits after the last job. Every command that queries jobs also copies results back, so
 // the helper only reduces the delay. It also writes the output of running tasks.
 //
-// Invariant: there is one helper per user and daemon, and it misses no job. A submission stores its
-// record before it checks for the helper, and the helper checks for records again after it releases
-// its lock.
+// Invariant: there is one helper per user, daemon and login node, and it misses no job. A submission
+// stores its record before it checks for the helper, and the helper checks for records again after
+// it releases its lock.
 
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -36,8 +36,8 @@ export async function copyBack(
     ({ record }) => record.root,
   )
   for (const [root, found] of byRoot) {
-    const release = await records.lock(root)
-    if (!release) continue
+    const release = await records.lockFiles(root)
+    if (!release) return
     try {
       const ordered = found.toSorted((a, b) => inEndedOrder(a.row, b.row))
       // Another process may have copied some of these while this one waited for the lock.

@@ -4,8 +4,8 @@
 // the daemon.
 //
 // Invariants: a record is stored before its job is submitted. The listing is removed once all files
-// are copied back. The oldest records are pruned at the limit. Only one process at a time copies
-// into a directory.
+// are copied back. The oldest records are pruned at the limit. Only one process of the user, on
+// any login node, merges results at a time.
 
 import {
   appendFileSync,
@@ -16,7 +16,6 @@ import {
   renameSync,
   rmSync,
   statSync,
-  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
@@ -25,7 +24,9 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { failure } from '../base/failure.ts'
-import { isStale, lock } from '../base/lock-file.ts'
+import { confirmLocks, isLocked, lock, type Release } from '../base/lock-file.ts'
+import { loginNodeId } from '../base/lock-holder.ts'
+import { replaceThrough, revalidate, uniqueSuffix } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
@@ -82,6 +83,8 @@ export interface PendingRescan {
   readonly epochMs: number
   /** Earliest start time requested by the owner; 0 for immediately. */
   readonly beginEpochMs: number
+  /** Only the submitting login node rescans, because another may see outdated files. */
+  readonly loginNode?: string
 }
 
 export interface Records {
@@ -106,10 +109,15 @@ export interface Records {
   takeNotes(jobs?: readonly string[]): string
   /** Returns the jobs whose copy-back is not complete. */
   open(): JobRecord[]
-  /** Locks a directory. Returns the release function, or undefined after a timeout. */
-  lock(root: string): Promise<(() => void) | undefined>
-  /** Acquires the helper's lock for a daemon. Returns undefined if a helper is already running. */
-  helperLock(node: string): Promise<(() => void) | undefined>
+  /** Locks the resource with this name. Returns undefined after a timeout. */
+  lock(name: string): Promise<Release | undefined>
+  /**
+   * Locks the user's files for a job with this root. Jobs with different roots exclude each other
+   * too, because they can write to the same paths. Returns undefined after a timeout.
+   */
+  lockFiles(root: string): Promise<Release | undefined>
+  /** Acquires this login node's helper lock for a daemon. Returns undefined if a helper is running. */
+  helperLock(node: string): Promise<Release | undefined>
   helperRuns(node: string): boolean
 }
 
@@ -117,6 +125,8 @@ export interface Records {
 export const endRecordName = '.gridnode-drmaa-end'
 
 const recordsMax = 20_000
+/** Limit on what killed processes have left: temporary files, and the locks of former containers. */
+const leftoversMax = 1_000
 const lockWaitMs = 20_000
 /** Limit per job. Further notes appear only in the error files of its tasks. */
 const notesBytesMax = 16 * 1024
@@ -132,7 +142,11 @@ export function openRecords(terminal: Terminal): Records {
   const notesDirectory = join(directory, 'notes')
   const scanDirectory = join(directory, 'scans')
   const appendDirectory = join(directory, 'append')
+  const helperDirectory = join(directory, 'helpers')
+  const partDirectory = join(directory, 'parts')
   for (const one of [
+    helperDirectory,
+    partDirectory,
     openDirectory,
     completeDirectory,
     sentDirectory,
@@ -151,24 +165,27 @@ export function openRecords(terminal: Terminal): Records {
       )
     }
   }
-  const read = <Kind = JobRecord>(path: string): Kind | undefined => {
+  const read = <Kind = JobRecord>(path: string, retries = 3): Kind | undefined => {
     try {
       return JSON.parse(readFileSync(path, 'utf8')) as Kind
     } catch (error) {
       // A corrupt record must not prevent reading the others.
-      const isNone =
-        error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT'
+      const { code } = error as NodeJS.ErrnoException
+      // Another login node has replaced the file since it was opened.
+      if (code === 'ESTALE' && retries > 0) return read<Kind>(path, retries - 1)
+      const isNone = error instanceof SyntaxError || code === 'ENOENT'
       if (isNone) return undefined
       throw error
     }
   }
   const write = (path: string, content: string | Buffer): void => {
-    const part = join(directory, `part-${process.pid}`)
-    writeFileSync(part, content, { mode: 0o600 })
-    renameSync(part, path)
+    confirmLocks()
+    replaceThrough({ path, part: join(partDirectory, uniqueSuffix()) }, content)
   }
-  const lockFile = (kind: string, path: string): string =>
-    join(directory, `${kind}-${sha256Hex(path).slice(0, 16)}`)
+  const lockNamed = (name: string): Promise<Release | undefined> =>
+    lock(join(directory, `lock-${sha256Hex(name).slice(0, 16)}`), terminal, lockWaitMs)
+  const helperPath = (node: string): string =>
+    join(helperDirectory, `${sha256Hex(node).slice(0, 16)}-${loginNodeId()}`)
   const remove = (job: string): void => {
     rmSync(join(openDirectory, job), { force: true })
     rmSync(join(sentDirectory, job), { force: true })
@@ -176,6 +193,7 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(scanDirectory, job), { force: true })
     rmSync(join(appendDirectory, job), { force: true, recursive: true })
   }
+  revalidate([openDirectory, completeDirectory])
   return {
     appendDirectory,
     get: (job) => read(join(openDirectory, job)) ?? read(join(completeDirectory, job)),
@@ -192,13 +210,15 @@ export function openRecords(terminal: Terminal): Records {
     remove,
     scheduleRescan(rescan, isPending) {
       write(join(scanDirectory, rescan.job), JSON.stringify(rescan))
-      if (isPending) write(join(rescanDirectory, rescan.job), JSON.stringify(rescan))
+      const pending = { ...rescan, loginNode: loginNodeId() }
+      if (isPending) write(join(rescanDirectory, rescan.job), JSON.stringify(pending))
     },
     rescanOf: (job) => read<PendingRescan>(join(scanDirectory, job)),
     pendingRescans: (node) =>
       readdirSync(rescanDirectory)
         .flatMap((job) => read<PendingRescan>(join(rescanDirectory, job)) ?? [])
-        .filter((rescan) => rescan.node === node),
+        .filter((rescan) => rescan.node === node)
+        .filter(({ loginNode = loginNodeId() }) => loginNode === loginNodeId()),
     awaitsRescan: (job) => existsSync(join(rescanDirectory, job)),
     finishRescan: (job) => rmSync(join(rescanDirectory, job), { force: true }),
     addNotes(job, text) {
@@ -209,7 +229,7 @@ export function openRecords(terminal: Terminal): Records {
     },
     takeNotes(jobs) {
       const selected = jobs && new Set(jobs)
-      const taken = join(directory, `notes-${process.pid}`)
+      const taken = join(partDirectory, uniqueSuffix())
       return readdirSync(notesDirectory)
         .filter((job) => selected?.has(job) ?? true)
         .map((job) => {
@@ -226,12 +246,23 @@ export function openRecords(terminal: Terminal): Records {
         .join('')
     },
     open: () => readdirSync(openDirectory).flatMap((job) => read(join(openDirectory, job)) ?? []),
-    lock: (root) => lock(lockFile('lock', root), terminal, lockWaitMs),
-    helperLock: (node) => lock(lockFile('helper', node), terminal, 0),
-    helperRuns(node) {
-      const file = lockFile('helper', node)
-      return existsSync(file) && !isStale(file)
+    lock: lockNamed,
+    async lockFiles(root) {
+      using held = new DisposableStack()
+      // A process of version 0.4.0 or older takes only the lock of the root.
+      for (const name of ['files', root]) {
+        const release = await lockNamed(name)
+        if (!release) return undefined
+        held.defer(release)
+      }
+      const all = held.move()
+      return () => all.dispose()
     },
+    helperLock(node) {
+      for (const one of [helperDirectory, partDirectory]) prune(one, leftoversMax)
+      return lock(helperPath(node), terminal, 0)
+    },
+    helperRuns: (node) => isLocked(helperPath(node)),
   }
 }
 

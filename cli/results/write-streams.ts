@@ -6,15 +6,18 @@
 // continued. A file that is not appended to finally has exactly the output of the last run.
 
 import { statSync } from 'node:fs'
-import { mkdir, open, rename, type FileHandle } from 'node:fs/promises'
+import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
+import { confirmLocks } from '../base/lock-file.ts'
+import { revalidate } from '../base/shared-files.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import {
   appendPiece,
+  lockedReceipt,
   readReceipt,
   removeReceipts,
   writeReceipt,
@@ -74,8 +77,12 @@ export function outputFilesOf({ record, row, task }: BatchTask): OutputFile[] {
 }
 
 /** Returns undefined if nothing has been written to the file for this task. */
-export function progressOf(records: Records, file: OutputFile): Progress | undefined {
-  const receipt = readReceipt(records, file)
+export function progressOf(
+  records: Records,
+  file: OutputFile,
+  read = readReceipt,
+): Progress | undefined {
+  const receipt = read(records, file)
   return receipt === undefined ? undefined : (JSON.parse(receipt) as Progress)
 }
 
@@ -96,21 +103,28 @@ export async function writePieces(
   const { known, pieces, isRestart } = update
   const isCurrent = (receipt: string | undefined): boolean => receipt === JSON.stringify(known)
   const write = async (handle: FileHandle): Promise<string> => {
-    for (const { bytes } of pieces) await handle.writeFile(bytes)
+    for (const { bytes } of pieces) {
+      confirmLocks()
+      await handle.writeFile(bytes)
+    }
     const after = Object.fromEntries(pieces.map((piece) => [piece.stream, piece.after]))
     return JSON.stringify({ ...(!isRestart && known), ...after })
   }
   await whileLocked(records, file.record, async () => {
     const record = records.get(file.record.job)
     if (!record || record.whole || record.brought.includes(file.task)) return
+    revalidate([file.target])
     await create(file)
     if (file.appends) {
       return appendPiece(records, file, (receipt) => (isCurrent(receipt) ? write : undefined))
     }
-    if (!isCurrent(readReceipt(records, file))) return
+    if (!isCurrent(lockedReceipt(records, file))) return
     await using handle = await open(file.target, 'a')
+    confirmLocks()
     if (isRestart) await handle.truncate()
-    writeReceipt(records, file, await write(handle))
+    const receipt = await write(handle)
+    await handle.close()
+    writeReceipt(records, file, receipt)
   })
 }
 
@@ -129,6 +143,7 @@ export async function writeStreams(
   await whileLocked(records, one.record, async () => {
     await removeReceipts(records, one.record)
     for (const file of outputFilesOf(one)) {
+      revalidate([file.target])
       if (file.appends) await finishAppended(records, file, read)
       else await finishReplaced(records, file, read)
     }
@@ -155,7 +170,7 @@ async function finishAppended(records: Records, file: OutputFile, read: ReadStre
 }
 
 async function finishReplaced(records: Records, file: OutputFile, read: ReadStream): Promise<void> {
-  const progress = progressOf(records, file)
+  const progress = progressOf(records, file, lockedReceipt)
   if (progress?.isFinal) return
   // The size differs after an interruption, or if another task or program has written to the file.
   let isContinued =
@@ -177,11 +192,17 @@ async function writeWhole(file: OutputFile, read: ReadStream): Promise<void> {
   const part = join(dirname(target), `${partPrefix}${record.job}-${task}.out`)
   const into = statusOf(target) ? target : part
   await create({ ...file, target: into })
-  {
+  try {
+    confirmLocks()
     await using handle = await open(into, 'w')
     for (const stream of file.streams) await writeRest(handle, read(stream), undefined)
+    await handle.close()
+    confirmLocks()
+    if (into === part) await rename(part, target)
+  } finally {
+    // The target may be a device in a directory that the user cannot write to.
+    await rm(part, { force: true }).catch(() => undefined)
   }
-  if (into === part) await rename(part, target)
 }
 
 export function writtenBytes({ stdout, stderr }: Progress): number {
@@ -201,6 +222,7 @@ async function writeRest(
     left -= skipped
     if (left > 0) continue
     if (crc !== (written?.crc ?? 0)) return false
+    confirmLocks()
     await handle.writeFile(piece.subarray(skipped))
   }
   return left === 0

@@ -10,17 +10,8 @@
 // another container is not visible; it touches its file periodically, and its lock is valid while
 // the file is fresh.
 
-import {
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { isoTime } from '../../protocol/base/months.ts'
@@ -29,6 +20,7 @@ import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { createFile, replaceFile } from '../system/files.ts'
+import { bootId, machineName } from '../system/machine-identity.ts'
 
 export interface Lock {
   /** Idempotent. */
@@ -181,15 +173,6 @@ function touch(path: string): void {
     .catch(() => undefined)
 }
 
-/** Returns the host name and the machine id, which distinguishes machines with the same name. */
-function machineName(): string {
-  try {
-    return `${hostname()} ${readFileSync('/etc/machine-id', 'utf8').trim()}`
-  } catch {
-    return hostname()
-  }
-}
-
 function create(path: string, holder: Holder): boolean {
   try {
     createFile(path, `${JSON.stringify(holder)}\n`, 0o600)
@@ -246,14 +229,4 @@ function currentProcess(): Omit<Holder, 'sinceEpochMs'> {
 /** Returns '' if the process does not exist or /proc is unavailable. */
 function startTicksOf(pid: number): string {
   return String(readProcess(pid)?.born ?? '')
-}
-
-/** Returns the boot id and the pid namespace, outside which a pid has no meaning. */
-function bootId(): string {
-  try {
-    const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
-    return `${boot} ${readlinkSync('/proc/self/ns/pid')}`
-  } catch {
-    return ''
-  }
 }

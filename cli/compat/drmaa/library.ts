@@ -5,6 +5,7 @@ import { lstatSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:f
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { failure } from '../../base/failure.ts'
+import { uniqueSuffix } from '../../base/shared-files.ts'
 
 export const libraryName = 'libdrmaa.so'
 /** The library looks for this helper program in its own directory. */
@@ -15,7 +16,7 @@ const linkNames = ['libdrmaa.so.1.0', 'libdrmaa.so.1']
 
 export function buildLibrary(directory: string): void {
   const missing = linkNames.map((name) => join(directory, name)).filter((link) => !isLinked(link))
-  const part = join(directory, `${libraryName}.${process.pid}`)
+  const part = join(directory, `${libraryName}.${uniqueSuffix()}`)
   const source = fileURLToPath(new URL('./libdrmaa.c', import.meta.url))
   const args = ['-shared', '-fPIC', '-O2', '-o', part, source, '-lpthread', '-ldl']
   const { error, stderr, status } = spawnSync('cc', args, { encoding: 'utf8' })
