@@ -164,6 +164,10 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/parallel.ts',
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
+    'node/system/entropy.ts',
+    'node/system/failure.ts',
+    'node/system/machine-identity.ts',
+    'node/scheduler/processes/process-table.ts',
   ],
 }
 
