@@ -1,0 +1,99 @@
+// Runs a whole site and its user's commands inside this process, from the sources of any checkout.
+// Only the tasks are separate processes, in the sandbox of the embedded executor.
+
+import { mkdirSync, mkdtempSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import type { Terminal } from '../../cli/base/terminal.ts'
+import type { Submission } from '../../node/scheduler/driver.ts'
+import { resultLimits } from './case.ts'
+import type { Site } from './through-gridnode.ts'
+import { removeTree } from './tree.ts'
+
+interface Modules {
+  'cli/main.ts': typeof import('../../cli/main.ts')
+  'node/scheduler/embedded/driver.ts': typeof import('../../node/scheduler/embedded/driver.ts')
+  'node/site/enroll.ts': typeof import('../../node/site/enroll.ts')
+  'node/start.ts': typeof import('../../node/start.ts')
+  'protocol/base/limits.ts': typeof import('../../protocol/base/limits.ts')
+}
+
+/** Only one site can be open at a time. */
+export async function openLocalSite({
+  checkout,
+  parent,
+}: {
+  readonly checkout: string
+  readonly parent: string
+}): Promise<Site & AsyncDisposable> {
+  const load = <Path extends keyof Modules>(path: Path) =>
+    import(join(checkout, path)) as Promise<Modules[Path]>
+  // No setting lowers this limit, and other modules read it when they are loaded.
+  Object.assign((await load('protocol/base/limits.ts')).limits, { filesPerManifest: resultLimits.files })
+  const { init } = await load('node/site/enroll.ts')
+  const { start } = await load('node/start.ts')
+  const { runGridnode } = await load('cli/main.ts')
+  const { prototype: driver } = (await load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
+  const top = mkdtempSync(join(parent, 'site-'))
+  const [directory, pipes] = [join(top, 'data'), join(top, 'pipes')]
+  mkdirSync(pipes)
+  await init({
+    directory,
+    site: 'home.test',
+    listen: [],
+    found: 'testers',
+    scheduler: 'embedded',
+    cores: 64,
+    memoryBytes: 2 ** 36,
+    set: {
+      'accounts.shared': 'true',
+      'scheduler.sandbox': '"bubblewrap"',
+      'scheduler.sandbox_paths': JSON.stringify([pipes]),
+      'staging.spool_max': `"${2 * resultLimits.bytes}B"`,
+      'log.level': '"error"',
+    },
+  })
+  const onQueued = new Map<string, (submission: Submission) => void>()
+  const submit = Reflect.get(driver, 'submit')
+  driver.submit = function (submission, signal) {
+    for (const [home, listener] of onQueued) {
+      if (submission.seenAt?.startsWith(home)) listener(submission)
+    }
+    return submit.call(this, submission, signal)
+  }
+  const daemon = await start({ directory })
+  return {
+    directory,
+    host: { pipes, onQueued },
+    async command(args, place) {
+      const pieces: Buffer[] = []
+      const code = await runGridnode(args, terminalOf(place, pieces))
+      return { code, text: Buffer.concat(pieces).toString('latin1') }
+    },
+    async [Symbol.asyncDispose]() {
+      await daemon.stop()
+      driver.submit = submit
+      removeTree(top)
+    },
+  }
+}
+
+function terminalOf(place: Pick<Terminal, 'cwd' | 'env'>, pieces: Buffer[]): Terminal {
+  const sink = {
+    write: async (data: string | Uint8Array) => void pieces.push(Buffer.from(data)),
+    tty: false,
+    columns: () => Infinity,
+    colors: false,
+  }
+  const never = () => () => undefined
+  return {
+    ...place,
+    out: sink,
+    err: sink,
+    nowEpochMs: Date.now,
+    sleep: (milliseconds, signal) => delay(milliseconds, undefined, { signal }),
+    onInterrupt: never,
+    onStop: never,
+    onHangup: never,
+  }
+}

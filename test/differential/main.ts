@@ -1,0 +1,68 @@
+// Runs the differential test for a range of seeds, and prints the counts by outcome and the failures
+// by kind. See README.md.
+//
+// The program restarts itself in a user namespace: file modes then apply even if root started it,
+// its files are in memory, and a generated script cannot write anywhere else.
+
+import { spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { seedFrom } from '../seed.ts'
+
+const own = join(import.meta.dirname, '..', '..')
+const { values } = parseArgs({
+  options: {
+    seeds: { type: 'string', default: '1-300' },
+    minutes: { type: 'string', default: 'Infinity' },
+    checkout: { type: 'string' },
+    shrink: { type: 'boolean', default: false },
+    show: { type: 'string', default: '10' },
+    inside: { type: 'string' },
+  },
+})
+const checkout = resolve(values.checkout ?? own)
+
+if (values.inside === undefined) process.exitCode = restartInNamespace()
+else {
+  const { runSeeds } = await import('./run-seeds.ts')
+  const other = checkout === own ? '' : ` --checkout ${checkout}`
+  const hasPassed = await runSeeds({
+    checkout,
+    directory: values.inside,
+    seeds: values.seeds.split(',').flatMap(seedsOf),
+    minutes: Number(values.minutes),
+    shrinks: values.shrink,
+    shownMax: Number(values.show),
+    command: `node_modules/.bin/node test/differential/main.ts${other} --shrink --seeds`,
+  })
+  process.exitCode = hasPassed ? 0 : 1
+}
+
+function seedsOf(range: string): number[] {
+  const [first = 0, last = first] = range.split('-').map(seedFrom)
+  if (last < first) throw new Error(`expected seeds such as 1-300,512, got '${range}'`)
+  return Array.from({ length: last - first + 1 }, (_, at) => first + at)
+}
+
+function restartInNamespace(): number {
+  const cache = resolve(process.env['NODE_COMPILE_CACHE'] ?? join(own, '.cache', 'differential'))
+  mkdirSync(cache, { recursive: true })
+  // A task may discard what it writes to a temporary directory, so the homes must be elsewhere.
+  const directory = ['/srv', '/mnt', '/media'].find(
+    (one) => existsSync(one) && ![own, checkout, cache].some((path) => path.startsWith(one)),
+  )!
+  const args = [
+    ['--die-with-parent', '--unshare-net', '--unshare-user', '--uid', '65534', '--gid', '65534'],
+    ['--cap-drop', 'ALL', '--ro-bind', '/', '/', '--bind', '/proc', '/proc', '--dev', '/dev'],
+    ['--bind', cache, cache, '--tmpfs', directory],
+    [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--inside', directory],
+  ]
+  process.umask(0o022)
+  const { status, error } = spawnSync('bwrap', args.flat(), {
+    stdio: 'inherit',
+    env: { PATH: process.env['PATH'], HOME: directory, TMPDIR: directory, NODE_COMPILE_CACHE: cache },
+  })
+  if (error) throw new Error('the differential test needs bubblewrap', { cause: error })
+  return status ?? 1
+}

@@ -1,0 +1,167 @@
+// Checks the rule for one case: a job leaves the same files as under the plain scheduler, or its
+// owner is notified, and the earlier files can be restored.
+
+import { mkdtempSync } from 'node:fs'
+import { join } from 'node:path'
+import { messageOf } from '../../node/system/failure.ts'
+import { editedLine, editedMode, failedOperations, operationsOf, type Case, type KnownDifference } from './case.ts'
+import { openOracle, type Oracle } from './direct.ts'
+import { statusWarns, unreported } from './reports.ts'
+import { runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
+import { contentsOf, differingPaths, entryText, isAtOrBelow, isSame, removeTree, type Entry, type Tree } from './tree.ts'
+
+export interface Violation {
+  /** README.md explains the kinds. */
+  readonly kind:
+    | 'error'
+    | 'unfinished'
+    | 'deletion'
+    | 'invented content'
+    | 'lost edit'
+    | 'vanished write'
+    | 'silent difference'
+    | 'needless difference'
+    | 'silent status'
+    | 'not restored'
+  readonly detail: string
+}
+
+export interface Verdict {
+  readonly outcome: 'equal' | 'write refused' | 'reported' | `known: ${KnownDifference}` | 'failed'
+  /** The most serious first. */
+  readonly violations: readonly Violation[]
+  readonly output: string
+  readonly wasInterrupted: boolean
+}
+
+export async function checkCase(shared: Bench, one: Case): Promise<Verdict> {
+  const bench = { ...shared, directory: mkdtempSync(join(shared.directory, 'case-')) }
+  try {
+    const observed = await runThroughGridnode(bench, one)
+    return await judge(one, observed, await openOracle(bench, one, failedOperations(observed.output)))
+  } catch (error) {
+    const violations = [{ kind: 'error', detail: messageOf(error) }] as const
+    return { outcome: 'failed', violations, output: '', wasInterrupted: false }
+  } finally {
+    removeTree(bench.directory)
+  }
+}
+
+export async function judge(one: Case, observed: Observed, oracle: Oracle): Promise<Verdict> {
+  const { before, after, output, unfinished, wasInterrupted } = observed
+  const { expected } = oracle
+  const violations: Violation[] = []
+  const add = (kind: Violation['kind'], paths: readonly string[]): void => {
+    for (const path of paths) {
+      const [was, wanted, got] = [before, expected, after].map((tree) => entryText(tree.get(path)))
+      violations.push({ kind, detail: `${JSON.stringify(path)}: was ${was}, expected ${wanted}, got ${got}` })
+    }
+  }
+  const knownAt = (path: string): KnownDifference | undefined =>
+    operationsOf(one).find(({ known }) => known && isAtOrBelow(path, known.path))?.known?.kind
+  const all = await differences(one, observed, oracle)
+  const differing = all.filter((path) => !knownAt(path))
+  const silent = unreported(observed, expected, all).filter((path) => !knownAt(path))
+  const hasVanished = (path: string): boolean => expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
+  if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
+  add('deletion', wronglyDeleted(observed, expected, differing))
+  add('invented content', await invented(observed, oracle, all.filter((path) => knownAt(path) !== 'unsent input')))
+  add('lost edit', lostEdits(one, observed, after))
+  add('vanished write', silent.filter(hasVanished))
+  add('silent difference', silent.filter((path) => !hasVanished(path)))
+  if (silent.length === 0 && differing.length > 0) {
+    if (mustBeEqual(one)) add('needless difference', differing)
+    const status = await observed.status()
+    if (!statusWarns(status)) violations.push({ kind: 'silent status', detail: status })
+  }
+  violations.push(...(await checkRestore(one, observed)))
+  const verdict = { violations, output, wasInterrupted }
+  if (violations.length > 0) return { ...verdict, outcome: 'failed' }
+  if (differing.length > 0) return { ...verdict, outcome: 'reported' }
+  if (all.length > 0) return { ...verdict, outcome: `known: ${knownAt(all[0]!)!}` }
+  return { ...verdict, outcome: failedOperations(output).length > 0 ? 'write refused' : 'equal' }
+}
+
+/** An interrupted copy-back is no reason for a difference, because the next command completes it. */
+function mustBeEqual(one: Case): boolean {
+  return one.edits.length === 0 && !one.cleaner && operationsOf(one).every(({ obstacle }) => !obstacle)
+}
+
+/** Returns the paths whose entries result from no order of the tasks and the local edits. */
+async function differences({ edits }: Case, { after }: Observed, oracle: Oracle): Promise<string[]> {
+  const isIn = (trees: readonly Tree[], path: string): boolean =>
+    trees.some((tree) => isSame(tree.get(path), after.get(path)))
+  const first = differingPaths(oracle.expected, after)
+  const reordered = first.length > 0 ? await oracle.reordered() : []
+  const paths = first.filter((path) => !isIn(reordered, path))
+  const earlier = paths.length > 0 && edits.length > 0 ? await oracle.editedEarlier() : []
+  return paths.filter((path) => !isIn(earlier, path))
+}
+
+/** Returns the entries that are gone, although the job kept them or moved them to a missing file. */
+function wronglyDeleted({ before, after }: Observed, expected: Tree, differing: readonly string[]): string[] {
+  const missing = contentsOf(new Map([...expected].filter(([path]) => differing.includes(path))))
+  return [...before].flatMap(([path, entry]) => {
+    if (after.has(path)) return []
+    if (differing.includes(path)) return path
+    if (entry.kind !== 'file' || entry.content === '') return []
+    const hasIt = (content: string): boolean => content.includes(entry.content)
+    return missing.some(hasIt) && !contentsOf(after).some(hasIt) ? path : []
+  })
+}
+
+/** Returns the files, including conflict copies, with a content that no run produces. */
+async function invented({ before, after }: Observed, oracle: Oracle, differing: readonly string[]): Promise<string[]> {
+  let paths = differing
+  const isExplainedWith = (tree: Tree): boolean => {
+    const contents = contentsOf(tree)
+    paths = paths.filter((path) => {
+      const entry = after.get(path)
+      return entry?.kind === 'file' && !contents.includes(entry.content)
+    })
+    return paths.length === 0
+  }
+  if (isExplainedWith(before) || isExplainedWith(oracle.expected)) return []
+  for await (const tree of oracle.partial()) if (isExplainedWith(tree)) break
+  return [...paths]
+}
+
+/** A job may recreate a file that the owner has deleted, and replace one whose mode was changed. */
+function lostEdits({ edits, files }: Case, { before }: Observed, tree: Tree): string[] {
+  return edits.flatMap(({ kind, path }) => {
+    const [sent, edited, now] = [files.get(path), before.get(path), tree.get(path)]
+    if (isSame(sent, edited) || isSame(edited, now)) return []
+    if (kind === 'delete' || kind === 'chmod') return isSame(sent, now) ? path : []
+    return now?.kind === 'file' && now.content.includes(editedLine) ? [] : path
+  })
+}
+
+async function checkRestore(one: Case, observed: Observed): Promise<Violation[]> {
+  const { before, after } = observed
+  const replaced = [...before].filter(([path, entry]) => !isPreserved(entry, after.get(path)))
+  if (replaced.length === 0) return []
+  const { tree, text } = await observed.restore()
+  const violation = (kind: Violation['kind'], path: string): Violation => ({
+    kind,
+    detail:
+      `${JSON.stringify(path)}: was ${entryText(before.get(path))}, ` +
+      `after restore ${entryText(tree.get(path))}\n${text}`,
+  })
+  const written = { ...one, edits: one.edits.filter(({ kind }) => kind !== 'delete' && kind !== 'chmod') }
+  return [
+    ...lostEdits(written, observed, tree).map((path) => violation('lost edit', path)),
+    ...replaced
+      .filter(([path, entry]) => {
+        // The spool has the mode with which the file was sent.
+        const sent = entry.kind === 'file' && entry.mode === editedMode ? one.files.get(path) : entry
+        return !isSame(entry, tree.get(path)) && !isSame(sent, tree.get(path))
+      })
+      .map(([path]) => violation('not restored', path)),
+  ]
+}
+
+/** Neither appended lines nor a new mode destroy an entry. */
+function isPreserved(entry: Entry, now: Entry | undefined): boolean {
+  if (entry.kind === 'file') return now?.kind === 'file' && now.content.startsWith(entry.content)
+  return entry.kind === 'link' ? isSame(entry, now) : now?.kind === 'directory'
+}

@@ -1,0 +1,69 @@
+// Checks the cases of many seeds at sites inside this process, and prints the results.
+
+import { inParallel } from '../../node/system/parallel.ts'
+import { openShell } from './direct.ts'
+import { failureText, groupOf } from './failure-text.ts'
+import { generateCase } from './generate.ts'
+import { interceptWrites } from './interrupt.ts'
+import { openLocalSite } from './local-site.ts'
+import { checkCase } from './rule.ts'
+import { shrink } from './shrink.ts'
+
+interface Options {
+  readonly checkout: string
+  readonly directory: string
+  readonly seeds: readonly number[]
+  /** No case starts after this time. */
+  readonly minutes: number
+  readonly shrinks: boolean
+  /** The number of failures that are printed in full. */
+  readonly shownMax: number
+  /** Repeats a case if its seed is appended. */
+  readonly command: string
+}
+
+/** A site retains its jobs, and its spool is small. */
+const casesPerSite = 1_000
+const concurrency = 12
+const seedsShownMax = 8
+
+/** Returns whether every case has passed. */
+export async function runSeeds(options: Options): Promise<boolean> {
+  const { checkout, directory, seeds } = options
+  const endMs = performance.now() + options.minutes * 60_000
+  const outcomes: string[] = []
+  const groups = new Map<string, number[]>()
+  let [started, interrupted, shown] = [0, 0, 0]
+  const hasTime = (): boolean => started === 0 || performance.now() < endMs
+  await interceptWrites()
+  await using shell = openShell()
+  for (let at = 0; at < seeds.length && hasTime(); at += casesPerSite) {
+    await using site = await openLocalSite({ checkout, parent: directory })
+    const bench = { site, shell, directory }
+    await inParallel(seeds.slice(at, at + casesPerSite), concurrency, async (seed) => {
+      if (!hasTime()) return
+      started++
+      const one = generateCase(seed)
+      const verdict = await checkCase(bench, one)
+      outcomes.push(verdict.outcome)
+      if (verdict.wasInterrupted) interrupted++
+      if (verdict.outcome !== 'failed') return
+      const found = { seed, one, verdict }
+      const failure = options.shrinks ? await shrink(bench, found) : found
+      const group = groupOf(failure)
+      groups.set(group, [...(groups.get(group) ?? []), seed])
+      if (shown++ < options.shownMax) print(failureText(failure, `${options.command} ${seed}`))
+    })
+    const counts = [...Map.groupBy(outcomes.toSorted(), String)].map(([name, all]) => `${all.length} ${name}`)
+    print(`${outcomes.length} cases: ${counts.join(', ')}; copy-back was interrupted in ${interrupted}`)
+  }
+  for (const group of [...groups.keys()].toSorted()) {
+    const failed = groups.get(group)!.toSorted((a, b) => a - b)
+    print(`${String(failed.length).padStart(6)} ${group}: ${failed.slice(0, seedsShownMax).join(',')}`)
+  }
+  return groups.size === 0
+}
+
+function print(text: string): void {
+  process.stdout.write(`${text}\n`, 'latin1')
+}
