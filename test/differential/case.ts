@@ -53,6 +53,8 @@ export interface Case {
   readonly isLiteral: boolean
   /** Whether each job of a chain is copied back by a separate command. */
   readonly isStepwise: boolean
+  /** Whether the tasks get the view of a batch host, instead of that of the embedded executor. */
+  readonly hasBatchView: boolean
   readonly edits: readonly Edit[]
   readonly cleaner?: Cleaner | undefined
   readonly interruptions: readonly Interruption[]
@@ -118,6 +120,7 @@ export function caseText(one: Case): string {
       `job ${at + 1} (tasks: ${job.tasks}; ${paths}):`,
       literalScript(job).replaceAll('\r', '\\r').replaceAll(/^/gm, '  '),
     ]),
+    ...(one.hasBatchView ? ['view: that of a batch host'] : []),
     ...one.edits.map(({ kind, path }) => `local edit: ${kind} ${JSON.stringify(path)}`),
     ...(one.cleaner ? [`cleaner: by ${one.cleaner.by} time, while ${one.cleaner.when}`] : []),
     ...one.interruptions.map(({ kind, write }) => `copy-back: ${kind} at write ${write}`),

@@ -12,6 +12,8 @@ export interface Host {
   readonly pipes: string
   /** By home directory: called when a job's tasks have been staged and enter the queue. */
   readonly onQueued: Map<string, (submission: Submission) => void>
+  /** The home directories whose jobs get the view of a batch host. */
+  readonly batchHomes: Set<string>
 }
 
 interface ArmedCleaner extends Disposable {

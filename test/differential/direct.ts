@@ -67,7 +67,8 @@ export async function openOracle(
   })
   const edits = one.edits.map(editScript)
   const orders = jobs.reduce<string[][]>(
-    (starts, tasks) => starts.flatMap((start) => permutations(tasks).map((end) => [...start, ...end])),
+    (starts, tasks) =>
+      starts.flatMap((start) => permutations(tasks).map((end) => [...start, ...end])),
     [[]],
   )
   const earlier = orders.flatMap((order) => order.map((_, at) => order.toSpliced(at, 0, ...edits)))
@@ -85,9 +86,14 @@ export async function openOracle(
 
 function permutations(items: readonly string[]): string[][] {
   if (items.length === 0) return [[]]
-  return items.flatMap((first, at) => permutations(items.toSpliced(at, 1)).map((rest) => [first, ...rest]))
+  return items.flatMap((first, at) =>
+    permutations(items.toSpliced(at, 1)).map((rest) => [first, ...rest]),
+  )
 }
 
 function subsets(items: readonly string[]): string[][] {
-  return items.reduce<string[][]>((all, item) => [...all, ...all.map((one) => [...one, item])], [[]])
+  return items.reduce<string[][]>(
+    (all, item) => [...all, ...all.map((one) => [...one, item])],
+    [[]],
+  )
 }

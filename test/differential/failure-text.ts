@@ -11,8 +11,14 @@ export function failureText({ seed, one, verdict }: Failure, command: string): s
   return [
     `FAILED seed ${seed}`,
     caseText(one),
-    ...violations.slice(0, violationsShownMax).map(({ kind, detail }) => `${kind}: ${detail.trim()}`),
-    ...output.split('\n').filter(Boolean).slice(-outputLinesMax).map((line) => `output: ${line}`),
+    ...violations
+      .slice(0, violationsShownMax)
+      .map(({ kind, detail }) => `${kind}: ${detail.trim()}`),
+    ...output
+      .split('\n')
+      .filter(Boolean)
+      .slice(-outputLinesMax)
+      .map((line) => `output: ${line}`),
     `again with: ${command}\n`,
   ]
     .join('\n')
@@ -25,6 +31,7 @@ export function groupOf({ one, verdict }: Failure): string {
     one.jobs.length > 1 ? 'chain' : one.jobs[0]!.tasks > 1 ? 'array' : 'single',
     ...operationsOf(one).flatMap(({ obstacle }) => obstacle ?? []),
     ...(one.edits.length > 0 ? ['edit'] : []),
+    ...(one.hasBatchView ? ['batch view'] : []),
     ...(one.cleaner ? ['cleaner'] : []),
     ...(verdict.wasInterrupted ? ['interrupted'] : []),
   ])

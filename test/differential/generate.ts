@@ -67,6 +67,7 @@ export function generateCase(seed: number): Case {
     edits: random.bernoulli(200) ? [edit] : [],
     cleaner: random.bernoulli(40) ? cleaner : undefined,
     interruptions: random.bernoulli(150) ? interruptions : [],
+    hasBatchView: random.bernoulli(files.has('../side') ? 400 : 10),
   }
 }
 
@@ -105,7 +106,10 @@ function sharedDrafts(path: string): readonly Draft[] {
     { obstacle, command: `rm -f ${path}; ${row} >>${path}` },
     { obstacle, needs, command: `${row} >${word}` },
     { obstacle, needs: { [path]: '' }, command: `${row} | dd status=none of=${word}` },
-    { obstacle, command: `mkdir -p ${word}; ${row} >${word}/all; ${row} >${word}/$SLURM_ARRAY_TASK_ID` },
+    {
+      obstacle,
+      command: `mkdir -p ${word}; ${row} >${word}/all; ${row} >${word}/$SLURM_ARRAY_TASK_ID`,
+    },
     { obstacle, known, needs: { [path]: '0\n' }, command: `read n <${word}; echo "$n+1" >${word}` },
     { obstacle, known, command: `mkdir ${word} && ${row} >${word}/$SLURM_ARRAY_TASK_ID` },
   ]
@@ -128,11 +132,18 @@ const lastDrafts: readonly ((zone: Zone) => Draft)[] = [
   aboveLimit,
   (zone) => {
     const path = existing(zone, 'file', 'directory')
-    return { obstacle: 'unreadable', command: sh`chmod ${zone.random.pick([0, 200, 644])} -- ${path}` }
+    return {
+      obstacle: 'unreadable',
+      command: sh`chmod ${zone.random.pick([0, 200, 644])} -- ${path}`,
+    }
   },
   (zone) => {
     const path = `seen${zone.next()}`
-    const read = zone.random.pick([sh`cat ${'../side/old'}`, sh`echo ${'../side'}/*`, sh`cat ${'old.gz'}`])
+    const read = zone.random.pick([
+      sh`cat ${'../side/old'}`,
+      sh`echo ${'../side'}/*`,
+      sh`cat ${'old.gz'}`,
+    ])
     return {
       needs: { ...beside, ...ignoring, 'old.gz': 'input ignored\n' },
       known: { kind: 'unsent input', path },
@@ -150,7 +161,14 @@ const lastDrafts: readonly ((zone: Zone) => Draft)[] = [
 
 function outside(zone: Zone): Draft {
   const path = zone.random
-    .pick(['../out%', '../results/out%', '../side/out%', '../side/old', '../../out%', '../../.out%'])
+    .pick([
+      '../out%',
+      '../results/out%',
+      '../side/out%',
+      '../side/old',
+      '../../out%',
+      '../../.out%',
+    ])
     .replace('%', `${zone.next()}`)
   return { obstacle: 'outside', needs: beside, command: produce(zone, path) }
 }

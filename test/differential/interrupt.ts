@@ -20,7 +20,10 @@ const modifying = ['rename', 'rm', 'rmdir', 'unlink', 'chmod', 'utimes', 'trunca
 const unusedPid = 2 ** 22
 
 /** Returns whether the command reached the write. `interceptWrites` must have been called. */
-export async function interrupt(how: Interruption, command: () => Promise<unknown>): Promise<boolean> {
+export async function interrupt(
+  how: Interruption,
+  command: () => Promise<unknown>,
+): Promise<boolean> {
   const state = { ...how, writes: 0 }
   await current.run(state, command)
   return state.writes >= how.write
@@ -58,7 +61,11 @@ export async function interceptWrites(): Promise<void> {
 }
 
 /** Replaces a method, if it exists, for interrupted commands only. */
-function wrap(owner: object, name: string, replacement: (call: Call, args: unknown[]) => unknown): void {
+function wrap(
+  owner: object,
+  name: string,
+  replacement: (call: Call, args: unknown[]) => unknown,
+): void {
   const original = Reflect.get(owner, name) as Call | undefined
   if (!original) return
   Reflect.set(owner, name, function (this: unknown, ...args: unknown[]) {
@@ -77,7 +84,9 @@ function decide(
   if (isRead || (name === 'mkdir' && fs.existsSync(args[0] as string))) return { performed: args }
   const isAffected = state.kind === 'kill' || allocating.includes(name)
   if (++state.writes < state.write || !isAffected) return { performed: args }
-  const error = Object.assign(new Error(state.kind), { code: state.kind === 'kill' ? 'EIO' : 'ENOSPC' })
+  const error = Object.assign(new Error(state.kind), {
+    code: state.kind === 'kill' ? 'EIO' : 'ENOSPC',
+  })
   if (state.writes > state.write || !writingData.includes(name)) return { error }
   const data = Buffer.from(args[dataIndex] as string)
   return { error, performed: args.with(dataIndex, data.subarray(0, data.length >> 1)) }

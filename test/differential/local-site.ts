@@ -12,6 +12,7 @@ import { removeTree } from './tree.ts'
 
 interface Modules {
   'cli/main.ts': typeof import('../../cli/main.ts')
+  'node/scheduler/batch/view.ts': typeof import('../../node/scheduler/batch/view.ts')
   'node/scheduler/embedded/driver.ts': typeof import('../../node/scheduler/embedded/driver.ts')
   'node/site/enroll.ts': typeof import('../../node/site/enroll.ts')
   'node/start.ts': typeof import('../../node/start.ts')
@@ -29,11 +30,14 @@ export async function openLocalSite({
   const load = <Path extends keyof Modules>(path: Path) =>
     import(join(checkout, path)) as Promise<Modules[Path]>
   // No setting lowers this limit, and other modules read it when they are loaded.
-  Object.assign((await load('protocol/base/limits.ts')).limits, { filesPerManifest: resultLimits.files })
+  Object.assign((await load('protocol/base/limits.ts')).limits, {
+    filesPerManifest: resultLimits.files,
+  })
   const { init } = await load('node/site/enroll.ts')
   const { start } = await load('node/start.ts')
   const { runGridnode } = await load('cli/main.ts')
   const { prototype: driver } = (await load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
+  const { viewArguments } = await load('node/scheduler/batch/view.ts')
   const top = mkdtempSync(join(parent, 'site-'))
   const [directory, pipes] = [join(top, 'data'), join(top, 'pipes')]
   mkdirSync(pipes)
@@ -54,17 +58,21 @@ export async function openLocalSite({
     },
   })
   const onQueued = new Map<string, (submission: Submission) => void>()
+  const batchHomes = new Set<string>()
   const submit = Reflect.get(driver, 'submit')
   driver.submit = function (submission, signal) {
-    for (const [home, listener] of onQueued) {
-      if (submission.seenAt?.startsWith(home)) listener(submission)
-    }
-    return submit.call(this, submission, signal)
+    const { seenAt = '', roots: _, ...plain } = submission
+    const home = /^.*\/home-\w+/.exec(seenAt)?.[0] ?? ''
+    onQueued.get(home)?.(submission)
+    if (!batchHomes.has(home)) return submit.call(this, submission, signal)
+    // The sandbox then serves as a compute node that lacks the user's directories.
+    const command = [...viewArguments(seenAt, submission), ...submission.command]
+    return submit.call(this, { ...plain, command }, signal)
   }
   const daemon = await start({ directory })
   return {
     directory,
-    host: { pipes, onQueued },
+    host: { pipes, onQueued, batchHomes },
     async command(args, place) {
       const pieces: Buffer[] = []
       const code = await runGridnode(args, terminalOf(place, pieces))

@@ -61,7 +61,12 @@ function restartInNamespace(): number {
   process.umask(0o022)
   const { status, error } = spawnSync('bwrap', args.flat(), {
     stdio: 'inherit',
-    env: { PATH: process.env['PATH'], HOME: directory, TMPDIR: directory, NODE_COMPILE_CACHE: cache },
+    env: {
+      PATH: process.env['PATH'],
+      HOME: directory,
+      TMPDIR: directory,
+      NODE_COMPILE_CACHE: cache,
+    },
   })
   if (error) throw new Error('the differential test needs bubblewrap', { cause: error })
   return status ?? 1

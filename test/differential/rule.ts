@@ -4,11 +4,27 @@
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { messageOf } from '../../node/system/failure.ts'
-import { editedLine, editedMode, failedOperations, operationsOf, type Case, type KnownDifference } from './case.ts'
+import {
+  editedLine,
+  editedMode,
+  failedOperations,
+  operationsOf,
+  type Case,
+  type KnownDifference,
+} from './case.ts'
 import { openOracle, type Oracle } from './direct.ts'
 import { statusWarns, unreported } from './reports.ts'
 import { runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
-import { contentsOf, differingPaths, entryText, isAtOrBelow, isSame, removeTree, type Entry, type Tree } from './tree.ts'
+import {
+  contentsOf,
+  differingPaths,
+  entryText,
+  isAtOrBelow,
+  isSame,
+  removeTree,
+  type Entry,
+  type Tree,
+} from './tree.ts'
 
 export interface Violation {
   /** README.md explains the kinds. */
@@ -38,7 +54,11 @@ export async function checkCase(shared: Bench, one: Case): Promise<Verdict> {
   const bench = { ...shared, directory: mkdtempSync(join(shared.directory, 'case-')) }
   try {
     const observed = await runThroughGridnode(bench, one)
-    return await judge(one, observed, await openOracle(bench, one, failedOperations(observed.output)))
+    return await judge(
+      one,
+      observed,
+      await openOracle(bench, one, failedOperations(observed.output)),
+    )
   } catch (error) {
     const violations = [{ kind: 'error', detail: messageOf(error) }] as const
     return { outcome: 'failed', violations, output: '', wasInterrupted: false }
@@ -54,7 +74,10 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   const add = (kind: Violation['kind'], paths: readonly string[]): void => {
     for (const path of paths) {
       const [was, wanted, got] = [before, expected, after].map((tree) => entryText(tree.get(path)))
-      violations.push({ kind, detail: `${JSON.stringify(path)}: was ${was}, expected ${wanted}, got ${got}` })
+      violations.push({
+        kind,
+        detail: `${JSON.stringify(path)}: was ${was}, expected ${wanted}, got ${got}`,
+      })
     }
   }
   const knownAt = (path: string): KnownDifference | undefined =>
@@ -62,13 +85,24 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   const all = await differences(one, observed, oracle)
   const differing = all.filter((path) => !knownAt(path))
   const silent = unreported(observed, expected, all).filter((path) => !knownAt(path))
-  const hasVanished = (path: string): boolean => expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
+  const hasVanished = (path: string): boolean =>
+    expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
   if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
   add('deletion', wronglyDeleted(observed, expected, differing))
-  add('invented content', await invented(observed, oracle, all.filter((path) => knownAt(path) !== 'unsent input')))
+  add(
+    'invented content',
+    await invented(
+      observed,
+      oracle,
+      all.filter((path) => knownAt(path) !== 'unsent input'),
+    ),
+  )
   add('lost edit', lostEdits(one, observed, after))
   add('vanished write', silent.filter(hasVanished))
-  add('silent difference', silent.filter((path) => !hasVanished(path)))
+  add(
+    'silent difference',
+    silent.filter((path) => !hasVanished(path)),
+  )
   if (silent.length === 0 && differing.length > 0) {
     if (mustBeEqual(one)) add('needless difference', differing)
     const status = await observed.status()
@@ -84,11 +118,17 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
 
 /** An interrupted copy-back is no reason for a difference, because the next command completes it. */
 function mustBeEqual(one: Case): boolean {
-  return one.edits.length === 0 && !one.cleaner && operationsOf(one).every(({ obstacle }) => !obstacle)
+  return (
+    one.edits.length === 0 && !one.cleaner && operationsOf(one).every(({ obstacle }) => !obstacle)
+  )
 }
 
 /** Returns the paths whose entries result from no order of the tasks and the local edits. */
-async function differences({ edits }: Case, { after }: Observed, oracle: Oracle): Promise<string[]> {
+async function differences(
+  { edits }: Case,
+  { after }: Observed,
+  oracle: Oracle,
+): Promise<string[]> {
   const isIn = (trees: readonly Tree[], path: string): boolean =>
     trees.some((tree) => isSame(tree.get(path), after.get(path)))
   const first = differingPaths(oracle.expected, after)
@@ -99,7 +139,11 @@ async function differences({ edits }: Case, { after }: Observed, oracle: Oracle)
 }
 
 /** Returns the entries that are gone, although the job kept them or moved them to a missing file. */
-function wronglyDeleted({ before, after }: Observed, expected: Tree, differing: readonly string[]): string[] {
+function wronglyDeleted(
+  { before, after }: Observed,
+  expected: Tree,
+  differing: readonly string[],
+): string[] {
   const missing = contentsOf(new Map([...expected].filter(([path]) => differing.includes(path))))
   return [...before].flatMap(([path, entry]) => {
     if (after.has(path)) return []
@@ -111,7 +155,11 @@ function wronglyDeleted({ before, after }: Observed, expected: Tree, differing: 
 }
 
 /** Returns the files, including conflict copies, with a content that no run produces. */
-async function invented({ before, after }: Observed, oracle: Oracle, differing: readonly string[]): Promise<string[]> {
+async function invented(
+  { before, after }: Observed,
+  oracle: Oracle,
+  differing: readonly string[],
+): Promise<string[]> {
   let paths = differing
   const isExplainedWith = (tree: Tree): boolean => {
     const contents = contentsOf(tree)
@@ -147,13 +195,17 @@ async function checkRestore(one: Case, observed: Observed): Promise<Violation[]>
       `${JSON.stringify(path)}: was ${entryText(before.get(path))}, ` +
       `after restore ${entryText(tree.get(path))}\n${text}`,
   })
-  const written = { ...one, edits: one.edits.filter(({ kind }) => kind !== 'delete' && kind !== 'chmod') }
+  const written = {
+    ...one,
+    edits: one.edits.filter(({ kind }) => kind !== 'delete' && kind !== 'chmod'),
+  }
   return [
     ...lostEdits(written, observed, tree).map((path) => violation('lost edit', path)),
     ...replaced
       .filter(([path, entry]) => {
         // The spool has the mode with which the file was sent.
-        const sent = entry.kind === 'file' && entry.mode === editedMode ? one.files.get(path) : entry
+        const sent =
+          entry.kind === 'file' && entry.mode === editedMode ? one.files.get(path) : entry
         return !isSame(entry, tree.get(path)) && !isSame(sent, tree.get(path))
       })
       .map(([path]) => violation('not restored', path)),

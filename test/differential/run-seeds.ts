@@ -54,12 +54,18 @@ export async function runSeeds(options: Options): Promise<boolean> {
       groups.set(group, [...(groups.get(group) ?? []), seed])
       if (shown++ < options.shownMax) print(failureText(failure, `${options.command} ${seed}`))
     })
-    const counts = [...Map.groupBy(outcomes.toSorted(), String)].map(([name, all]) => `${all.length} ${name}`)
-    print(`${outcomes.length} cases: ${counts.join(', ')}; copy-back was interrupted in ${interrupted}`)
+    const counts = [...Map.groupBy(outcomes.toSorted(), String)].map(
+      ([name, all]) => `${all.length} ${name}`,
+    )
+    print(
+      `${outcomes.length} cases: ${counts.join(', ')}; copy-back was interrupted in ${interrupted}`,
+    )
   }
   for (const group of [...groups.keys()].toSorted()) {
     const failed = groups.get(group)!.toSorted((a, b) => a - b)
-    print(`${String(failed.length).padStart(6)} ${group}: ${failed.slice(0, seedsShownMax).join(',')}`)
+    print(
+      `${String(failed.length).padStart(6)} ${group}: ${failed.slice(0, seedsShownMax).join(',')}`,
+    )
   }
   return groups.size === 0
 }

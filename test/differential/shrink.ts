@@ -13,11 +13,12 @@ export interface Failure {
 
 export async function shrink(bench: Bench, failure: Failure): Promise<Failure> {
   let smallest = failure
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const one = reductions(smallest.one)[at]
     if (!one) return smallest
     const verdict = await checkCase(bench, one)
-    if (verdict.violations[0]?.kind === failure.verdict.violations[0]!.kind) smallest = { ...failure, one, verdict }
+    if (verdict.violations[0]?.kind === failure.verdict.violations[0]!.kind)
+      smallest = { ...failure, one, verdict }
     else at++
   }
 }
@@ -27,14 +28,19 @@ function reductions(one: Case): Case[] {
   const { jobs, files, edits } = one
   return [
     ...(one.cleaner ? [{ cleaner: undefined }] : []),
+    ...(one.hasBatchView ? [{ hasBatchView: false }] : []),
     ...withoutOne(one.interruptions).map((interruptions) => ({ interruptions })),
     ...withoutOne(edits).map((rest) => ({ edits: rest })),
     ...(jobs.length > 1 ? withoutOne(jobs).map((rest) => ({ jobs: rest })) : []),
     ...jobs.flatMap((job, at) =>
-      withoutOne(job.operations).map((operations) => ({ jobs: jobs.with(at, { ...job, operations }) })),
+      withoutOne(job.operations).map((operations) => ({
+        jobs: jobs.with(at, { ...job, operations }),
+      })),
     ),
     ...[...files.keys()]
       .filter((path) => !edits.some((edit) => isAtOrBelow(edit.path, path)))
-      .map((removed) => ({ files: new Map([...files].filter(([path]) => !isAtOrBelow(path, removed))) })),
+      .map((removed) => ({
+        files: new Map([...files].filter(([path]) => !isAtOrBelow(path, removed))),
+      })),
   ].map((change) => ({ ...one, ...change }))
 }

@@ -50,12 +50,16 @@ const outputName = /^\.output-[\d-]+$/
 const waitSeconds = 20
 const waitsMax = 15
 
-export async function runThroughGridnode({ site, shell, directory }: Bench, one: Case): Promise<Observed> {
+export async function runThroughGridnode(
+  { site, shell, directory }: Bench,
+  one: Case,
+): Promise<Observed> {
   const home = mkdtempSync(join(directory, 'home-'))
   const place = { cwd: jobDirectory(home), env: environmentOf(site, home) }
   const slurm = (name: string, ...args: string[]) =>
     site.command(['compat', '--as', `slurm/${name}`, '--', ...args], place)
   writeTree(home, one.files)
+  if (one.hasBatchView) site.host?.batchHomes.add(home)
   using cleaner = one.cleaner && (await armCleaner({ host: site.host!, shell, home }, one.cleaner))
   const ids: string[] = []
   for (const [at, job] of one.jobs.entries()) {
@@ -72,7 +76,8 @@ export async function runThroughGridnode({ site, shell, directory }: Bench, one:
   for (const id of ids) await awaitEnd(site, id)
   if (one.edits.length > 0) await shell.run(place.cwd, one.edits.map(editScript))
   const before = readFiles(home).tree
-  const squeue = (jobs: readonly string[]) => slurm('squeue', '-h', '-olisted %T', `-j${jobs.join(',')}`)
+  const squeue = (jobs: readonly string[]) =>
+    slurm('squeue', '-h', '-olisted %T', `-j${jobs.join(',')}`)
   let wasInterrupted = false
   for (const how of one.interruptions) {
     if (await interrupt(how, () => squeue(ids))) wasInterrupted = true
@@ -82,7 +87,8 @@ export async function runThroughGridnode({ site, shell, directory }: Bench, one:
   const { tree: after, output } = readFiles(home)
   const forEachJob = async (...args: string[]): Promise<string> => {
     let all = ''
-    for (const id of ids.toReversed()) all += (await site.command([...args, jobOfDecimal(id)!], place)).text
+    for (const id of ids.toReversed())
+      all += (await site.command([...args, jobOfDecimal(id)!], place)).text
     return all
   }
   return {

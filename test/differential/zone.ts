@@ -46,7 +46,10 @@ export function newPath({ random, next, entries }: Zone): string {
     (path) => entries.get(path)!.kind === 'directory' && path.length < longName.length,
   )
   const names = random.bernoulli(150) ? [...awkwardNames, longName] : plainNames
-  return join(random.pick(['.', ...parents, ...parents]), random.pick(names).replace('%', `${next()}`))
+  return join(
+    random.pick(['.', ...parents, ...parents]),
+    random.pick(names).replace('%', `${next()}`),
+  )
 }
 
 /** Removes an entry and everything below it from the zone, and returns its path. */
@@ -75,7 +78,8 @@ const commands: readonly ((zone: Zone) => string)[] = [
   (zone) => create(zone, newPath(zone)),
   (zone) => create(zone, newPath(zone)),
   (zone) => rename(zone, { from: existing(zone, ...kinds), to: newPath(zone) }),
-  (zone) => rename(zone, { from: existing(zone, 'file', 'link'), to: existing(zone, 'file', 'link') }),
+  (zone) =>
+    rename(zone, { from: existing(zone, 'file', 'link'), to: existing(zone, 'file', 'link') }),
   replace,
   replace,
   replaceWithLink,

@@ -89,6 +89,23 @@ export function allCampaigns(root: string): readonly Campaign[] {
         env: {},
       }),
     },
+    {
+      name: 'files',
+      weight: 3,
+      leastSeconds: 0,
+      oneCore: true,
+      what: 'the files of generated jobs, compared with a direct run',
+      run: (seed, seconds) => ({
+        args: [
+          'test/differential/main.ts',
+          '--seeds',
+          `${seed}-${seed + seedsEach - 1}`,
+          '--minutes',
+          minutes(seconds),
+        ],
+        env: {},
+      }),
+    },
     simulatorKind('takeovers', 'standbys that take over from crashed leaders, with faults'),
     simulatorKind('queues', 'users with different priorities at full sites, with faults'),
     simulatorKind('silences', 'outages and partitions that outlast the lease, with faults'),

@@ -156,6 +156,7 @@ export function commandsOf({ args, env }: Run, output: string): readonly string[
   const said = output.replace(/^seed \d+; again with:\n.*$/m, '')
   const named = [
     ...said.matchAll(/^failed: (npm run sim .*)$/gm),
+    ...said.matchAll(/^again with: (.*differential.*)$/gm),
     ...said.matchAll(/^(npm run fuzz -- --replay .*)$/gm),
     ...said.matchAll(/^ *(GRIDNODE_SEED=\d+ .*node_modules\/\.bin\/node .*)$/gm),
   ].map(([, command = '']) => command)

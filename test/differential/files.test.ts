@@ -1,0 +1,16 @@
+// Tests that generated jobs leave the same files as a direct run, or that their owner is notified.
+// takes 70 s
+// full suite only
+
+import { assert, suite } from '../harness.ts'
+import { seed } from '../seed.ts'
+import { runProgram } from './program.ts'
+
+const t = suite('the differential test of files')
+const cases = 200
+
+t(`${cases} generated cases keep the rule`, async (ctx) => {
+  const { code, out, err } = await runProgram(ctx, ['--seeds', `${seed}-${seed + cases - 1}`])
+  assert.equal(code, 0, out + err)
+  assert.match(out, new RegExp(`^${cases} cases: \\d+ equal, .* reported.* interrupted in [1-9]`))
+})
