@@ -79,7 +79,6 @@ function whyNothingIsDeleted({ tree, record, unapplied, conflicts }: Merge): str
 function remove(merge: Merge, path: string, kept: Map<string, string>): void {
   const local = merge.local(path)!
   const { location } = local
-  merge.checkLock?.()
   if (!local.status.isDirectory()) {
     requireUnchanged(location, local)
     return unlinkSync(location)

@@ -43,7 +43,6 @@ export async function applySteps(
   // Older hosts send no file times. Equal times ensure that no file is older than its source.
   const nowEpochUs = merge.context.terminal.nowEpochMs() * 1_000
   for (const step of ordered) {
-    merge.checkLock?.()
     await tryPath(merge.unapplied, step.origin ?? step.path, async () => {
       createDirectories(merge, step)
       const file = fileOf(step.after)
@@ -55,7 +54,6 @@ export async function applySteps(
     })
   }
   for (const [path, publish] of publishers) {
-    merge.checkLock?.()
     await tryPath(merge.unapplied, path, publish)
   }
   noteBrokenLinks(merge, ordered)

@@ -6,6 +6,7 @@
 // interrupted at any point and repeated.
 
 import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
+import { revalidate } from '../base/shared-files.ts'
 import { applyDeletions, planDeletions } from './apply-deletions.ts'
 import { applyAttributes, applySteps } from './apply-steps.ts'
 import { openDownloads } from './download-results.ts'
@@ -13,7 +14,7 @@ import { reasonLines, type Merge, type MergeTask } from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
-import { entriesOf, fileOf, openLocalTree, sentEntries } from './tree-entries.ts'
+import { entriesOf, fileOf, openLocalTree, sentEntries, versionOf } from './tree-entries.ts'
 import { openUndoLog } from './undo-log.ts'
 
 export interface MergeOutcome {
@@ -43,6 +44,7 @@ export async function mergeResults(
     conflicts: [],
     unapplied: new Map(),
   }
+  revalidate(changedPaths(merge).map((path) => localPath(merge.share, path)))
   const changes = await selectChanges(merge)
   const files = changes.flatMap(({ after }) => fileOf(after) ?? [])
   using downloads = openDownloads(merge, files)
@@ -67,6 +69,13 @@ export async function mergeResults(
     conflicts: [...new Set(merge.conflicts)],
     unapplied: merge.unapplied.size,
   }
+}
+
+function changedPaths({ sent, returned, tree }: Merge): string[] {
+  const changed = [...returned.keys()].filter(
+    (path) => versionOf(sent.get(path)) !== versionOf(returned.get(path)),
+  )
+  return [...changed, ...(tree.changes?.deleted.filter((path) => sent.has(path)) ?? [])]
 }
 
 async function inPlaceOfDirectories(merge: Merge, deferred: readonly Step[]): Promise<Step[]> {

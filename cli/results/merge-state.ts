@@ -2,6 +2,7 @@
 
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
+import { confirmLocks } from '../base/lock-file.ts'
 import { protectionOf } from '../submit/share/share.ts'
 import type { ResultFile, TaskSource } from './download-results.ts'
 import type { JobRecord } from './records.ts'
@@ -15,8 +16,6 @@ export interface MergeTask extends TaskSource {
   readonly outputFiles: readonly string[]
   /** Paths that have reached this job's limit on conflict copies, and were reported. */
   readonly crowded: Set<string>
-  /** Throws if another process has taken over the copy-back. */
-  readonly checkLock?: (() => void) | undefined
 }
 
 export interface Merge extends MergeTask {
@@ -56,6 +55,7 @@ export async function tryPath<T>(
   path: string,
   work: () => Promise<T> | T,
 ): Promise<T | undefined> {
+  confirmLocks()
   try {
     return await work()
   } catch (error) {

@@ -11,10 +11,13 @@ import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../base/command.ts'
 import { failure, hasCode, messageOf } from '../base/failure.ts'
 import { setMode } from '../base/file-modes.ts'
+import { confirmLocks } from '../base/lock-file.ts'
+import { revalidate } from '../base/shared-files.ts'
 import { attempt } from '../submit/local-paths.ts'
 import { digestNow } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { writeSparse } from './download-results.ts'
+import { openRecords } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { isSame, localEntry, requireUnchanged } from './tree-entries.ts'
 import { readUndoLog, type Displaced } from './undo-log.ts'
@@ -62,7 +65,13 @@ export async function restoreFiles(
       ? one
       : { ...one, root: into, location: join(into, one.path), after: undefined },
   )
-  if (into !== undefined && entries.length > 0) mkdirSync(into, { recursive: true })
+  if (entries.length === 0) return []
+  const release = await openRecords(context.terminal).lockFiles(entries[0]!.root)
+  if (!release) throw failure('busy', 'another command is copying results back; try again later')
+  using held = new DisposableStack()
+  held.defer(release)
+  revalidate(entries.map(({ location }) => location))
+  if (into !== undefined) mkdirSync(into, { recursive: true })
   const results: Restored[] = []
   for (const entry of entries) {
     try {
@@ -92,6 +101,7 @@ async function restoreEntry(context: Context, job: string, entry: Displaced): Pr
   try {
     await createPart(context, job, { ...entry, location: part })
     const isResult = !local?.status.isDirectory() && (await isSame(local, entry.after))
+    confirmLocks()
     const renamedTo = local && !isResult ? renameAside(location, job) : undefined
     requireUnchanged(location, local)
     if (before.kind === 'directory') rmSync(location, { force: true })

@@ -26,8 +26,6 @@ export interface Task {
   readonly task: number
   /** Files for which this job has reached the limit on conflict copies. */
   readonly crowded: Set<string>
-  /** Throws if another process has taken over the copy-back. */
-  readonly checkLock?: () => void
 }
 
 export type TaskOutcome = MergeOutcome
@@ -35,7 +33,7 @@ export type TaskOutcome = MergeOutcome
 const noChanges = { deleted: 0, replaced: 0, unapplied: 0 }
 
 export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome> {
-  const { rules, record, row, task, crowded, checkLock } = one
+  const { rules, record, row, task, crowded } = one
   const client = context.client()
   let tree: ResultTree
   try {
@@ -77,7 +75,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
   const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
-  const merge = { ...source, record, outputFiles, crowded, checkLock }
+  const merge = { ...source, record, outputFiles, crowded }
   const outcome = await mergeResults(merge, sent, results)
   return { ...outcome, notes: [...notes, ...outcome.notes] }
 }

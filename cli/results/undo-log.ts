@@ -1,16 +1,10 @@
 // Records the local entries that copy-back deletes or replaces, for `gridnode job restore`. The log
 // has one file for each task, and no contents: the home keeps those with the job's results.
 
-import {
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  renameSync,
-  writeFileSync,
-} from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
@@ -44,11 +38,11 @@ const jobsMax = 20_000
 export function openUndoLog({ context, job, task }: TaskSource): UndoLog {
   const directory = directoryOf(context.terminal, job)
   const file = join(directory, String(task))
+  revalidate([file])
   const all = new Map(readEntries(file).map((one) => [one.path, one]))
   const store = (): void => {
     if (mkdirSync(directory, { recursive: true, mode: 0o700 })) prune(dirname(directory), jobsMax)
-    writeFileSync(`${file}.part`, JSON.stringify([...all.values()]), { mode: 0o600, flush: true })
-    renameSync(`${file}.part`, file)
+    replaceThrough({ path: file, part: `${file}.part` }, JSON.stringify([...all.values()]))
   }
   return {
     add(entries) {
@@ -87,6 +81,7 @@ export function displacedEntry(
 /** Returns the entries of all tasks of a job, in the order in which they were copied back. */
 export function readUndoLog(terminal: Terminal, job: string): Displaced[] {
   const directory = directoryOf(terminal, job)
+  revalidate([directory])
   return (statusOf(directory) ? readdirSync(directory) : [])
     .filter((name) => /^\d+$/.test(name))
     .map((name) => ({ name, at: statusOf(join(directory, name))?.mtimeMs ?? 0 }))

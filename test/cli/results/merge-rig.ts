@@ -4,6 +4,7 @@
 import { execFileSync } from 'node:child_process'
 import { createReadStream, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Context } from '../../../cli/base/command.ts'
 import { mergeResults, type MergeOutcome } from '../../../cli/results/merge-results.ts'
 import type { JobRecord } from '../../../cli/results/records.ts'
@@ -30,7 +31,7 @@ export function snapshot(directory: string): string {
 /** `base` has the user's directory `work`, its version `sent`, and a directory for each task. */
 export function openMergeRig(base: string) {
   const work = join(base, 'work')
-  const terminal = { env: { HOME: join(base, 'home') }, cwd: work, nowEpochMs: Date.now }
+  const terminal = { env: { HOME: join(base, 'home') }, cwd: work, nowEpochMs: Date.now, sleep }
   const client = {
     callForBytes: async () => new Uint8Array(),
     bytes: (_: string, { query }: { query: { task: number; path: string; version?: string } }) =>
