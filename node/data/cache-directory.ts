@@ -2,6 +2,7 @@
 //
 //   files/NAME                   a file, mode 0444; its access time is its last use
 //   images/NAME.BYTES.RANDOM/    a directory; tasks can enter it only if they know its name
+//     .sentinel                  dated 1970, so that any scratch cleaner removes it [STAGE-12]
 //   unsynced/NAME.BYTES.RANDOM   the boot id, until the files of that directory have been synced
 //   partial/NAME/content         an entry that is being filled, and its scratch files
 //   owners/HASH                  an owner as a JSON string, then the names that it uses, one per line
@@ -45,6 +46,10 @@ const modes = {
   trash: 0o700,
   unsynced: 0o700,
 }
+
+const sentinelName = '.sentinel'
+/** The checks in progress by directory, which the tasks of an array share. */
+const checks = new Map<string, Promise<boolean>>()
 
 /** Creates the directories that are missing. */
 export async function prepareCache(directory: string, nowEpochMs: number): Promise<void> {
@@ -150,8 +155,33 @@ export async function publish(
   if (stats.isFile()) await handle.sync()
   else createFile(join(directory, 'unsynced', basename(path)), bootId(), 0o600)
   await handle.chmod(stats.isDirectory() ? 0o755 : 0o444)
+  if (stats.isDirectory()) await writeSentinel(content)
   await fs.rename(content, path)
   return { name, path, bytes, modifiedEpochMs: stats.mtimeMs, usedEpochMs: nowEpochMs }
+}
+
+async function writeSentinel(directory: string): Promise<void> {
+  await fs.writeFile(join(directory, sentinelName), '\n', { mode: 0o644 })
+  await fs.utimes(join(directory, sentinelName), 1, 1)
+}
+
+/**
+ * [STAGE-12] Returns false if the unpacked image or layer that contains `path` has lost files. It is
+ * measured again only after a cleaner has removed its sentinel.
+ */
+export function isUnpackedIntact(path: string): Promise<boolean> {
+  const [directory, bytes] = /^.*?\/images\/[0-9a-f]{64}\.(\d+)\.[0-9a-f]{32}/s.exec(path) ?? []
+  if (directory === undefined) return Promise.resolve(true)
+  const check = async (): Promise<boolean> => {
+    if (await fs.lstat(join(directory, sentinelName)).catch(ignoring('ENOENT'))) return true
+    if (((await treeBytes(directory).catch(ignoring('ENOENT'))) ?? -1) < Number(bytes)) return false
+    // If the disk is full, the next check measures again.
+    await writeSentinel(directory).catch(ignoring('ENOSPC', 'EDQUOT'))
+    return true
+  }
+  const result = checks.get(directory) ?? check().finally(() => checks.delete(directory))
+  checks.set(directory, result)
+  return result
 }
 
 function imageBytes(path: string): Promise<number> {
@@ -171,10 +201,15 @@ export function touch({ path, usedEpochMs, modifiedEpochMs }: StoredEntry): Prom
 
 /**
  * Like `touch`, but deletes a file whose size or modification time has changed. A task that runs as
- * the daemon's user without a sandbox can write to it by accident.
+ * the daemon's user without a sandbox can write to it by accident. A directory that has lost files
+ * is deleted too.
  */
 export async function touchIfIntact(entry: StoredEntry): Promise<boolean> {
   const stats = await fs.lstat(entry.path).catch(() => undefined)
+  if (stats?.isDirectory() && !(await isUnpackedIntact(entry.path))) {
+    await discard(dirname(dirname(entry.path)), entry.path).catch(ignoring('ENOENT'))
+    return false
+  }
   const isChanged =
     stats?.isFile() &&
     (stats.size !== entry.bytes || Math.abs(stats.mtimeMs - entry.modifiedEpochMs) >= 1)

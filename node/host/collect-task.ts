@@ -39,6 +39,7 @@ import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, ignoring, messageOf } from '../system/failure.ts'
 import { withInputs } from './collect-checkpoint.ts'
+import { requireUncleaned } from './data/cleaner-check.ts'
 import { copiedInputs } from './data/copied-inputs.ts'
 import { withMountPoints } from './data/mount-points.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
@@ -78,6 +79,7 @@ export async function collectTask(
   const { tranche, document } = work
   const ids = { tranche: id, task }
   try {
+    const isVerified = await requireUncleaned(parts, work, task)
     const how = await requestedEnd(parts, work, task)
     const wasInterrupted = isInterrupted(
       get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.how,
@@ -97,13 +99,15 @@ export async function collectTask(
         ...(document.roots && { seenAt: document.seen_at, roots: document.roots }),
         omitsUnchangedRoots:
           document.outputs.includes(rootsDirectory) && !isCheckpoint && !tranche.inputs,
-        baseline: await baselineOf(parts, work, { task, isCheckpoint }),
+        baseline: await baselineOf(parts, work, { task, isCheckpoint, isVerified }),
         inputs: () => inputsOf(parts, work),
         isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.
         isChangedOnly: returnsChangedFiles(document) && !isCheckpoint && !tranche.inputs,
       },
     )
+    // A cleaner may have run while the files were read.
+    await requireUncleaned(parts, work, task)
     const { problems, problemCount: count, overflow, upload } = collected
     for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
       parts.logger.warn('cannot collect an output file', { ...ids, path, problem })
@@ -149,7 +153,11 @@ export async function collectTask(
 async function baselineOf(
   { store, driver }: HostParts,
   work: Work,
-  { task, isCheckpoint }: { readonly task: number; readonly isCheckpoint: boolean },
+  {
+    task,
+    isCheckpoint,
+    isVerified,
+  }: { readonly task: number; readonly isVerified: boolean; readonly isCheckpoint: boolean },
 ): Promise<Baseline | undefined> {
   const { seen_at: seenAt, roots, outputs } = work.document
   const isCopiedBack = outputs[0] === '**'
@@ -171,7 +179,10 @@ async function baselineOf(
       links: placed.links?.filter(({ path }) => isInput(path)) ?? [],
     },
     // A gateway site has only the files that the other federation returned.
-    earlier: { complete: complete && traitsOf(driver.kind).tasksRun !== 'forwarded', deleted },
+    earlier: {
+      complete: complete && isVerified && traitsOf(driver.kind).tasksRun !== 'forwarded',
+      deleted,
+    },
     isCheckpoint,
     keepsInputs: isCopiedBack && seenAt !== undefined && !isCheckpoint,
   }

@@ -2,7 +2,7 @@
 // and the variables of its dialect. Trees with a few small files are written for many tasks at a
 // time, other trees individually.
 
-import { chmod, mkdir, rm, writeFile } from 'node:fs/promises'
+import { chmod, lstat, mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
@@ -11,17 +11,20 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { reservedName, sizeOf, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { realProgramsName } from '../scheduler/batch/view.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
+import { inputListName } from '../scheduler/processes/input-check.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { modeOf as inputModeOf, type EarlyCopies } from '../staging/early-copies.ts'
 import { smallBytes, smallEntries, type SmallFile } from '../staging/small-files.ts'
+import { pathsOf } from '../staging/tree-builder.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import { accountFiles } from './account-files.ts'
 import { tokenName } from './children/task-commands.ts'
+import { isDataTarget } from './data/data-directory.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import { initialFiles } from './initial-files.ts'
 import { scriptFiles } from './script-setup.ts'
@@ -97,6 +100,35 @@ export async function createTaskDirectories(
     manifest: initialFiles(given, clock.now()),
     ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
   }
+  const accessedEpochMs = clock.now()
+  await createForAccount(storage, plan, signal)
+  if (!plan.tranche.inputs && !plan.document.inputs) return
+  const modifiedEpochMs = Math.min(accessedEpochMs, await oldestInputEpochMs(plan))
+  await storage.workspace.placeSentinel(plan.tranche.id, { accessedEpochMs, modifiedEpochMs })
+}
+
+/** Returns the earliest modification time of the copied inputs and the cached files of links. */
+async function oldestInputEpochMs({ tranche, manifest, inputsOf }: DirectoryPlan): Promise<number> {
+  let oldest = Infinity
+  const cached = new Set<string>()
+  for (const task of inputsOf ? rangesValues(tranche.tasks) : [0]) {
+    const { files, links = [] } = inputsOf?.(task).manifest ?? manifest
+    for (const { modifiedEpochUs = Infinity } of files)
+      oldest = Math.min(oldest, modifiedEpochUs / 1_000)
+    for (const { target } of links) if (isDataTarget(tranche.id, target)) cached.add(target)
+  }
+  await inParallel(cached, concurrency, async (target) => {
+    const stats = await lstat(target).catch(() => undefined)
+    oldest = Math.min(oldest, stats?.mtimeMs ?? Infinity)
+  })
+  return oldest
+}
+
+async function createForAccount(
+  storage: Storage,
+  plan: DirectoryPlan,
+  signal: AbortSignal,
+): Promise<void> {
   const { tranche, account } = plan
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
@@ -247,6 +279,8 @@ function scriptsOf({
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   const files = scriptFiles(document.script, environment, { refusesSubmissions })
   for (const [name, text] of ownFiles ?? []) files.set(name, text)
+  const inputs = pathsOf(manifest)
+  if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)
   // Hides `.gridnode` from `git status`, also if the repository is above the task's directory.
   if (document.seen_at !== undefined || manifest.files.some(({ path }) => path === '.git/HEAD')) {
     files.set('.gitignore', '*\n')

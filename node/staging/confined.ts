@@ -162,6 +162,24 @@ export async function writeAll(
   }
 }
 
+export const holeBytes = 64 * 1024
+const hole = Buffer.alloc(holeBytes)
+
+/** Like `writeAll` for a new file, but skips blocks of zeros. The caller sets the file's size. */
+export async function writeSparse(
+  file: FileHandle,
+  bytes: Uint8Array,
+  position: number,
+): Promise<void> {
+  let from = 0
+  for (let at = 0; at < bytes.length; at += holeBytes) {
+    if (!hole.equals(bytes.subarray(at, at + holeBytes))) continue
+    await writeAll(file, bytes.subarray(from, at), position + from)
+    from = at + holeBytes
+  }
+  await writeAll(file, bytes.subarray(from), position + from)
+}
+
 /**
  * Fills `bytes` from `position`. Returns the count, which is smaller only at the end of the file.
  */

@@ -8,7 +8,7 @@ import { constants, mkdir, open, rename, type FileHandle } from 'node:fs/promise
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { sizeOf, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { below, writeAll } from './confined.ts'
+import { below, writeSparse } from './confined.ts'
 import type { DiskReserve } from './disk-reserve.ts'
 import { removeTree } from './removal.ts'
 
@@ -84,7 +84,7 @@ export function openEarlyCopies(
         using _ = await reserve.claim(bytes.length)
         await (created ??= mkdir(below(spool, name), 0o700))
         await using handle = await open(copy.path, O_WRONLY | O_CREAT, 0o600)
-        await writeAll(handle, bytes, index * limits.chunkBytes)
+        await writeSparse(handle, bytes, index * limits.chunkBytes)
       } catch {
         return positions.clear()
       }

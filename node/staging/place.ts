@@ -9,10 +9,18 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
+import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { below, createFile, makeDirectory, openDirectories, writeAll } from './confined.ts'
+import {
+  below,
+  createFile,
+  holeBytes,
+  makeDirectory,
+  openDirectories,
+  writeSparse,
+} from './confined.ts'
 import { setDirectoryModes } from './directory-modes.ts'
 import { modeOf, type EarlyCopies } from './early-copies.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
@@ -97,9 +105,11 @@ async function placeFile(
     await inParallel(missing, chunkConcurrency, (index) =>
       store.buffers.lend((buffer) => copyChunk(store, created, { file, index, buffer })),
     )
+    // The file may end with a hole.
+    if (file.sizeBytes >= holeBytes) await created.truncate(file.sizeBytes)
     await created.chmod(modeOf(file))
     const { modifiedEpochUs: time } = file
-    if (time !== undefined) await created.utimes(utimeOf(time), utimeOf(time))
+    if (time !== undefined) await created.utimes(clock.now() / 1_000, utimeOf(time))
   } catch (error) {
     await unlink(below(directory, name)).catch(() => undefined)
     throw writeError(error, where, file.sizeBytes)
@@ -120,7 +130,7 @@ async function copyChunk(
     const what = `chunk ${hash} of ${quoted(file.path)} is not in the spool`
     throw new StagingError('CHUNK_MISSING', `${what}; fetch the tree again`)
   }
-  await writeAll(to, buffer.subarray(0, Number(length)), index * limits.chunkBytes)
+  await writeSparse(to, buffer.subarray(0, Number(length)), index * limits.chunkBytes)
 }
 
 function conflictError(path: string, where: string, what: string): StagingError {

@@ -44,6 +44,7 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
 import { openOutputFilter, type OutputFilter } from './output-filter.ts'
@@ -221,8 +222,9 @@ export function writeAll({ fd }: ScopedDescriptor, bytes: Uint8Array): void {
   }
 }
 
+/** Sets the modification time. The access time is current, because scratch cleaners go by it. */
 export function setTime({ fd }: ScopedDescriptor, epochUs: number | undefined): void {
-  if (epochUs !== undefined) futimesSync(fd, utimeOf(epochUs), utimeOf(epochUs))
+  if (epochUs !== undefined) futimesSync(fd, clock.now() / 1_000, utimeOf(epochUs))
 }
 
 interface Gathering {

@@ -118,8 +118,16 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     const attributes = problemCount + links.size > 0 ? 1 : 0
     return files.size + directories.size + attributes - limits.filesPerManifest
   }
-  /** Removes the newest entries that are not inputs until the tree is within the limits. */
+  /** Removes what a stream replaces, and then new entries until the tree is within the limits. */
   const trim = (): void => {
+    const streams = new Set(streamNames.filter((name) => files.has(name)))
+    for (const entries of [files, links, directories]) {
+      for (const path of entries.keys()) {
+        if (!isBelowLink(path, streams)) continue
+        entries.delete(path)
+        problem({ path, reason: 'stream_name', problem: 'is below the name of a standard stream' })
+      }
+    }
     for (const path of links.size > linksMax ? [...links.keys()].reverse() : []) {
       if (links.size > linksMax && !inputLinks.has(path) && links.delete(path)) exceeds(path)
     }

@@ -47,6 +47,13 @@ import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
 import { placeTree } from './place.ts'
 import { removeTree } from './removal.ts'
+import {
+  placeSentinel,
+  sentinelName,
+  sentinelState,
+  type FileTimes,
+  type SentinelState,
+} from './sentinel.ts'
 import { openSmallFiles } from './small-files-thread.ts'
 import type { PlaceSmall } from './small-files.ts'
 import { StagingError, writeError } from './staging-error.ts'
@@ -84,6 +91,9 @@ export interface Workspace {
     patterns: readonly OutputPattern[],
     options: CollectOptions,
   ): Promise<Collected>
+  /** [STAGE-12] The sentinel lasts until `removeTasks`. */
+  placeSentinel(trancheId: TrancheId, oldest: FileTimes): Promise<void>
+  sentinelState(trancheId: TrancheId): Promise<SentinelState>
   /** Returns the first of these files that the task has created in its `.gridnode/`. */
   marker<Name extends string>(directory: string, names: readonly Name[]): Promise<Name | undefined>
   /** Atomically replaces a file in the `.gridnode/` of a task, which may be running. */
@@ -275,6 +285,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         return collected || collectTree(handle, patterns, collection)
       })
     },
+    placeSentinel: (trancheId, oldest) => placeSentinel(root, trancheId, oldest),
+    sentinelState: (trancheId) => sentinelState(root, trancheId),
     marker: (directory, names) =>
       opened(directory, async (handle) => {
         await using own = await openDirectory(handle, reservedName)
@@ -319,7 +331,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
           await remove(directoryOf(trancheId, task))
         }
       }
-      await removeIfEmpty(root, trancheId)
+      await remove(join(spool, trancheId, sentinelName))
     },
     async close() {
       await Promise.all([small.close(), remover.close()])

@@ -121,6 +121,11 @@ export class DataDirectory {
   }
 }
 
+/** Returns whether the target of a link is in the data directory of this tranche. */
+export function isDataTarget(tranche: TrancheId, target: string): boolean {
+  return target.includes(`/${tranche}${suffix}/`)
+}
+
 export function removeDataDirectory(jobsDirectory: string, tranche: TrancheId): Promise<void> {
   return rm(outerPath(jobsDirectory, tranche), { recursive: true, force: true })
 }

@@ -8,6 +8,7 @@
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
+import { inputsMissingCode, lacksInputs } from '../processes/input-check.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { cgroupMeasurement } from './metrics/job-cgroup.ts'
@@ -182,6 +183,7 @@ run() {
   ${submission.pathSetup === undefined ? '' : pathPreparation(submission.pathSetup)}
   read -r up idle </proc/uptime
   (
+  if ${lacksInputs}; then exit ${inputsMissingCode}; fi
   set -- $limit
   task_variables
   exec "$@" ${taskArguments(submission).map(quotedWord).join(' ')}

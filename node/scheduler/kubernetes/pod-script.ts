@@ -10,6 +10,7 @@ import { claimedElsewhereCode, jobNameOf, noDirectoryCode } from '../batch/job-s
 import { sampleFunction } from '../batch/metrics/sampler.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
+import { inputsMissingCode, lacksInputs } from '../processes/input-check.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 
 /** Paths in the container. */
@@ -85,6 +86,7 @@ gn_session=$(command -v setsid)
 gn_signals="$(command -v env) --default-signal=INT,QUIT"
 $gn_signals /bin/sh -c : 2>/dev/null || gn_signals=
 (
+  if cd ${quotedWord(path)} && ${lacksInputs}; then exit ${inputsMissingCode}; fi
   gn_prepare
   ${pathSetup === undefined ? '' : `eval ${quotedWord(pathSetup)}`}
   exec $gn_session $gn_signals /bin/sh -c 'exec "$@"' gridnode ${command.map(quotedWord).join(' ')}

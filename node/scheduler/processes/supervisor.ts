@@ -12,6 +12,7 @@
 // change cannot lengthen a task and no process is needed to read the time.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import { inputListName, inputsMissingCode, lacksInputs } from './input-check.ts'
 import { findByOpenFile, type ProcessInfo } from './process-table.ts'
 
 // The supervisor reads its program and its requests as a single script, because dash reads scripts
@@ -40,6 +41,9 @@ supervise() {
   [ -n "$groups" ] && [ -d "$group" ] || group=
   how=exited code=126
   if ! cd "$directory"; then :
+  elif ${lacksInputs}; then code=${inputsMissingCode}
+  # A request to stop may have arrived during that check.
+  elif [ -f .gridnode/${inputListName} ] && [ -e "$base.halt" ]; then code=143
   elif [ -z "$group" ]; then
     { command_of_task ''; } </dev/null >>"$out" 2>>"$error"
     code=$?

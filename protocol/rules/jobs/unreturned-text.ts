@@ -76,12 +76,15 @@ export function unreturnedWarnings({
   tasksIncomplete = 1,
 }: {
   readonly unreturned?: Unreturned & { readonly task: number }
-  readonly tasks: { readonly total: number }
+  readonly tasks: { readonly total: number; readonly failed?: number }
   readonly tasksIncomplete?: number
 }): readonly string[] {
   if (!unreturned) return []
   const prefix = tasks.total > 1 ? `task ${unreturned.task}: ` : ''
-  const lines = unreturnedLines(unreturned).map((line) => prefix + line)
+  // A failed task has the overflow as its reason.
+  const overflow =
+    unreturned.overflow && tasks.failed === 0 ? [overflowText(unreturned.overflow)] : []
+  const lines = [...overflow, ...unreturnedLines(unreturned)].map((line) => prefix + line)
   const more = tasksIncomplete - 1
   return more > 0
     ? [

@@ -63,6 +63,25 @@ t(
   },
 )
 
+t(
+  '[STAGE-12] a directory is unpacked again if a cleaner has removed some of its files',
+  async (ctx) => {
+    const { get, directory, list } = await open(ctx, undefined, { bytes: 1e6 })
+    const fill = async (path: string) => {
+      fs.mkdirSync(path)
+      execFileSync('touch', ['-d', '90 days ago', join(path, 'old')])
+    }
+    const afterCleaning = (days: number) => {
+      execFileSync('find', [directory, '-type', 'f', '-mtime', `+${days}`, '-delete'])
+      return get('layer', { fill, sizeBytes: 1e5 })
+    }
+    await get('layer', { fill, sizeBytes: 1e5 })
+    assert.equal((await afterCleaning(100)).isHit, true)
+    const { isHit, path } = await afterCleaning(30)
+    assert.equal([isHit, fs.existsSync(join(path, 'old')), list('images').length], [false, true, 1])
+  },
+)
+
 t('[DATA-14] a file whose content may depend on a secret is cached only for its own job', () => {
   const url = 'https://a.test/get'
   const name = (more: object, nonce: string) =>

@@ -83,6 +83,16 @@ t('[STAGE-11] a gateway site cannot verify a deletion', async (ctx) => {
   assert.equal((await run('rm top', { scheduler: 'federation' })).changes?.complete, false)
 })
 
+t(
+  'a directory with the name of a stream is reported, and the other results return',
+  async (ctx) => {
+    const { run } = await openHost(ctx, inputs)
+    const { unreturned, paths } = await run('mkdir stdout; touch stdout/a .gridnode/stdout')
+    assert.equal(unreturned?.files, [{ path: 'stdout/a', reason: 'stream_name' }])
+    assert.equal(paths, ['raw/a', 'stdout', 'top'])
+  },
+)
+
 t('files in directories without search permission are returned', async (ctx) => {
   const { run } = await openHost(ctx, inputs)
   const { changes, paths } = await run('mkdir new; touch new/b; chmod 644 raw new .')

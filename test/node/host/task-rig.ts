@@ -15,6 +15,7 @@ interface TaskOptions {
   readonly document?: object
   readonly tranche?: object
   readonly how?: string
+  readonly report?: object
   readonly scheduler?: string
 }
 
@@ -68,7 +69,10 @@ export async function openHost(ctx: Context, setup: string) {
       ['hostTranches', new Map([[id, tranche]])],
       ['hostContracts', new Map([[id, { id }]])],
       ['hostJobs', new Map([[id, { document, job: id }]])],
-      ['hostTasks', new Map([[taskKey(id, 0), { how: options.how ?? 'exited' }]])],
+      [
+        'hostTasks',
+        new Map([[taskKey(id, 0), { how: options.how ?? 'exited', ...options.report }]]),
+      ],
     ])
     const parts = {
       site,

@@ -1,0 +1,73 @@
+// Tests staged copies, and how a host notices that a scratch cleaner has removed some of them.
+
+import { statSync } from 'node:fs'
+import { inputsMissingCode, lacksInputs } from '../../../node/scheduler/processes/input-check.ts'
+import { assert, suite } from '../../harness.ts'
+import { MiB } from '../staging/sites.ts'
+import { openHost, shell } from './task-rig.ts'
+
+const t = suite('scratch cleaners at a host')
+const inputs = "mkdir raw; echo A >raw/a; echo B >'-b c'; touch -d '90 days ago' raw/a"
+
+t('[STAGE-12] staged copies have a current access time', async (ctx) => {
+  for (const more of [':', "seq 100000 >big; touch -d '90 days ago' big"]) {
+    const { run } = await openHost(ctx, `${inputs}; ${more}`)
+    const { changes } = await run('find .. -type f -atime +30 -delete')
+    assert.equal(changes, { complete: true, deleted: [] })
+  }
+})
+
+t('[STAGE-12] a run during which a cleaner removed inputs has no results', async (ctx) => {
+  const { stage } = await openHost(ctx, inputs)
+  for (const cleaner of [
+    'find .. -type f -mtime +30 -delete; echo row >>raw/a',
+    'find .. -type f ! -newerat tomorrow -delete; find .. -type d -empty -delete',
+  ]) {
+    const { directory, collect } = await stage()
+    shell(directory, cleaner)
+    const event = await collect()
+    assert.ok(event.kind === 'taskCollectFailed', cleaner)
+    assert.match(event.detail, /scratch cleaner/)
+  }
+})
+
+t("[STAGE-12] neither a task's own cleanup nor a harmless cleaner fails the run", async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  for (const [command, deleted] of [
+    ['find . -mtime +30 -delete', ['raw/a']],
+    ['find . -mindepth 1 -delete', ['-b c', 'raw', 'raw/a']],
+    ['find .. -type f -mtime +100 -delete', []],
+  ] as const) {
+    assert.equal((await run(command)).changes, { complete: true, deleted })
+  }
+})
+
+t('[STAGE-12] a tranche that was staged without a sentinel deletes nothing', async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  assert.equal((await run('rm -r ../sentinel raw/a')).changes?.complete, false)
+})
+
+t(
+  '[STAGE-12] a task does not start without its inputs, and only its first run is checked',
+  async (ctx) => {
+    const { stage } = await openHost(ctx, `${inputs}; ln -s nowhere link`)
+    const start = `if ${lacksInputs}; then echo refused; else echo started; fi`
+    for (const [command, elapsedMs, printed, outcome] of [
+      [`rm raw/a; ${start}`, 10, 'refused\n', 'taskCollectFailed'],
+      [`${start}; rm raw/a; ${start}`, 10, 'started\nstarted\n', 'taskCollected'],
+      ['touch .gridnode/inputs-missing', 3_600_000, '', 'taskCollected'],
+    ] as const) {
+      const report = { exit_code: inputsMissingCode, started_ms: 0, ended_ms: elapsedMs }
+      const { directory, collect } = await stage({ report })
+      assert.equal([shell(directory, command), (await collect()).kind], [printed, outcome])
+    }
+  },
+)
+
+t('the holes of a sparse input are not filled', async (ctx) => {
+  const create = (name: string) =>
+    `truncate -s 5000000 ${name}; echo x >>${name}; truncate -s 12M ${name}`
+  const { directory } = await (await openHost(ctx, create('disk'))).stage()
+  assert.equal(shell(directory, `${create('same')}; cmp disk same`), '')
+  assert.ok(statSync(`${directory}/disk`).blocks * 512 < MiB)
+})
