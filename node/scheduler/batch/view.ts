@@ -2,18 +2,29 @@
 // their paths, using bubblewrap on the compute node. This is not a sandbox: the scheduler and the
 // account alone determine what the task can access.
 //
-// A directory in which a mount point is missing is replaced by a copy in memory with the same
-// entries. Nothing is created on disk. Since 0.12, bubblewrap traverses only readable directories,
-// so the copy of one that is only searchable has the entries that lead to paths which the task is
-// known to need. Signals for the task would terminate bubblewrap, so it ignores them all
-// (signal-shield.ts).
+// A directory in which a mount point is missing is replaced by a copy with the same entries. The
+// copy is stored in the task's directory, so that all nodes share what the task adds to it, and the
+// host returns it [ROOT-5]. Since 0.12, bubblewrap traverses only readable directories, so the copy
+// of one that is only searchable has the entries that lead to paths which the task is known to need.
+// Signals for the task would terminate bubblewrap, so it ignores them all (signal-shield.ts).
 
 import { normalize } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import {
+  outsideFiles,
+  outsideList,
+  substituteHome,
+} from '../../../protocol/rules/jobs/data/outside-writes.ts'
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import type { Submission, TaskMount } from '../driver.ts'
 import { imageEntry } from '../processes/image-command.ts'
-import { maskArguments, mountArguments, outerMounts, taskMounts } from '../processes/root-mounts.ts'
+import {
+  maskArguments,
+  maskSources,
+  mountArguments,
+  outerMounts,
+  taskMounts,
+} from '../processes/root-mounts.ts'
 import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
 import type { RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
@@ -22,6 +33,10 @@ import { taskEnvironment } from '../tranche-store.ts'
 const here = '\0'
 /** bubblewrap rereads the mount table for every bind, and accepts 9,000 arguments. */
 const entriesMax = 512
+/** Each entry of a stored copy takes an inode. A larger directory, such as /home, stays read-only. */
+const storedEntriesMax = 32
+
+type ViewOptions = Pick<Submission, 'readOnly' | 'roots' | 'home' | 'guest' | 'assignedEpochMs'>
 
 /** Returns the variables and the argument prefix with which a task enters its image or view. */
 export function taskStart(submission: Submission, taskIndex: number): RenamedVariables {
@@ -34,7 +49,7 @@ export function taskStart(submission: Submission, taskIndex: number): RenamedVar
 /** Returns the argument prefix for a task's command, which must start in the task directory. */
 export function viewArguments(
   seenAt: string | undefined,
-  paths: Pick<Submission, 'readOnly' | 'roots'> = {},
+  paths: ViewOptions = {},
 ): readonly string[] {
   if (seenAt === undefined) return []
   const seen = normalize(seenAt).replace(/(?<=.)\/$/, '')
@@ -46,7 +61,7 @@ export function viewArguments(
 /** Returns the assignments that describe a view. Each value is a list of shell words. */
 function viewSettings(
   seenAt: string,
-  { readOnly = [], roots = [] }: Pick<Submission, 'readOnly' | 'roots'>,
+  { readOnly = [], roots = [], home, guest, assignedEpochMs }: ViewOptions,
 ): string {
   const mounts = taskMounts(seenAt, roots)
   const outer = outerMounts(mounts)
@@ -54,10 +69,14 @@ function viewSettings(
     roots.filter((one) => one.kind === kind).map(({ path }) => path)
   const parents = outer.flatMap(({ path }) => ancestorsOf(path))
   const lists = {
-    gn_mounts: [
-      ...mounts.flatMap((one) => mountArguments(one, here)),
-      ...maskArguments(seenAt, roots),
-    ],
+    gn_mounts: mounts.flatMap((one) => (one.kind === 'link' ? [] : mountArguments(one, here))),
+    gn_masks: maskArguments(seenAt, roots, here),
+    gn_created: maskSources(roots),
+    // Each word is a path and its target. A path has no newline.
+    gn_links: roots.flatMap((one) => (one.kind === 'link' ? `${one.path}\n${one.source}` : [])),
+    // The owner will not find what such a task leaves in the directories of its account.
+    gn_foreign: guest || assignedEpochMs !== undefined ? ['1'] : [],
+    gn_home: home === undefined ? [substituteHome] : [],
     gn_points: outer.map(({ path }) => path),
     // A file or link cannot be mounted over an existing directory.
     gn_leaves: outer.filter((one) => one.isFile || one.kind === 'link').map(({ path }) => path),
@@ -107,13 +126,15 @@ export const realProgramsName = '.gridnode/real'
 
 /**
  * Mounts the wrapper over srun, so that it also runs when a script uses the absolute path or resets
- * PATH. The real program is mounted in the task's directory, unless it depends on its location.
+ * PATH. The real program is mounted elsewhere, unless it depends on its location. The task's
+ * directory has only a link to it, which `chmod -R` ignores.
  */
 const mountSrunWrapper = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} ] &&
   gn_tool=$(command -v srun) && gn_tool=$(readlink -f "$gn_tool") &&
   [ "\${gn_tool##*/}" = srun ] && ! LC_ALL=C grep -qa -e '[$]ORIGIN' -e '^#!' "$gn_tool"; then
-  mkdir -p .gridnode/bin && true >>.gridnode/bin/srun && true >>${realProgramsName}/srun &&
-    set -- --ro-bind "$gn_tool" "$gn_seen/${realProgramsName}/srun" \\
+  mkdir -p .gridnode/bin && true >>.gridnode/bin/srun && gn_note /${realProgramsName}/srun &&
+    gn_link /${realProgramsName}/srun ${realProgramsName}/srun &&
+    set -- --ro-bind "$gn_tool" /${realProgramsName}/srun \\
       --ro-bind "$gn_here/.gridnode/bin/srun" "$gn_tool" "$@"
 fi`
 
@@ -147,7 +168,7 @@ const listEntries = `gn_list() {
   set -- "$gn_top"/*
   [ -n "$gn_top" ] && { [ ! -r "$gn_top" ] || [ $# -gt ${entriesMax} ]; } || return 0
   gn_entries= gn_count=0
-  eval "set -- $gn_points $gn_read_only"' "$gn_here" "$HOME" "$TMPDIR"'
+  eval "set -- $gn_points $gn_read_only"' "$gn_here" "$HOME" "$SCRATCH" "$TMPDIR"'
   gn_rest=$gn_path:$PATH:
   while [ -n "$gn_rest" ]; do set -- "$@" "\${gn_rest%%:*}"; gn_rest=\${gn_rest#*:}; done
   for gn_known; do
@@ -160,19 +181,106 @@ const listEntries = `gn_list() {
   done
 }`
 
+/**
+ * Shell functions. gn_note lists a path that is not a result. gn_link creates a link, which
+ * bubblewrap 0.4 would refuse to do if another process of the task has done it.
+ */
+const storage = `gn_files=$gn_here/${outsideFiles}
+gn_note() {
+  [ -h "$gn_files$1" ] || [ -e "$gn_files$1" ] || printf '%s\\0' "$1" >>${outsideList}
+}
+gn_link() {
+  { [ ! -h "$2" ] && ln -sT -- "$1" "$2" 2>/dev/null; } || [ "$(readlink "$2")" = "$1" ]
+}
+gn_create() {
+  [ -d "$gn_files$1" ] || { gn_note "$1" && mkdir -p "$gn_files$1"; }
+}
+[ -z "$gn_home" ] || [ -d "$HOME" ] ||
+  { export HOME=${substituteHome}; gn_created="$gn_created $HOME"; }
+[ -f ${outsideList} ] ||
+  { mkdir -p "$gn_files" && printf '~%s\\0' "$HOME" >>${outsideList}; } || exit 125
+eval "for gn_known in $gn_created; do"' gn_create "$gn_known" || exit 125; done'
+eval "for gn_known in $gn_points $gn_read_only; do"' gn_note "$gn_known" || exit 125; done'`
+
+/**
+ * Shell functions. gn_strands: a write to this path of the host would succeed, but not reach the
+ * owner. gn_guards: this entry of a copy must therefore be read-only. The account's settings remain
+ * writable. The account's own directories are added to those that may need a copy.
+ */
+const strandedWrites = `gn_strands() {
+  [ -n "$gn_foreign" ] && [ -w "$1" ] && [ ! -k "$1" ] || return 1
+  case $1/ in /tmp/* | /var/tmp/* | /dev/* | "\${TMPDIR:-/tmp}"/*) return 1 ;; esac
+}
+gn_guards() {
+  [ -n "$gn_top" ] && gn_strands "$1" || return 1
+  case \${1##*/} in .*) return 1 ;; esac
+  for gn_known in "$gn_here" "$HOME" "$SCRATCH" "$TMPDIR"; do
+    case $gn_known/ in "$1"/*) return 1 ;; esac
+  done
+}
+gn_count=0
+for gn_known in "$HOME" "$SCRATCH" "/scratch/\${USER:-.}"; do
+  gn_strands "$gn_known" && gn_known=$(readlink -f "$gn_known") && gn_protect || continue
+  eval "for gn_point in $gn_points; do"' case $gn_known in "$gn_point"/*) continue 2 ;; esac; done'
+  eval "for gn_point in $gn_parents; do"' [ "$gn_known" != "$gn_point" ] || continue 2; done'
+  gn_count=$((gn_count + 1))
+  eval "gn_own$gn_count=\\$gn_known"
+  gn_parents="\\"\\$gn_own$gn_count\\" $gn_parents"
+done`
+
+/**
+ * Shell functions. gn_store prepares the stored copy of gn_top. It fails if that has too many
+ * entries, or if another node of the task has given it different ones.
+ */
+const storeCopy = `gn_skips() {
+  case $gn_newline$gn_skipped in *"$gn_newline$1$gn_newline"*) ;; *) return 1 ;; esac
+}
+gn_store() {
+  eval "set -- $gn_entries"
+  [ -z "$gn_top" ] || [ -w "$gn_top" ] || [ $# -le ${storedEntriesMax} ] || return 1
+  [ ! -h "$gn_files$gn_top" ] && gn_create "$gn_top" || return 1
+  for gn_entry; do
+    if gn_skips "$gn_entry"; then :
+    elif [ -h "$gn_entry" ]; then
+      gn_note "$gn_entry" && gn_link "$(readlink "$gn_entry")" "$gn_files$gn_entry"
+    elif [ -e "$gn_entry" ]; then [ ! -h "$gn_files$gn_entry" ] && gn_note "$gn_entry"
+    fi || return 1
+  done
+}`
+
 /** Prepends the copies, deepest first. The root directory, '', is always a copy. */
 const copyParents = `eval "for gn_top in $gn_parents; do"'
-  gn_lacks || [ -z "$gn_top" ] || ! gn_usable "$gn_top" || continue
+  gn_lacks || [ -z "$gn_top" ] || ! gn_usable "$gn_top" || gn_strands "$gn_top" || continue
   gn_list
+  case $gn_top in
+    /tmp | /var/tmp) gn_copy=temporary ;;
+    *) if gn_store; then gn_copy=stored; else gn_copy=sealed; fi ;;
+  esac
   eval "for gn_entry in $gn_entries; do"'\\''
-    case $gn_newline$gn_skipped in *"$gn_newline$gn_entry$gn_newline"*) continue ;; esac
-    if [ -h "$gn_entry" ]; then set -- --symlink "$(readlink "$gn_entry")" "$gn_entry" "$@"
+    if gn_skips "$gn_entry"; then :
+    elif [ -h "$gn_entry" ]; then
+      [ $gn_copy = stored ] || set -- --symlink "$(readlink "$gn_entry")" "$gn_entry" "$@"
+    elif gn_guards "$gn_entry"; then set -- --ro-bind-try "$gn_entry" "$gn_entry" "$@"
     elif [ -e "$gn_entry" ]; then set -- --dev-bind-try "$gn_entry" "$gn_entry" "$@"; fi
   done'\\''
-  if [ -z "$gn_top" ]; then :
-  elif gn_usable "$gn_top"; then set -- --tmpfs "$gn_top" "$@"
-  else set -- --dir "$gn_top" "$@"; fi
+  eval "for gn_known in $gn_links; do"'\\''
+    gn_entry=\${gn_known%%"$gn_newline"*} gn_known=\${gn_known#*"$gn_newline"}
+    if [ "\${gn_entry%/*}" != "$gn_top" ]; then :
+    elif [ $gn_copy = stored ]; then gn_link "$gn_known" "$gn_files$gn_entry"
+    else set -- --symlink "$gn_known" "$gn_entry" "$@"; fi
+  done'\\''
+  if [ $gn_copy = stored ]; then set -- --bind "$gn_files$gn_top" "\${gn_top:-/}" "$@"
+  elif [ -n "$gn_top" ]; then set -- --tmpfs "$gn_top" "$@"; fi
+  [ $gn_copy != sealed ] || set -- "$@" --remount-ro "\${gn_top:-/}"
 done'`
+
+/** Moves the command to gn_command, so that options can be added at both ends of the parameters. */
+const saveCommand = `gn_count=0 gn_command=
+for gn_word; do
+  gn_count=$((gn_count + 1))
+  eval "gn_word$gn_count=\\$gn_word"
+  gn_command="$gn_command \\"\\$gn_word$gn_count\\""
+done`
 
 /**
  * Shell program that sets up the view that GRIDNODE_VIEW describes. Its variables are prefixed, so
@@ -184,12 +292,17 @@ eval "$GRIDNODE_VIEW"
 gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
 ${requireOriginals}
 ${restoreTaskSignals}
-set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here" -- "$@"
+${saveCommand}
+set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here"
+${storage}
 ${mountSrunWrapper}
 ${mountReadOnly}
-eval "set -- $gn_mounts"' "$@"'
+eval "set -- $gn_mounts $gn_masks"' "$@"'
 ${pathTests}
 ${listEntries}
+${strandedWrites}
+${storeCopy}
 ${copyParents}
+eval 'set -- "$@" --'"$gn_command"
 trap '' ${taskSignals.join(' ')}
 exec bwrap \${GRIDNODE_USERNS_FD:+--userns "$GRIDNODE_USERNS_FD"} --die-with-parent "$@"`

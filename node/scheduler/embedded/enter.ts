@@ -11,6 +11,7 @@ import { clock } from '../../system/clock.ts'
 import type { ControlRefusal, LocalAccount, TaskEntry } from '../driver.ts'
 import { imageEntry } from '../processes/image-command.ts'
 import { readDescendants, readProcess } from '../processes/process-table.ts'
+import { sandboxHome } from '../processes/sandbox-writes.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
@@ -82,7 +83,7 @@ export async function enterTask(
     prefix: [...entryArguments(inside, sandbox, submission.account), ...changeDirectory, ...prefix],
     ...imagePart,
     isolation: 'sandbox',
-    environment: { ...inherited, ...variables, HOME: submission.home ?? '/tmp', TMPDIR: '/tmp' },
+    environment: { ...inherited, ...variables, HOME: sandboxHome(submission), TMPDIR: '/tmp' },
     cwd: '/',
   })
 }

@@ -1,6 +1,12 @@
 // Lists the mounts through which a task sees its directory and its roots [ROOT-3], for the view of
 // a batch scheduler and for the sandbox.
 
+import { join } from 'node:path'
+import {
+  outsideDirectory,
+  outsideFiles,
+  substituteHome,
+} from '../../../protocol/rules/jobs/data/outside-writes.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import type { TaskMount } from '../driver.ts'
 
@@ -25,8 +31,27 @@ export function mountArguments({ kind, source, path }: TaskMount, directory: str
   return ['--bind', source === '' ? directory : `${directory}/${source}`, path]
 }
 
-/** Hides the copies of the roots in the task's directory, which `cp -r .` would otherwise find. */
-export function maskArguments(seenAt: string, roots: readonly TaskMount[] = []): string[] {
-  const hasCopies = roots.some(({ kind }) => kind === 'task')
-  return hasCopies ? ['--tmpfs', `${seenAt}/${rootsDirectory}`] : []
+/** Returns the directories in `outsideFiles` that `maskArguments` mounts. */
+export function maskSources(roots: readonly TaskMount[]): string[] {
+  return roots.some(({ kind }) => kind === 'task') ? [join(substituteHome, rootsDirectory)] : []
+}
+
+/**
+ * Hides the files of other paths in the task's directory, which `cp -r .` would otherwise find. The
+ * masks are writable, because `chmod -R` must succeed.
+ *
+ * @param directory the task's directory, if it stores the writes outside the roots [ROOT-5]
+ */
+export function maskArguments(
+  seenAt: string,
+  roots: readonly TaskMount[],
+  directory?: string,
+): string[] {
+  const copies = maskSources(roots).flatMap((source) => [
+    ...(directory === undefined
+      ? ['--tmpfs']
+      : ['--bind', `${directory}/${outsideFiles}${source}`]),
+    join(seenAt, rootsDirectory),
+  ])
+  return directory === undefined ? copies : [...copies, '--tmpfs', join(seenAt, outsideDirectory)]
 }

@@ -34,7 +34,8 @@ import { run } from './exec.ts'
 import { changeRootArguments } from './image-entry.ts'
 import { imageMounts } from './image-mounts.ts'
 import { aliasError, inputLinkError, withoutHostLinks } from './mount-aliases.ts'
-import { maskArguments, mountArguments, outerMounts, taskMounts } from './root-mounts.ts'
+import { mountArguments, outerMounts, taskMounts } from './root-mounts.ts'
+import { bubblewrapWith, sandboxHome } from './sandbox-writes.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
 import { expandingArguments } from './task-variables.ts'
@@ -327,14 +328,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const isNested = (path: string): boolean => mountPoints.some((one) => isBelow(path, one))
   const inputs = (paths: readonly string[]): string[] =>
     paths.flatMap((path) => [...parentArguments(path, roots), '--ro-bind', path, path])
-  return [
-    'bwrap',
-    '--die-with-parent',
-    '--unshare-pid',
-    '--unshare-ipc',
-    '--cap-drop',
-    'ALL',
-    ...(options.network ? [] : ['--unshare-net']),
+  const mounts = [
     ...(image
       ? ['/dev', '/proc'].flatMap((path) => ['--symlink', `${sandboxImageRoot}${path}`, path])
       : ['--dev', '/dev', '--proc', '/proc']),
@@ -348,7 +342,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path, leavesIn(path))]),
     ...blank.filter((path) => !leaves.includes(path)).flatMap((path) => ['--dir', path]),
     ...hidden.filter((path) => !leadsInto(path, blank)).flatMap(hiding),
-    ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
+    ...(foreign.includes('/var') ? ['--tmpfs', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
     ...shown
       .filter((path) => !inTmp(path) && existsSync(path))
@@ -372,7 +366,6 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
             ...(outer.includes(one) ? parentArguments(one.path, roots) : []),
             ...mountArguments(one, directory),
           ]),
-          ...(seenAt === undefined ? [] : maskArguments(normalize(seenAt), ownRoots)),
         ]),
     // These must follow the task's directory, which would otherwise cover them.
     ...inputs(readOnly.filter(isNested)),
@@ -380,10 +373,19 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       ? imageMounts({ ...task, image, directory }, { root: sandboxImageRoot, isSandboxed: true })
       : []),
     ...(isSysNeeded ? [] : sys),
+  ]
+  return [
+    ...bubblewrapWith(mounts, task),
+    '--die-with-parent',
+    '--unshare-pid',
+    '--unshare-ipc',
+    '--cap-drop',
+    'ALL',
+    ...(options.network ? [] : ['--unshare-net']),
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
     '--setenv',
     'HOME',
-    task.home ?? '/tmp',
+    sandboxHome(task),
     '--setenv',
     'TMPDIR',
     '/tmp',

@@ -9,6 +9,7 @@ import { exceedsBytes } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
 import { hash, integer, list, oneOf, record, text, type Shaped } from '../../base/shape.ts'
 import { dataDirectory } from './data/data-list.ts'
+import { isHomeCache } from './data/outside-writes.ts'
 import { pathErrorOf, type Manifest } from './manifest.ts'
 
 export const rootsDirectory = '.gridnode-roots'
@@ -47,7 +48,7 @@ export const rootsShape = record({
   home: path,
   /** Writable roots. Each task has its own copy. */
   directories: list(path, { max: directoriesMax }),
-  /** Hidden paths of the home directory that are results. Other hidden entries are discarded. */
+  /** Hidden paths of the home directory that are results even if they are in a cache. */
   hidden: list(path, { max: directoriesMax }),
   layers: list(layerShape, { max: layersMax }),
   /** Symbolic links, outside all roots, through which the job reaches them. */
@@ -169,18 +170,14 @@ export function isMountPoint(absolute: string): boolean {
   return isWellFormed && !isReserved && !systemDirectories.test(absolute)
 }
 
-/**
- * Returns whether a path of a task's directory is not a result: a mount point, or a hidden entry of
- * the home directory, where programs keep caches and settings.
- */
+/** Returns whether a path of a task's directory is a mount point, or a cache in the home directory. */
 export function isDiscarded(seenAt: string, roots: Roots, treePath: string): boolean {
   if (treePath === rootsDirectory) return false
   const absolute = absolutePathOf(seenAt, treePath)
   if (isRootPath(treePath) && isInside(absolute, seenAt)) return true
   if ([...roots.layers, ...roots.in_place].some((one) => one.path === absolute)) return true
-  if (!absolute.startsWith(`${roots.home}/.`)) return false
+  if (!isHomeCache(roots.home, absolute)) return false
   if (!isRootPath(treePath) && seenAt !== roots.home && isInside(seenAt, roots.home)) return false
-  if (generatedStartupFiles.includes(absolute.slice(roots.home.length + 1))) return false
   return !roots.hidden.some((one) => isInside(absolute, one) || isInside(one, absolute))
 }
 

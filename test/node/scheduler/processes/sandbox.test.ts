@@ -439,6 +439,8 @@ t("the privileged programs that enter a task's sandbox load no libraries from it
     tasks: [{ taskIndex: 0, directory }],
     command: ['/bin/sh', '-c', script],
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+    // The root of any other sandbox is read-only.
+    seenAt: '/not/here',
   }
   assert.accepted(await driver.submit(submission, never))
   await eventually(() => outputOf(directory).stdout === 'replaced\n')

@@ -87,7 +87,7 @@ t('[ROOT-2] duplicate, nested or overlong paths are rejected', () => {
   for (const [change, error] of cases) assert.equal(errorOf(change), error)
 })
 
-t('mounted inputs and hidden directories such as ~/.cache are not collected as results', () => {
+t('mounted inputs and caches such as ~/.cache are not collected as results', () => {
   const home = '.gridnode-roots/home/ada'
   const discarded = [
     `${home}/run`,
@@ -95,7 +95,7 @@ t('mounted inputs and hidden directories such as ~/.cache are not collected as r
     `${home}/env`,
     'ref/a.fa',
     `${home}/.cache/a`,
-    `${home}/.local/lib`,
+    `${home}/.config/matplotlib/a`,
   ]
   const kept = [
     'a',
@@ -103,6 +103,8 @@ t('mounted inputs and hidden directories such as ~/.cache are not collected as r
     '.gridnode-roots',
     `${home}/a/.b`,
     `${home}/.local`,
+    `${home}/.store/a.dat`,
+    `${home}/.cached`,
     `${home}/.local/out/a`,
     `${home}/.bashrc`,
   ]
