@@ -32,6 +32,7 @@ import { isDiscarded, rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
 import { isInterrupted } from '../../protocol/rules/jobs/run.ts'
 import { unreturnedOf, type Unreturned } from '../../protocol/rules/jobs/unreturned.ts'
 import { get } from '../loop/tables.ts'
+import { isOutsideInput } from '../staging/collect-outside.ts'
 import type { Baseline, Collected, CollectOptions } from '../staging/collect.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
 import { StagingError } from '../staging/staging-error.ts'
@@ -94,6 +95,7 @@ export async function collectTask(
         bytesMax: parts.outputBytesMax,
         signal,
         streams: true,
+        outsideOf: document.seen_at,
         attributes: tranche.restarts !== undefined,
         seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
         ...(document.roots && { seenAt: document.seen_at, roots: document.roots }),
@@ -168,7 +170,9 @@ async function baselineOf(
   if (!inputs) return { staged: emptyManifest, earlier: unknown }
   const placed = withMountPoints(withoutLinkCopies(withoutDataDirectory(inputs)), work.document)
   const isInput = (path: string): boolean =>
-    !streamNames.includes(path) && !(roots && isDiscarded(seenAt!, roots, path))
+    !streamNames.includes(path) &&
+    !isOutsideInput(work.document, path) &&
+    !(roots && isDiscarded(seenAt!, roots, path))
   const { complete, deleted } = work.tranche.restarts
     ? (inputs.changes ?? unknown)
     : { complete: true, deleted: [] }

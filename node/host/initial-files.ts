@@ -9,16 +9,22 @@ import {
   type Manifest,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import { withOutsideInputs } from '../staging/collect-outside.ts'
 import { withMountPoints } from './data/mount-points.ts'
 
 interface Inputs {
   readonly tranche: Pick<HostTranche, 'restarts'>
   readonly document: Pick<JobDocument, 'dialect' | 'environment' | 'seen_at' | 'roots'>
   readonly manifest: Manifest
+  readonly isBatchHost?: boolean
 }
 
 export function initialFiles(inputs: Inputs, nowEpochMs: number): Manifest {
-  const manifest = withMountPoints(withoutLinkCopies(inputs.manifest), inputs.document)
+  const manifest = withOutsideInputs(
+    withMountPoints(withoutLinkCopies(inputs.manifest), inputs.document),
+    inputs.document,
+    { hasOwnTmp: !inputs.isBatchHost },
+  )
   const files = withTimesUpTo(manifest.files, nowEpochMs * 1_000)
   if (!inputs.tranche.restarts) return { ...manifest, files }
   // A checkpoint contains the streams of earlier runs, which this run appends to or replaces.

@@ -8,12 +8,14 @@
 import { chmod, chown, lstat, mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../protocol/base/ids.ts'
+import { outsideDirectory, outsideFiles } from '../../protocol/rules/jobs/data/outside-writes.ts'
 import {
   directoryModeOf,
   epochUsOf,
   fileModeOf,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import { isInside, rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
@@ -40,8 +42,10 @@ const appendOriginals = `{
 const shareTree = `chmod u+rx,g+rx -- "$1" && cd -- "$1" || exit 0
 group=$(id -g)
 closed='( ! -perm -440 -o -type d ! -perm -110 )'
-chmod -R u+rwX,g+rX ${reservedName}
-find . -path ./${reservedName} -prune -o ! -type l \\( $closed -o ! -gid "$group" \\) \\
+chmod u+rwx,g+rx ${reservedName}
+find ${reservedName} -mindepth 1 -maxdepth 1 ! -type l ! -path ${outsideDirectory} \\
+  -exec chmod -R u+rwX,g+rX {} +
+find . -path './${reservedName}/*' ! -path './${outsideDirectory}*' -prune -o ! -type l \\( $closed -o ! -gid "$group" \\) \\
   -printf '%m %C@ %P\\0' -type d ! -perm -500 -exec chmod u+rx {} \\; | ${appendOriginals}
 find . ! -type l $closed -exec chmod u+rX,g+rX {} +
 find . ! -gid "$group" -exec chgrp -h "$group" {} +; :`
@@ -196,8 +200,14 @@ async function readOriginals(
   const originals = new Map<string, { readonly mode: number; readonly changedEpochMs: number }>()
   for (const entry of Buffer.concat(pieces).toString().split('\0')) {
     const [, mode, seconds, path] = /^([0-7]{1,4}) (\d+(?:\.\d+)?) (.+)$/s.exec(entry) ?? []
-    if (!path) continue
-    originals.set(path, { mode: Number.parseInt(mode!, 8), changedEpochMs: Number(seconds) * 1e3 })
+    const treePath = path?.startsWith(`${outsideFiles}/`)
+      ? rootsDirectory + path.slice(outsideFiles.length)
+      : path
+    if (!treePath || isInside(treePath, reservedName)) continue
+    originals.set(treePath, {
+      mode: Number.parseInt(mode!, 8),
+      changedEpochMs: Number(seconds) * 1e3,
+    })
   }
   if (originals.size === 0) return undefined
   // An entry is outdated if the task has since changed bits that sharing does not set.

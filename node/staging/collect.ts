@@ -21,10 +21,12 @@ import {
   isInside,
   isRootPath,
   rootPaths,
+  rootsDirectory,
   type Roots,
 } from '../../protocol/rules/jobs/roots.ts'
 import { ignoring } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
+import { walkOutside } from './collect-outside.ts'
 import { openAny, openDirectory, realPathOf, restoreAccess } from './confined.ts'
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
@@ -32,7 +34,7 @@ import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
 import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
-import { walkTree, type Problem } from './walk.ts'
+import { walkTree, type Problem, type Walk } from './walk.ts'
 
 export interface CollectOptions {
   /** The owner that retains the tree's chunks. */
@@ -54,6 +56,8 @@ export interface CollectOptions {
   readonly isChangedOnly?: boolean
   /** The path under which the task saw its directory, if its owner can receive links. */
   readonly seenAt?: string | undefined
+  /** [ROOT-5] The job's `seen_at`, to also collect what the task wrote outside its directory. */
+  readonly outsideOf?: string | undefined
   readonly omitsUnchangedRoots?: boolean
   /** The job's roots, with `seenAt`. */
   readonly roots?: Roots | undefined
@@ -114,8 +118,8 @@ export async function collectTree(
     shared !== undefined && isDiscarded(seenAt!, shared, path)
   const sent: ExternalFile[] = []
   // Without patterns, the directory need not be searched.
-  if (patterns.length > 0)
-    await walkTree({
+  if (patterns.length > 0) {
+    const walk: Walk = {
       root,
       prefix: '',
       prepare: restoreAccess,
@@ -150,7 +154,18 @@ export async function collectTree(
       },
       problem: (problem) => builder.problem(problem),
       signal,
-    })
+    }
+    await walkTree(walk)
+    if (options.outsideOf !== undefined) {
+      if (filter.enters(rootsDirectory)) await walkOutside(walk, options.outsideOf)
+      else
+        builder.problem({
+          path: rootsDirectory,
+          reason: 'unmatched',
+          problem: 'matches no output pattern',
+        })
+    }
+  }
   await external?.(sent)
   if (streams) for (const name of await addStreams(root, builder)) filter.note(name, 'file')
   return storeCollected(root, builder, filter.missing(), options)

@@ -29,6 +29,7 @@ import { temporaryName } from '../system/generation.ts'
 import type { Logger } from '../system/logger.ts'
 import { compareWithBaseline } from './change-set.ts'
 import type { ChunkStore } from './chunk-store.ts'
+import { hasOutsideWrites } from './collect-outside.ts'
 import { collectParts } from './collect-parts.ts'
 import { collectTree, type Collected, type CollectOptions } from './collect.ts'
 import {
@@ -256,7 +257,12 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
-      const mayBeSmall = streams && !external && !collectOptions.roots && /^\d+$/.test(task)
+      const { outsideOf } = collectOptions
+      const hasOutside =
+        outsideOf !== undefined &&
+        (await opened(directory, (handle) => hasOutsideWrites(handle, outsideOf)))
+      const mayBeSmall =
+        streams && !hasOutside && !external && !collectOptions.roots && /^\d+$/.test(task)
       const comparison =
         baseline &&
         (await opened(directory, (handle) =>
@@ -277,6 +283,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         ...collectOptions,
         store,
         comparison,
+        outsideOf: hasOutside ? outsideOf : undefined,
         inputs: await collectOptions.inputs?.(),
       }
       return opened(directory, async (handle) => {
