@@ -129,7 +129,7 @@ async function runExplain(context: Context): Promise<number> {
         })
       : acceptedText(context, file, explained, rows) +
           (data ? pinsText(context, data) : '') +
-          modulesText(context, script) +
+          modulesText(context, planned) +
           shareTable(context, planned),
   )
   return exitCodes.done
@@ -155,13 +155,13 @@ export function previewText(
   const text =
     (hasSettings ? acceptedText(context, file, explained, rows) : '') +
     (data ? pinsText(context, data) : '') +
-    modulesText(context, script) +
+    modulesText(context, planned) +
     shareTable(context, planned)
   return text && `${text.trimStart()}\n`
 }
 
-function modulesText({ terminal }: Context, script: string): string {
-  const names = printable(requiredModules(script, terminal.env['HOME']).join(', '))
+function modulesText({ terminal }: Context, { draft }: PreviewedJob['planned']): string {
+  const names = printable(requiredModules(draft.scan).join(', '))
   return (
     names && `\n${hangingText(`modules that the script loads: ${names}`, terminal.out.columns())}`
   )

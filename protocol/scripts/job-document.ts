@@ -24,8 +24,10 @@ import { requirementWithContainers } from './container-calls.ts'
 import { environmentOf, inheritedVariables } from './job-environment.ts'
 import { isPerNode, type JobOptions } from './options/job-options.ts'
 import { layoutError } from './options/node-layout.ts'
+import type { ScriptFacts } from './options/share-option.ts'
 import { nodeOf } from './options/uniform-nodes.ts'
-import { requiredModules, shellModules } from './script-modules.ts'
+import { factsWithoutFiles } from './script-facts.ts'
+import { shellModules } from './script-modules.ts'
 
 export const jobDefaults = {
   cores: 1,
@@ -77,7 +79,8 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
   const size = sizeOf(options)
   const invalid = isPerNode(options) ? nodesError(options) : undefined
   if (invalid !== undefined) return bad(invalid)
-  const environment = environmentOf(request)
+  const facts = options.scriptFacts ?? factsWithoutFiles(request)
+  const environment = environmentOf(request, facts.redirections)
   if (!environment.ok) return environment
   // On a cluster, the files that a job writes persist, so users expect them back.
   const outputs = [...new Set(options.outputs ?? [changedFilesPattern])]
@@ -101,7 +104,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
     inputs_bytes: request.inputs.sizeBytes,
     ...(request.data && { data: request.data }),
     outputs,
-    requirements: requirementsOf(request),
+    requirements: requirementsOf(request, facts),
     ...(options.rank !== undefined && { rank: options.rank }),
     policy: options.policy ?? jobDefaults.policy,
     budget: options.budget ?? jobDefaults.budget,
@@ -203,30 +206,30 @@ function memoryMibOf(options: JobOptions, cores: number): number {
   return options.memoryMib ?? jobDefaults.memoryMib
 }
 
-function requirementsOf(request: JobRequest): string {
+function requirementsOf(request: JobRequest, facts: ScriptFacts): string {
   const { gpuModel } = request.options
-  const stated = requirementWithContainers(request.script, request.options)
-  const requirements = withPlatform(stated, platformFor(request))
+  const stated = requirementWithContainers(facts.containerProgram, request.options)
+  const requirements = withPlatform(stated, platformFor(request, facts))
   return gpuModel === undefined ? (requirements ?? '') : withGpuModel(requirements, gpuModel)
 }
 
 /** [PLATFORM-1] A job in an image uses none of a site's software. */
-function platformFor(request: JobRequest): Platform {
+function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
   const { platform = {}, cpuFeatures = [], image, place, nodeSelection = [] } = request.options
   const none = { cpuFeatures, programs: [], modules: [], shellModules: [] }
   if (place === 'home') return { ...none, nodeSelectors: nodeSelection }
   if (image !== undefined) return { ...none, arch: platform.arch }
-  const { script, env } = request
   return {
     arch: platform.arch,
     libc: platform.libc,
     distribution: platform.distribution && (request.distribution ?? 'unknown'),
     cpuFeatures,
     programs: (platform.programs ?? []).filter((name) => systemPrograms.includes(name)),
-    modules: [...requiredModules(script, env['HOME']), ...(platform.modules ?? [])],
-    shellModules: inheritedVariables(request).sent.has('LOADEDMODULES')
-      ? shellModules(script, env)
-      : [],
+    modules: [...facts.modules, ...(platform.modules ?? [])],
+    shellModules:
+      !facts.resetsModules && inheritedVariables(request).sent.has('LOADEDMODULES')
+        ? shellModules(request.env)
+        : [],
   }
 }
 

@@ -8,6 +8,7 @@ import {
   isSessionVariable,
 } from '../rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
+import { redirectionsVariable } from '../rules/jobs/redirections.ts'
 import { looksSecret } from '../rules/jobs/secret-variables.ts'
 import { hasQuery, urlsOf } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'
@@ -47,6 +48,7 @@ const commonSettings = new RegExp(
 
 export function environmentOf(
   request: EnvironmentRequest,
+  redirections: string | undefined,
 ): Outcome<JobDocument['environment'], BadVariable> {
   const { options, env, dialect } = request
   const named = new Map(runVariablesOf(options, dialect).map(({ name, value }) => [name, value]))
@@ -66,6 +68,9 @@ export function environmentOf(
     }
     named.set(name, value)
   }
+  // The stored copy of a job keeps its value, which a client may have derived from more files.
+  if (redirections !== undefined && !named.has(redirectionsVariable))
+    named.set(redirectionsVariable, redirections)
   return ok(encodeVariables({ named, inherited: inheritedVariables(request).sent }))
 }
 

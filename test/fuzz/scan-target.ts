@@ -2,6 +2,8 @@
 
 import { resolve } from 'node:path'
 import { localFiles } from '../../cli/submit/local-files.ts'
+import { redirectionsOf, redirectionsVariable } from '../../protocol/rules/jobs/redirections.ts'
+import { factsWithoutFiles } from '../../protocol/scripts/script-facts.ts'
 import { scanJob } from '../../protocol/scripts/shell/scan-job.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
@@ -20,6 +22,8 @@ export const scanTarget: Target = {
     '#!/bin/csh\nsetenv A ~/b\nforeach f ( a b )\nif ( -e $f:r ) tool $A/$f\nend\n',
     "python - <<EOF\nimport a.b\nd = Path.home() / f'{x}.h5'\nopen(os.path.join(d, '../e'), 'w')\nEOF\n",
     'tool <<EOF\nout: ${HOME}/a\nlist = [a.txt, "../b c"]\nEOF\n',
+    '[ -f t ] || echo h >t; echo >>t; rm -r d/*; ml a || exit; awk \'{ print >> "d/a" $1 }\'\n',
+    '; >> "a${#64976}/b${#64977}"; test -e "t" || > "t"',
     '# properties = {"input": ["a"], "output": ["b"]}\npython -m snakemake --wait-for-files a\n',
   ],
   check(script) {
@@ -31,6 +35,11 @@ export const scanTarget: Target = {
       env,
       files: localFiles(() => false),
     })
+    const stated = factsWithoutFiles({ script, args: [], options: {}, env }).redirections ?? ''
+    requireThat(!/[\0\n]/.test(stated) && stated.length <= 16_384, `a short line: ${stated}`)
+    const environment = [{ name: redirectionsVariable, value: `: complete${script}` }]
+    const mode = redirectionsOf({ script: '>>t', args: [], environment })('t')
+    requireThat(mode !== 'append' || script.includes('>>'), 'only a listed file is appended to')
     for (const { path, line } of scan.paths) {
       requireThat(path === resolve(path) && line >= 1, `a normalized path and a line: ${path}`)
       requireThat(!/[\0\uFDD0-\uFDD5]/.test(path), `a path without unknown parts: ${path}`)

@@ -7,10 +7,11 @@ import { userInfo } from 'node:os'
 import { isAbsolute, resolve } from 'node:path'
 import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
-  encodeRedirections,
-  redirectionsVariable,
-} from '../../../protocol/rules/jobs/redirections.ts'
-import { isInside, isMountPoint, rootsError } from '../../../protocol/rules/jobs/roots.ts'
+  isInside,
+  isMountPoint,
+  rootsError,
+  treePathOf,
+} from '../../../protocol/rules/jobs/roots.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
 import { formatDirectiveError } from '../../../protocol/scripts/directives.ts'
 import {
@@ -19,7 +20,7 @@ import {
   type SelectionPlan,
 } from '../../../protocol/scripts/node-selection.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import { requiredModules } from '../../../protocol/scripts/script-modules.ts'
+import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
@@ -173,7 +174,13 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     share: { ...arranged.share, ...(declared.length > 0 && { declared }) },
     draft,
     isHomeChosen,
-    options: { ...options, ...(place && { place }), ...platformOf(draft), ...variables },
+    options: {
+      ...options,
+      ...(place && { place }),
+      ...platformOf(draft),
+      ...variables,
+      scriptFacts: scriptFacts(request, scan, treePathsIn(arranged)),
+    },
   }
 }
 
@@ -250,21 +257,17 @@ function checkRoots({ share, roots, layers }: Arrangement, place = 'anywhere'): 
   )
 }
 
-function helperTexts({ scripts }: Scan): string[] {
-  return scripts
-    .filter(({ file }) => file !== '')
-    .map(({ lines }) => lines.map(({ text }) => text).join('\n'))
+/** A file behind a symbolic link is in the tree under its real path, or under that of the link. */
+function treePathsIn({ share, roots }: Arrangement): (path: string) => readonly string[] {
+  const layout = { seen_at: share.root, roots }
+  return (path) =>
+    [...new Set([path, resolveLinks(path).real])].flatMap((one) => treePathOf(layout, one) ?? [])
 }
 
-function platformOf({ software, scan, rules }: Draft): Pick<JobOptions, 'platform'> {
-  const modules = [
-    ...helperTexts(scan).flatMap((text) => requiredModules(text, rules.home)),
-    ...(scan.siteModules ?? []),
-  ]
+function platformOf({ software }: Draft): Pick<JobOptions, 'platform'> {
   const platform = {
     ...(software.needsDistribution && { distribution: true as const }),
     ...(software.systemPrograms.length > 0 && { programs: software.systemPrograms }),
-    ...(modules.length > 0 && { modules }),
   }
   return Object.keys(platform).length > 0 ? { platform } : {}
 }
@@ -293,9 +296,7 @@ function variablesFor(
     return real !== '/' && seen.some((one) => isInside(one, real) || isInside(real, one))
   }
   const names = [...[...scan.variables].filter(leadsToRoot), ...(roots ? ['USER', 'LOGNAME'] : [])]
-  const redirections = sends === 'directory' ? encodeRedirections(helperTexts(scan)) : undefined
   const added = [
-    ...(redirections === undefined ? [] : [{ name: redirectionsVariable, value: redirections }]),
     ...names.flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] })),
     ...(roots ? Object.entries(software.variables).map(([name, value]) => ({ name, value })) : []),
   ].filter(({ name }) => !options.environment?.some((one) => one.name === name))

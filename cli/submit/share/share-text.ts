@@ -75,12 +75,10 @@ export function shareLines(planned: JobShare): string[] {
   const [first] = isHomeChosen ? [] : obstacles
   const more =
     obstacles.length > 1 ? ` (and ${obstacles.length - 1} more; see 'gridnode quote')` : ''
-  const fromScripts = scan.scripts.flatMap(({ file, lines }) =>
-    [
-      ...(options.maySubmit ? [] : submissionWarnings(lines)),
-      ...(options.place === 'home' ? [] : stepImageWarnings(lines)),
-    ].map(({ line, text }): Obstacle => ({ text, origin: { file, line } })),
-  )
+  const fromScripts = [
+    ...(options.maySubmit ? [] : submissionWarnings(scan)),
+    ...(options.place === 'home' ? [] : stepImageWarnings(scan)),
+  ].map(({ text, ...origin }): Obstacle => ({ text, origin }))
   return [
     ...summaryLine(planned),
     ...(first ? [`the job runs at this site: ${obstacleText(draft, first)}${more}`] : []),

@@ -1,14 +1,12 @@
 // Finds what a job takes from the user's shell start-up files, which are never sent: the variables
 // that its scripts name are exported instead, and anything else needs the original home directory.
 
-import { isAbsolute, join } from 'node:path'
+import { isAbsolute } from 'node:path'
 import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
-import { commandLines } from '../../../protocol/scripts/script-warnings.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { textOf } from '../software/file-lookup.ts'
-import { isStartupFile, startupNames } from '../software/startup-file.ts'
+import { isStartupFile, scanStartup, startupNames } from '../software/startup-file.ts'
 
 interface StartupSettings {
   readonly variables: readonly { readonly name: string; readonly value: string }[]
@@ -19,8 +17,6 @@ interface StartupSettings {
 /** The search for software provides these, or the host does. */
 const providedNames =
   /^(\w*PATH|(_+|CONDA_|MAMBA_|LMOD_)\w*|PS\d|conda|mamba|micromamba|module|ml|workon)$/
-const assignment = /^\s*(?:export\s+)?([A-Za-z_]\w*)=(.*)/
-const definition = /^\s*(?:function\s+([\w.-]+)|([\w.-]+)\s*\(\s*\))/
 
 interface JobShell {
   readonly env: Terminal['env']
@@ -37,25 +33,23 @@ export function startupSettings(scan: Scan, { env, set, isLogin }: JobShell): St
       /^(source|\.)$/.test(program) && isAbsolute(file) && isStartupFile(file, home),
   )
   if (home === '' || !(isSourced || isLogin)) return { variables: [], missing: [] }
-  const values = new Map<string, string | undefined>()
-  const functions = new Set<string>()
-  const startup = startupNames.map((name) => textOf(join(home, name))).join('\n')
-  for (const { text } of commandLines(startup)) {
-    const [, name, word = ''] = assignment.exec(text) ?? []
-    // The submitting shell has evaluated the conditions and commands of the file.
-    if (name) values.set(name, env[name] ?? valueOf(word, (one) => values.get(one) ?? env[one]))
-    const [, keyword, plain] = definition.exec(text) ?? []
-    if (keyword ?? plain) functions.add((keyword ?? plain)!)
-  }
-  const lines = scan.scripts.flatMap((script) => script.lines.map(({ text }) => text))
-  const own = new Set([...set, ...lines.flatMap((text) => assignment.exec(text)?.[1] ?? [])])
-  for (const [, keyword, plain] of lines.map((text) => definition.exec(text) ?? []))
-    functions.delete(keyword ?? plain ?? '')
-  const named = new Set([...lines.join('\n').matchAll(/\$\{?(\w+)/g)].map(([, name]) => name))
+  const { assignments, functions } = scanStartup(home, env, startupNames)
+  // The submitting shell has evaluated the conditions and commands of the files.
+  const values = new Map(
+    assignments.map(({ name, value, isCertain }) => [
+      name,
+      env[name] ?? (isCertain ? value : undefined),
+    ]),
+  )
   const variables: { name: string; value: string }[] = []
   const missing: string[] = []
   for (const [name, value] of values) {
-    if (!named.has(name) || own.has(name) || providedNames.test(name) || isSessionVariable(name))
+    if (
+      !scan.references.has(name) ||
+      set.has(name) ||
+      providedNames.test(name) ||
+      isSessionVariable(name)
+    )
       continue
     if (value === undefined || looksSecret(name, value)) missing.push(`the variable ${name}`)
     else variables.push({ name, value })
@@ -65,16 +59,4 @@ export function startupSettings(scan: Scan, { env, set, isLogin }: JobShell): St
       missing.push(`the function ${name}`)
   }
   return { variables, missing }
-}
-
-/** Returns undefined unless the word consists of text and known variables. */
-function valueOf(word: string, known: (name: string) => string | undefined): string | undefined {
-  const [, single, double, bare] =
-    /^(?:'([^']*)'|"([^"`\\]*)"|([^\s"'`\\;()|&<>]*))\s*;?\s*$/.exec(word) ?? []
-  if (single !== undefined) return single
-  const value = (double ?? bare?.replace(/^~(?=\/|$)/, '$HOME'))?.replaceAll(
-    /\$(?:\{(\w+)\}|(\w+))/g,
-    (whole, braced?: string, plain?: string) => known((braced ?? plain)!) ?? whole,
-  )
-  return value?.includes('$') ? undefined : value
 }

@@ -3,11 +3,13 @@
 // only paths and environment names are taken from them.
 
 import { basename, dirname, join } from 'node:path'
-import { commandLines } from '../../../protocol/scripts/script-warnings.ts'
+import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
+import type { Scan, ScanRequest } from '../../../protocol/scripts/shell/scan-result.ts'
+import { displayed, isFixed, unknown } from '../../../protocol/scripts/shell/values.ts'
 import { resolveLinks } from '../local-paths.ts'
 import { exists, textOf } from './file-lookup.ts'
 import { isCondaPrefix } from './installation-above.ts'
-import { expanded, isOwn, listOf, type Search } from './search.ts'
+import { isOwn, listOf, type Search } from './search.ts'
 
 export interface Startup {
   readonly base: string | undefined
@@ -28,8 +30,7 @@ const locationNames = /^(MAMBA_EXE|MAMBA_ROOT_PREFIX|CONDA_ENVS_PATH|WORKON_HOME
 /** The scan reports the entries of search paths such as PYTHONPATH itself. */
 const settingNames =
   /^(CONDA_ENVS_\w+|MAMBA_ROOT_PREFIX|WORKON_HOME|JULIA_DEPOT_PATH|R_LIBS(_USER)?|PYTHON(USERBASE|NOUSERSITE)|(PYENV|NXF|UV|POETRY)_\w+)$/
-const condaFile =
-  /(?:^|[\s"'(])([~/][^\s"'()]*)\/(?:bin\/conda|bin\/activate|etc\/profile\.d\/conda\.sh)\b/
+const condaFile = /^(\/.*)\/(?:bin\/conda|bin\/activate|etc\/profile\.d\/conda\.sh)$/
 
 /** In the order in which a login shell looks for them. It usually sources the last. */
 export const startupNames = ['.bash_profile', '.bash_login', '.profile', '.bashrc']
@@ -41,45 +42,57 @@ export function isStartupFile(path: string, home: string): boolean {
   )
 }
 
+/** Scans start-up files of the home directory, but not the files that they source. */
+export function scanStartup(home: string, env: ScanRequest['env'], names: readonly string[]): Scan {
+  const texts = names.map((name) => textOf(join(home, name)))
+  const request = { script: ['#!/bin/bash', ...texts].join('\n'), args: [], directory: home }
+  const login = { HOME: home, PATH: unknown }
+  const first = scanJob({ ...request, env: login })
+  // The submitting shell has already run the files, so what they set must not decide their conditions.
+  const assigned = new Set(first.assignments.map(({ name }) => name))
+  const given = Object.entries(env).filter(
+    ([name]) =>
+      first.references.has(name) && !assigned.has(name) && !/^HOME$|PATH$|^CONDA_/.test(name),
+  )
+  return given.length === 0
+    ? first
+    : scanJob({ ...request, env: { ...Object.fromEntries(given), ...login } })
+}
+
 export function readStartup(search: Search): Startup {
-  const { home } = search
+  const { home, request } = search
   const profile = startupNames.slice(0, -1).find((one) => exists(join(home, one)))
-  const text = ['.bashrc', ...(profile ? [profile] : [])].map((name) => textOf(join(home, name)))
-  const assigned = new Map<string, string>()
+  const names = ['.bashrc', ...(profile ? [profile] : [])]
+  const { commands, assignments } = scanStartup(home, request.env, names)
+  const baseIn = (words: readonly string[]): string | undefined =>
+    words.flatMap((word) => condaFile.exec(word)?.[1] ?? []).findLast(isCondaPrefix)
+  const base = baseIn([
+    ...assignments.map(({ value }) => value),
+    ...commands.flatMap(({ words }) => words),
+  ])
+  const hookAt = commands.findIndex(
+    ({ words }) => words.some((word) => /^hook$|\/bin\/activate$/.test(word)) && baseIn(words),
+  )
+  const hasHook = hookAt >= 0
+  let activated: Startup['activated']
+  for (const { words, isConditional } of commands) {
+    const [tool = '', action, name = ''] = words
+    const activates = /^(conda|mamba|micromamba|source)$/.test(tool) && action === 'activate'
+    if (activates && !isConditional && /^[\w./-]+$/.test(name)) activated = { tool, name }
+  }
   const locations: Record<string, string> = {}
   const prepended: string[] = []
   const appended: string[] = []
   const late: string[] = []
-  let base: string | undefined
-  let activated: Startup['activated']
-  let hasHook = false
-  for (const { text: raw } of commandLines(text.join('\n'))) {
-    if (/^\s*alias\s/.test(raw)) continue
-    const line = expanded(
-      search,
-      raw.replaceAll(/\$\{?(\w+)\}?/g, (whole, name: string) => assigned.get(name) ?? whole),
-    )
-    const [, name, quoted = ''] =
-      /(?:^|&&)\s*(?:export\s+)?(\w+)=([^\s;]*)\s*;?\s*$/.exec(line) ?? []
-    const value = expanded(search, quoted.replaceAll(/["']/g, ''))
-    if (name === 'PATH') {
-      const [before, after] = value.split(/\$\{?PATH\}?/)
-      prepended.unshift(...listOf(before))
-      if (hasHook) late.push(...listOf(before))
-      appended.push(...listOf(after))
-    } else if (name !== undefined && value.startsWith('/')) {
-      assigned.set(name, value.slice(0, 4096))
-      if (locationNames.test(name)) locations[name] = value
-    }
-    const prefix = expanded(search, condaFile.exec(line)?.[1] ?? '')
-    if (prefix && isCondaPrefix(prefix)) {
-      base = prefix
-      hasHook ||= /\bhook\b|\/bin\/activate/.test(line)
-    }
-    // An indented line is in a function or a condition.
-    const [, tool, target] =
-      /^(conda|mamba|micromamba|source) activate +["']?([\w./~-]+)/.exec(line) ?? []
-    if (tool && target) activated = { tool, name: expanded(search, target) }
+  for (const { name, value, previous, commandCount } of assignments) {
+    if (locationNames.test(name) && value.startsWith('/')) locations[name] = knownEntries(value)
+    if (name !== 'PATH') continue
+    const [before = [], after = []] = `:${value}:`
+      .split(`:${previous}:`)
+      .map((part) => listOf(part).filter(isFixed))
+    prepended.unshift(...before)
+    if (hasHook && commandCount > hookAt) late.push(...before)
+    appended.push(...after)
   }
   // conda's block extends PATH only if its hook fails.
   const isUsed = (entry: string): boolean =>
@@ -96,19 +109,18 @@ export function readStartup(search: Search): Startup {
 }
 
 /** Sets the variables that the job's scripts assign, which the scan does not list as commands. */
-export function applyAssignments(search: Search): void {
-  const { scan, shell } = search
-  const assigned = new Map<string, string>()
-  for (const { text } of scan.scripts.flatMap(({ lines }) => lines)) {
-    for (const [, name = '', quoted = ''] of text.matchAll(/(?:^|[\s;])(\w+)=([^\s;]{0,4096})/g)) {
-      const value = quoted
-        .replaceAll(/["']/g, '')
-        .replaceAll(/\$\{?(\w+)\}?/g, (whole, used: string) => {
-          const known = assigned.get(used) ?? (used === 'PWD' ? shell.directory : shell.env[used])
-          return known ?? (used === name ? '' : whole)
-        })
-      assigned.set(name, expanded(search, value.slice(0, 4096)))
-    }
+export function applyAssignments({ scan, shell }: Search): void {
+  for (const { name, value } of scan.assignments) {
+    if (settingNames.test(name)) shell.env[name] = knownEntries(value)
   }
-  for (const [name, value] of assigned) if (settingNames.test(name)) shell.env[name] = value
+}
+
+/** Removes the entries of a colon-separated list that come from unset variables. */
+function knownEntries(value: string): string {
+  return displayed(
+    value
+      .split(':')
+      .filter((entry) => entry !== unknown)
+      .join(':') || value,
+  )
 }

@@ -52,13 +52,15 @@ import type {
 import { optionNames, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import type { OverridableError } from '../../../protocol/scripts/options/parser-state.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
+import { scanWithoutFiles } from '../../../protocol/scripts/script-facts.ts'
 import {
-  commandLines,
   namedEnvironmentWarnings,
   siteDirectoryWarnings,
   stepImageWarnings,
   submissionWarnings,
+  truncationWarnings,
 } from '../../../protocol/scripts/script-warnings.ts'
+import { unknown } from '../../../protocol/scripts/shell/values.ts'
 import { promptErrors, promptsOf } from '../../../protocol/scripts/site-templates.ts'
 import { directorySeen } from '../../../protocol/scripts/work-directory.ts'
 
@@ -232,13 +234,16 @@ export function scriptNotes(
     const text = '--propagate is ignored: only the command line has limits to propagate'
     ignored.push({ code: 'ignored_directive', line: 0, text })
   }
-  const lines = commandLines(script)
+  // The warnings apply to the script with any arguments.
+  const args = Array.from({ length: 9 }, () => unknown)
+  const scan = scanWithoutFiles({ script, args, options: merged, env: {} })
   const staysHome = merged.place === 'home'
   const warnings = [
-    ...siteDirectoryWarnings(lines),
-    ...(staysHome || merged.image !== undefined ? [] : namedEnvironmentWarnings(lines)),
-    ...(merged.maySubmit ? [] : submissionWarnings(lines)),
-    ...(staysHome ? [] : stepImageWarnings(lines)),
+    ...truncationWarnings(scan),
+    ...siteDirectoryWarnings(scan),
+    ...(staysHome || merged.image !== undefined ? [] : namedEnvironmentWarnings(scan)),
+    ...(merged.maySubmit ? [] : submissionWarnings(scan)),
+    ...(staysHome ? [] : stepImageWarnings(scan)),
   ]
   const prefix = selection?.kind === 'ignored' ? '' : 'the job runs at this site: '
   const selected: ScriptNote[] = selection
@@ -247,7 +252,7 @@ export function scriptNotes(
   return [
     ...selected,
     ...ignored,
-    ...warnings.map((one): ScriptNote => ({ code: 'script_warning', ...one })),
+    ...warnings.map(({ line, text }): ScriptNote => ({ code: 'script_warning', line, text })),
   ]
 }
 

@@ -9,6 +9,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import { redirectionsVariable } from '../../../protocol/rules/jobs/redirections.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import {
@@ -94,8 +95,10 @@ export function resubmissionDraft(
     differsFromScript('chunks') || differsFromScript('dialect') ? layoutOptions(job) : []
   const { named, inherited } = decodeVariables(job)
   // The new job derives these variables from its own request, which may differ.
+  const isDerived = (name: string): boolean =>
+    isLayoutVariable(name) || (name === redirectionsVariable && !copied.includes('environment'))
   const environment = [...named].flatMap(([name, value]) =>
-    isLayoutVariable(name) ? [] : { name, value },
+    isDerived(name) ? [] : { name, value },
   )
   const options = [...optionsOf({ ...job, environment }, differsFromScript), ...layout]
   // The script's dependencies and times may now resolve differently than they did then.

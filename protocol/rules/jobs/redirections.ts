@@ -1,13 +1,27 @@
-// Finds the files to which a job script redirects output. The content of a new file does not show
-// whether the task appended to it, so the results of several tasks are joined only on this evidence.
+// [INHERIT-7] States which files a job only appends to. The content of a file does not show that, so
+// the results of several tasks are joined only on this evidence.
+//
+// The submitter lists the files in a variable, as shell text that a home of version 0.4.0 also reads.
+// The regular expressions here read the scripts of released clients, which send no complete list.
 
 import { sha256Hex } from '../../base/crypto.ts'
+import { exceedsBytes } from '../../base/encoding.ts'
+import { decodeVariables } from './job-variables.ts'
 import type { JobDocument } from './job.ts'
 
-/** `header`: the script creates the file if it is missing, and then appends to it. */
+/** `header`: the script writes one line if the file is missing, and then appends to it. */
 export type Redirection = 'append' | 'header' | 'overwrite'
 
 export type Redirections = (path: string) => Redirection | undefined
+
+export interface StatedRedirection {
+  readonly mode: Redirection
+  /** A path of the job's tree, in which `anyText` and `anyNumber` match within one name. */
+  readonly pattern: string
+}
+
+export const anyText = '\uFDD0'
+export const anyNumber = '\uFDD1'
 
 interface Target {
   readonly use: 'append' | 'overwrite' | 'test'
@@ -19,8 +33,11 @@ interface Target {
 
 const targetsMax = 256
 const wordBytesMax = 1_024
-const encodedLengthMax = 4_096
-const operators = { append: '>>', overwrite: '>', test: 'test -e' } as const
+const encodedBytesMax = 16_384
+/** Starts a complete list. It and the operators are part of the protocol. */
+const completeMark = ': complete'
+const operators = { overwrite: '>', header: 'test -e', append: '>>' } as const
+const precedence = ['overwrite', 'header', 'append'] as const
 const unknown = '\0'
 const word = String.raw`((?:"[^"\n]*"|'[^'\n]*'|\$\([^()\n]*\)|\\.|[^\s;&|<>()'"\\])+)`
 const uses = new RegExp(
@@ -29,14 +46,94 @@ const uses = new RegExp(
 )
 const assignments = new RegExp(String.raw`(?:^|[\s;])([A-Za-z_]\w*)=${word}`, 'g')
 
-/** Carries the redirections of the job's helper scripts, which the job document does not contain. */
+/** Version 0.4.0 lists only the redirections of helper scripts in it. */
 export const redirectionsVariable = 'GRIDNODE_REDIRECTIONS'
 
 type Source = Pick<JobDocument, 'script' | 'args' | 'environment'>
 
 export function redirectionsOf(document: Source): Redirections {
-  const helpers = document.environment.find(({ name }) => name === redirectionsVariable)?.value
-  const targets = targetsOf({ ...document, script: `${document.script}\n${helpers ?? ''}` })
+  const value = decodeVariables(document).named.get(redirectionsVariable) ?? ''
+  return value.startsWith(completeMark)
+    ? listedRedirections(value)
+    : releasedRedirections({ ...document, script: `${document.script}\n${value}` })
+}
+
+/**
+ * Returns the value of `redirectionsVariable`, or undefined if a home finds no append without it
+ * and there is none. Groups that exceed the size limit are omitted entirely.
+ */
+export function encodeRedirections(
+  { script, args }: Pick<Source, 'script' | 'args'>,
+  groups: readonly (readonly StatedRedirection[])[],
+): string | undefined {
+  const hasAppend = groups.some((group) => group.some(({ mode }) => mode === 'append'))
+  if (!hasAppend && ![script, ...args].some((text) => />>|\btee /.test(text))) return undefined
+  let listed = new Set([completeMark])
+  for (const group of groups.slice(0, targetsMax)) {
+    const all = new Set([...listed, ...group.map(statementOf)])
+    if (all.size <= targetsMax && !exceedsBytes([...all].join('; '), encodedBytesMax)) listed = all
+  }
+  return [...listed].join('; ')
+}
+
+/** A special character is written as a variable, which version 0.4.0 reads as any text. */
+function statementOf({ mode, pattern }: StatedRedirection): string {
+  const name = pattern.replaceAll(
+    /[\p{Cc}"'`$\\;=\uFDD0\uFDD1]/gu,
+    (char) => `\${#${char.charCodeAt(0)}}`,
+  )
+  return `${operators[mode]} "${name}"${mode === 'header' ? ` || > "${name}"` : ''}`
+}
+
+function listedRedirections(value: string): Redirections {
+  const statements = value.slice(0, encodedBytesMax).split('; ', targetsMax)
+  const listed = statements.map((statement) => {
+    const [operator = '', name = ''] = statement.split('"')
+    const pattern = name.replaceAll(/\$\{#(\d{1,5})\}/g, (_, code) =>
+      String.fromCharCode(Number(code)),
+    )
+    return { operator: operator.trim(), pattern: compiled(pattern) }
+  })
+  return (path) => {
+    const names = path.split('/')
+    const found = listed.filter(({ pattern }) => matchesNames(pattern, names))
+    return precedence.find((mode) => found.some(({ operator }) => operator === operators[mode]))
+  }
+}
+
+/** Matches the pattern of a `StatedRedirection`, without backtracking. */
+export function matchesPattern(pattern: string, path: string): boolean {
+  return matchesNames(compiled(pattern), path.split('/'))
+}
+
+/** In a name with both kinds of marks, a number matches any text. */
+function compiled(pattern: string) {
+  return pattern
+    .split('/')
+    .map((name) => ({ pieces: name.split(/[\uFDD0\uFDD1]+/), isNumeric: !name.includes(anyText) }))
+}
+
+function matchesNames(pattern: ReturnType<typeof compiled>, names: readonly string[]): boolean {
+  if (pattern.length !== names.length) return false
+  return pattern.every(({ pieces, isNumeric }, level) => {
+    const name = names[level]!
+    if (!name.startsWith(pieces[0]!) || !name.endsWith(pieces.at(-1)!)) return false
+    let at = pieces[0]!.length
+    for (let index = 1; index < pieces.length; index++) {
+      const piece = pieces[index]!
+      const isLast = index === pieces.length - 1
+      const found = isLast
+        ? name.length - piece.length
+        : name.indexOf(piece, at + Number(isNumeric))
+      if (found < at || (isNumeric && !/^\d+$/.test(name.slice(at, found)))) return false
+      at = found + piece.length
+    }
+    return at === name.length
+  })
+}
+
+function releasedRedirections(document: Source): Redirections {
+  const targets = targetsOf(document)
   return (path) => {
     const matching = targets.filter((target) => matches(target, path))
     const exact = matching.filter(({ pieces, use }) => pieces.length === 1 && use !== 'test')
@@ -46,19 +143,6 @@ export function redirectionsOf(document: Source): Redirections {
     if (!has('overwrite')) return 'append'
     return has('test') ? 'header' : 'overwrite'
   }
-}
-
-/** Returns the value of `redirectionsVariable`, or undefined if no helper appends to a file. */
-export function encodeRedirections(helpers: readonly string[]): string | undefined {
-  const targets = helpers.flatMap((script) => targetsOf({ script, args: [], environment: [] }))
-  if (!targets.some(({ use }) => use === 'append')) return undefined
-  const lines = targets.map(
-    ({ use, pieces, isAbsolute }) =>
-      `${operators[use]} "${isAbsolute ? '/' : ''}${pieces.join('${?}')}"`,
-  )
-  const text = [...new Set(lines)].join('; ')
-  // A part of the list could hide that a file is also overwritten.
-  return text.length > encodedLengthMax ? undefined : text
 }
 
 function targetsOf(document: Source): Target[] {

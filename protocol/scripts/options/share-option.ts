@@ -6,7 +6,19 @@ export interface ShareOption {
   readonly isReadOnly: boolean
 }
 
+/** What a job's document states about its script and the files that the script runs. */
+export interface ScriptFacts {
+  readonly modules: readonly string[]
+  /** The script unloads the modules of the submitting shell. */
+  readonly resetsModules: boolean
+  readonly containerProgram: string | undefined
+  /** The value of `redirectionsVariable`. */
+  readonly redirections: string | undefined
+}
+
 export interface ShareOptions {
+  /** Set by a client that has scanned the script with the user's files. */
+  readonly scriptFacts?: ScriptFacts
   readonly share?: readonly ShareOption[]
   /** Software and files outside the job's directory are sent only if `share` lists them. */
   readonly noShare?: boolean

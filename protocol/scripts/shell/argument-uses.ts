@@ -3,12 +3,16 @@
 
 import { filterOptions, hasOption, parseArguments, textAt, valuesOf } from './arguments.ts'
 import { reportExamined } from './conditions.ts'
+import { textOf } from './file-lookup.ts'
 import { reportModuleCommand } from './module-files.ts'
 import { isAbsolute } from './posix-path.ts'
-import { reportArgument, reportPath, reportPaths } from './report-paths.ts'
+import { absoluteForms, reportArgument, reportPath, reportPaths } from './report-paths.ts'
 import type { Shell, Streams } from './shell-state.ts'
 import { digits, isFixed, unique, type Values } from './values.ts'
 import { namesOutput } from './variable-assignment.ts'
+import { logAwk } from './writes/code-writes.ts'
+import { logCopy, logOutputOption } from './writes/program-writes.ts'
+import { logWrite } from './writes/write-log.ts'
 
 const withoutFiles =
   /^(:|true|false|exit|return|break|continue|sleep|wait|kill|ulimit|limit|umask|shopt|alias|unalias|unsetenv|hash|type|which|command|date|hostname|uname|whoami|id|nproc|pwd|printenv|expr|bc|seq|tr|basename|dirname|df|quota|lfs|free|ps|lscpu|nvidia-smi|scontrol|squeue|sacct|sstat|scancel|qstat|bjobs|mail|switch|case|endsw)$/
@@ -70,7 +74,7 @@ export function reportArguments(
       write,
     )
   } else if (program === 'module' || program === 'ml') {
-    reportModuleCommand(shell, program, operands)
+    reportModuleCommand(shell, program, parsed.operands, streams)
   } else return reportOptions(shell, program, args)
   return []
 }
@@ -93,7 +97,11 @@ export function reportOptions(
       if (!isOutput || (key === undefined && value.startsWith('-'))) {
         return reportArgument(shell, value, read)
       }
-      reportOutput(shell, key === undefined ? value : value.slice(key.length + 1))
+      const given = key === undefined ? value : value.slice(key.length + 1)
+      // Slurm replaces `%j` and similar patterns.
+      const path = given.replace(/%\d*[a-zA-Z]/g, unique)
+      reportOutput(shell, path)
+      logOutputOption(shell, program, args, path)
       return []
     })
   })
@@ -108,9 +116,7 @@ function isOutputOption(program: string, option: string): boolean {
   return /^(-[oO]|--prefix)$/.test(option) || namesOutput(option)
 }
 
-function reportOutput(shell: Shell, value: string): void {
-  // Slurm replaces `%j` and similar patterns.
-  const path = value.replace(/%\d*[a-zA-Z]/g, unique)
+function reportOutput(shell: Shell, path: string): void {
   const isName = /^[^\s,:=]{3,}$/.test(path) && !/^([\d.e-]+|true|false|none)$/i.test(path)
   if (isName && isFixed(path)) reportPath(shell, path, write)
   else reportArgument(shell, path, { use: 'write' })
@@ -124,6 +130,7 @@ function reportCopy(shell: Shell, program: string, args: readonly Values[]): rea
   const sources = (isLast ? parsed.operands.slice(0, -1) : parsed.operands).flat().filter(isLocal)
   const targets = isLast ? (parsed.operands.at(-1) ?? []) : given
   reportPaths(shell, targets.filter(isLocal), write)
+  logCopy(shell, program, { sources, targets })
   if (program === 'mv') reportPaths(shell, sources, write)
   const lists = valuesOf(parsed, '--files-from', '--exclude-from')
   return reportPaths(shell, [...sources, ...lists], read)
@@ -136,9 +143,15 @@ function reportFilter(shell: Shell, program: string, args: readonly Values[]): r
   const isGiven = scripts.length > 0 || hasOption(parsed, '-e', '--expression', '--regexp')
   const files = parsed.operands.slice(hasScript && !isGiven ? 1 : 0).flat()
   if (program === 'sed' && hasOption(parsed, '-i', '--in-place')) reportPaths(shell, files, write)
+  const isInPlace = /^(sed|awk)$/.test(program) && hasOption(parsed, '-i', '--in-place')
+  if (isInPlace) logWrite(shell, files, 'overwrite')
   if (program === 'sort') reportPaths(shell, valuesOf(parsed, '-o', '-T'), write)
   if (program === 'awk') {
     for (const value of valuesOf(parsed, '-v')) reportArgument(shell, value, read)
+    const texts = scripts
+      .flatMap((file) => absoluteForms(shell, file))
+      .flatMap((path) => textOf(shell.scanner.lookup, path) ?? [])
+    logAwk(shell, isGiven ? texts : (parsed.operands[0] ?? []), valuesOf(parsed, '-v'))
   }
   return reportPaths(shell, [...scripts, ...files], read)
 }
@@ -154,6 +167,10 @@ function reportTar(shell: Shell, [first = [], ...rest]: readonly Values[]): read
     const [base = '.'] = directories
     const members = parsed.operands.flat().map((one) => (isAbsolute(one) ? one : `${base}/${one}`))
     reportPaths(shell, members, read)
-  } else reportPaths(shell, directories, write)
+  } else {
+    reportPaths(shell, directories, write)
+    const members = parsed.operands.flat().map((one) => `${directories[0] ?? '.'}/${one}`)
+    if (hasOption(parsed, '-x', '--extract')) logWrite(shell, members, 'replace')
+  }
   return reportPaths(shell, valuesOf(parsed, '-T', '-X'), read)
 }

@@ -3,11 +3,12 @@
 
 import { textAt } from './arguments.ts'
 import { expandPattern, expandText, expandWords } from './expand-word.ts'
-import { isDirectory } from './file-lookup.ts'
+import { isDirectory, spendSteps } from './file-lookup.ts'
 import { absoluteForms, reportPath } from './report-paths.ts'
 import type { Result, Shell } from './shell-state.ts'
 import { plainText, type Word } from './syntax/shell-syntax.ts'
 import { compilePattern, hasWildcard, isFixed, matches, type Values } from './values.ts'
+import { logExistenceTest, logInspection } from './writes/write-log.ts'
 
 const comparisons = new Map<string, (difference: number) => boolean>([
   ['-eq', (difference) => difference === 0],
@@ -20,6 +21,8 @@ const comparisons = new Map<string, (difference: number) => boolean>([
 
 export function runTest(shell: Shell, [first, ...words]: readonly Word[]): Result | undefined {
   const program = plainText(first)
+  const isConstant = words.length === 0 && (program === 'true' || program === 'false')
+  if (isConstant) return { output: [], succeeds: program === 'true' }
   if (program !== '[[' && program !== '[' && program !== 'test') return undefined
   const fields =
     program === '[['
@@ -28,11 +31,21 @@ export function runTest(shell: Shell, [first, ...words]: readonly Word[]): Resul
           return isPattern ? expandPattern(shell, word) : expandText(shell, word)
         })
       : expandWords(shell, program === '[' ? words.slice(0, -1) : words)
+  // The parser puts parentheses before a condition of csh.
+  const start = fields.findIndex(([text]) => text !== '(')
+  const isNegated = textAt(fields, start) === '!'
+  let test: Result['test']
   for (const [at, values] of fields.entries()) {
+    if ([at - 1, at + 1].some((next) => /^-[no]t$/.test(textAt(fields, next))))
+      logInspection(shell, values)
+    if (/^-[efrsw]$/.test(textAt(fields, at - 1))) test = logExistenceTest(shell, values, isNegated)
     if (!/^-[defrsxLh]$/.test(textAt(fields, at - 1))) continue
     for (const value of values) reportExamined(shell, value)
   }
-  return { output: [], succeeds: evaluate(fields) }
+  const [left, right] = [textAt(fields, fields.length - 3), textAt(fields, fields.length - 1)]
+  spendSteps(shell.scanner.lookup, left.length * right.length)
+  const isAlone = fields.length === start + (isNegated ? 3 : 2)
+  return { output: [], succeeds: evaluate(fields), test: isAlone ? test : undefined }
 }
 
 /** Reports a path whose existence matters. The contents of a directory do not. */

@@ -10,6 +10,7 @@ import {
   itemsOf,
   joinItems,
   markUsed,
+  noteReference,
   peek,
   setVariable,
   subshellOf,
@@ -85,6 +86,7 @@ export function expandTilde(shell: Shell, text: string): string {
   return text.replace(/^~([\w.-]*)(?=[/:]|$)/, (whole, user: string) => {
     const home = onlyValue(peek(shell, 'HOME')) ?? unknown
     const { lookup, request, variables } = shell.scanner
+    if (!shell.variables.has('HOME')) noteReference(shell, 'HOME')
     if (user === '') variables.add('HOME')
     if (user === '') return home
     const resolved = (directory: string): string => {

@@ -3,7 +3,7 @@
 
 import { systemDirectories } from '../../rules/jobs/roots.ts'
 import { dirname, join } from './posix-path.ts'
-import type { FileAccess, FileStatus } from './scan-result.ts'
+import type { FileAccess, FileStatus, ScanRequest } from './scan-result.ts'
 import { compilePattern, isFixed, matches, star } from './values.ts'
 
 export interface Lookup {
@@ -12,6 +12,8 @@ export interface Lookup {
   readonly texts: Map<string, string | undefined>
   readonly used: Partial<Record<Resource, number>>
   incomplete: string | undefined
+  isTruncated: boolean
+  readonly isBrief: boolean
   readonly files: FileAccess
 }
 
@@ -30,6 +32,8 @@ type Resource = keyof typeof limits
 
 export const fileBytesMax = 256 * 1024
 export const pathLengthMax = 4096
+const stepsPerWord = 128
+const briefDivisor = 8
 const entriesMax = 50_000
 const matchesMax = 10_000
 
@@ -42,21 +46,33 @@ const noFiles: FileAccess = {
   realPathOf: (path) => path,
 }
 
-export function newLookup(files = noFiles): Lookup {
+export function newLookup({ files = noFiles, isBrief = false }: ScanRequest): Lookup {
   const caches = { statuses: new Map(), listings: new Map(), texts: new Map() }
-  return { ...caches, used: {}, incomplete: undefined, files }
+  return { ...caches, used: {}, incomplete: undefined, isTruncated: false, isBrief, files }
 }
 
 export function markIncomplete(lookup: Lookup, reason: string): void {
   lookup.incomplete ??= reason
 }
 
+export function markTruncated(lookup: Lookup, reason: string): void {
+  markIncomplete(lookup, reason)
+  lookup.isTruncated = true
+}
+
 /** Counts the use of a resource, and returns whether it is still within its limit. */
 export function spend(lookup: Lookup, resource: Resource, amount = 1): boolean {
   lookup.used[resource] = (lookup.used[resource] ?? 0) + amount
-  if (lookup.used[resource] <= limits[resource]) return true
-  markIncomplete(lookup, `more than ${limits[resource]} ${resource}`)
+  const limit = limits[resource] / (lookup.isBrief ? briefDivisor : 1)
+  if (lookup.used[resource] <= limit) return true
+  const mark = resource === 'words' || resource === 'bytes of text' ? markTruncated : markIncomplete
+  mark(lookup, `more than ${limit} ${resource}`)
   return false
+}
+
+/** Counts the worst case of a search in a string. Only a brief scan limits it. */
+export function spendSteps(lookup: Lookup, steps: number): boolean {
+  return !lookup.isBrief || spend(lookup, 'words', Math.floor(steps / stepsPerWord))
 }
 
 export function statusOf(lookup: Lookup, path: string): FileStatus | undefined {

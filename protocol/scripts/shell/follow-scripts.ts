@@ -1,11 +1,11 @@
 // Follows the scripts that a job runs or sources, and the shell text that it evaluates. Installed
 // software and shell start-up files are not followed, because they describe a site and not the job.
 
-import { commandLines } from '../script-warnings.ts'
-import { markIncomplete, spend } from './file-lookup.ts'
+import { markTruncated, spend } from './file-lookup.ts'
 import { followData, followedText, scanCode, scanData } from './literals/follow-literals.ts'
 import { languageOfName, languageOfText, type Language } from './literals/languages.ts'
 import { basename } from './posix-path.ts'
+import type { ScriptLine } from './scan-result.ts'
 import {
   bounded,
   childOf,
@@ -19,7 +19,7 @@ import {
 import { parseShell } from './syntax/parse-shell.ts'
 import { unknown, type Values } from './values.ts'
 
-const scriptBytesMax = 4 * 1024 * 1024
+const bytesMax = { full: 4 * 1024 * 1024, brief: 128 * 1024 }
 const startupFiles =
   /\/(\.(bash(rc|_\w+)|z(shrc|shenv|profile|login)|profile|t?cshrc|kshrc|login)|profile\.d\/[^/]+|init\/(ba|z|t?c)?sh|spack\/setup-env\.c?sh)$/
 /** Programs that treat a script as data. */
@@ -35,8 +35,9 @@ export function scanProgramText(
 ): Result | undefined {
   const language = given ?? languageOfText(text) ?? languageOfName(file) ?? 'shell'
   const { scripts, lookup } = shell.scanner
+  const scriptBytesMax = lookup.isBrief ? bytesMax.brief : bytesMax.full
   if (text.length > scriptBytesMax)
-    markIncomplete(lookup, `a script of more than ${scriptBytesMax} bytes`)
+    markTruncated(lookup, `a script of more than ${scriptBytesMax} bytes`)
   const script = text.slice(0, scriptBytesMax)
   shell.origin = { file, line: 1 }
   if (language !== 'shell') {
@@ -59,7 +60,7 @@ export function runShellText(
     const text = texts[at] ?? ''
     if (text === unknown || !spend(scanner.lookup, 'words', text.length >> 6)) return unknown
     const { body, isTooDeep } = parseShell(text, line)
-    if (isTooDeep) markIncomplete(scanner.lookup, 'too many nested constructs in a script')
+    if (isTooDeep) markTruncated(scanner.lookup, 'too many nested constructs in a script')
     return scanner.run(branch, body, streams).output
   })
   if (branches.length > 1) joinBranches(shell, branches)
@@ -145,4 +146,11 @@ function whileFollowing(
   const result = follow(text)
   visited.delete(key)
   return result
+}
+
+function commandLines(script: string): readonly ScriptLine[] {
+  return script.split('\n').flatMap((whole, at) => {
+    const text = whole.replace(/(^|\s)#.*/, '')
+    return text.trim() === '' ? [] : { line: at + 1, text }
+  })
 }

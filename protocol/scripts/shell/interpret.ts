@@ -2,8 +2,9 @@
 // loop only while that gives more precise values.
 
 import { unreachable } from '../../base/assert.ts'
+import { assuming, givesUp, type Premise } from './branches.ts'
 import { evaluateArithmetic, expandPattern, expandText, expandWords } from './expand-word.ts'
-import { markIncomplete, spend } from './file-lookup.ts'
+import { markTruncated, spend, spendSteps } from './file-lookup.ts'
 import { applyRedirections } from './redirections.ts'
 import { expandPathnames } from './report-paths.ts'
 import { runSimple } from './run-command.ts'
@@ -29,6 +30,9 @@ import {
 } from './syntax/shell-syntax.ts'
 import { compilePattern, matches, onlyValue, unknown, type Values } from './values.ts'
 
+type Branch = readonly [Shell, Statement | undefined, readonly Premise[]]
+
+const premisesMax = 16
 const depthMax = 200
 const repetitionsMax = 64
 
@@ -36,7 +40,7 @@ export function interpret(shell: Shell, statement: Statement, streams: Streams):
   const { scanner } = shell
   if (!spend(scanner.lookup, 'words')) return unknownResult
   if (scanner.depth >= depthMax) {
-    markIncomplete(scanner.lookup, `more than ${depthMax} nested statements`)
+    markTruncated(scanner.lookup, `more than ${depthMax} nested statements`)
     return unknownResult
   }
   scanner.depth++
@@ -50,7 +54,10 @@ function dispatch(shell: Shell, statement: Statement, streams: Streams): Result 
     case 'simple':
       return runSimple(shell, statement, streams)
     case 'list': {
-      const results = statement.items.map((item) => interpret(shell, item, streams))
+      const unhandled = { ...streams, isFailureHandled: false }
+      const results = statement.items.map((item, at, { length }) =>
+        interpret(shell, item, at === length - 1 ? streams : unhandled),
+      )
       // An earlier statement may have returned from the function with another status.
       return results.length === 1 ? (results[0] ?? silent) : combined(results)
     }
@@ -61,8 +68,12 @@ function dispatch(shell: Shell, statement: Statement, streams: Streams): Result 
     case 'subshell':
       return interpret(subshellOf(shell), statement.body, streams)
     case 'not': {
-      const { output, succeeds } = interpret(shell, statement.body, streams)
-      return { output, succeeds: succeeds === undefined ? undefined : !succeeds }
+      const { output, succeeds, test } = interpret(shell, statement.body, streams)
+      return {
+        output,
+        succeeds: succeeds === undefined ? undefined : !succeeds,
+        test: test && { ...test, isNegated: !test.isNegated },
+      }
     }
     case 'if':
       return runIf(shell, statement, streams)
@@ -80,7 +91,9 @@ function dispatch(shell: Shell, statement: Statement, streams: Streams): Result 
       return silent
     case 'redirected': {
       const redirected = applyRedirections(shell, statement.redirections, streams)
-      return interpret(shell, statement.body, redirected)
+      const result = interpret(shell, statement.body, redirected.streams)
+      redirected.logWrites()
+      return result
     }
     default:
       return unreachable(statement)
@@ -108,16 +121,31 @@ function isTest(statement: Statement): boolean {
 }
 
 function runAndOr(shell: Shell, { first, rest }: AndOr, streams: Streams): Result {
-  const results = [interpret(shell, first, streams)]
+  /** Returns the streams of the statement that precedes `rest[at]`. */
+  const before = (at: number, isAlternative: boolean): Streams => {
+    const next = rest[at]
+    const isReported = rest[at + 1]?.isAnd === true && givesUp(shell, rest[at + 1]?.body)
+    const isHandled = next
+      ? !next.isAnd && !givesUp(shell, next.body) && !isReported
+      : streams.isFailureHandled
+    return { ...streams, isFailureHandled: isAlternative || isHandled }
+  }
+  const results = [interpret(shell, first, before(0, false))]
+  let test = results[0]?.test
   const skipped: Shell[] = []
   let succeeds = results[0]?.succeeds
   let previous = first
-  for (const { isAnd, body } of rest) {
+  for (const [at, { isAnd, body }] of rest.entries()) {
     if (succeeds === !isAnd) continue
     const isCertain = succeeds !== undefined
     // In `mkdir out && cd out`, the rest of the script relies on the success of both.
     if (!isCertain && (!isAnd || isTest(previous))) skipped.push(subshellOf(shell))
-    const result = interpret(shell, body, streams)
+    // In `test || a && b`, `b` runs in either case.
+    if (isAnd && rest[at - 1]?.isAnd === false) test = undefined
+    const result = assuming(shell, skipped.length > 0 ? [{ test, succeeds: isAnd }] : [], () =>
+      interpret(shell, body, before(at + 1, !isAnd && !isCertain)),
+    )
+    test = result.test ?? test
     results.push(result)
     succeeds = isCertain ? result.succeeds : undefined
     previous = body
@@ -126,41 +154,50 @@ function runAndOr(shell: Shell, { first, rest }: AndOr, streams: Streams): Resul
   return { ...combined(results), succeeds }
 }
 
-function runBranches(
-  shell: Shell,
-  branches: readonly (readonly [Shell, Statement | undefined])[],
-  streams: Streams,
-): Result {
-  const results = branches.map(([own, body]) => (body ? interpret(own, body, streams) : silent))
+function runBranches(shell: Shell, branches: readonly Branch[], streams: Streams): Result {
+  const results = branches.map(([own, body, premises]) =>
+    body ? assuming(own, premises, () => interpret(own, body, streams)) : silent,
+  )
   const ends = branches.map(([own]) => own)
   if (ends.length > 1 || ends[0] !== shell) joinBranches(shell, ends)
   return combined(results)
 }
 
 function runIf(shell: Shell, { branches, otherwise }: Conditional, streams: Streams): Result {
-  const taken: [Shell, Statement][] = []
+  const taken: Branch[] = []
+  let failed: readonly Premise[] = []
   for (const { condition, body } of branches) {
-    const { succeeds } = interpret(shell, condition, { input: streams.input })
-    if (succeeds === true) return runBranches(shell, [...taken, [shell, body]], streams)
-    if (succeeds === undefined) taken.push([subshellOf(shell), body])
+    const isNegated = condition.kind === 'list' && condition.items.at(-1)?.kind === 'not'
+    const isFailureHandled = branches.length > 1 || !givesUp(shell, isNegated ? body : otherwise)
+    const { succeeds, test } = interpret(shell, condition, {
+      input: streams.input,
+      isFailureHandled,
+    })
+    if (succeeds === true) return runBranches(shell, [...taken, [shell, body, failed]], streams)
+    if (succeeds === false) continue
+    taken.push([subshellOf(shell), body, [...failed, { test, succeeds: true }]])
+    failed = [...failed.slice(-premisesMax), { test, succeeds: false }]
   }
-  return runBranches(shell, [...taken, [shell, otherwise]], streams)
+  return runBranches(shell, [...taken, [shell, otherwise, failed]], streams)
 }
 
 function runCase(shell: Shell, statement: Case, streams: Streams): Result {
   const subject = onlyValue(expandText(shell, statement.subject))
-  const taken: [Shell, Statement][] = []
+  const taken: Branch[] = []
+  const open = [{ test: undefined, succeeds: true }]
   for (const { patterns, body } of statement.branches) {
     const values = patterns.flatMap((pattern) => expandPattern(shell, pattern))
+    const steps = (subject?.length ?? 0) * values.join('').length
+    if (!spendSteps(shell.scanner.lookup, steps)) break
     const isDecided = subject !== undefined && subject.length < 4096 && !statement.fallsThrough
     const isOpen =
       !isDecided || values.some((value) => value.includes(unknown) || value.length > 256)
-    if (isOpen && plainText(patterns[0]) !== '*') taken.push([subshellOf(shell), body])
+    if (isOpen && plainText(patterns[0]) !== '*') taken.push([subshellOf(shell), body, open])
     else if (isOpen || values.some((value) => matches(compilePattern(value), subject))) {
-      return runBranches(shell, [...taken, [shell, body]], streams)
+      return runBranches(shell, [...taken, [shell, body, taken.length > 0 ? open : []]], streams)
     }
   }
-  return runBranches(shell, [...taken, [shell, undefined]], streams)
+  return runBranches(shell, [...taken, [shell, undefined, []]], streams)
 }
 
 function runFor(shell: Shell, { line, name, words, body }: ForLoop, streams: Streams): Result {

@@ -16,6 +16,7 @@ import {
 } from './shell-state.ts'
 import { reportSnakemakeArguments } from './snakemake-job.ts'
 import { isFixed, unknown, type Values } from './values.ts'
+import { logWrite } from './writes/write-log.ts'
 
 /** For each language, the option whose value is code, and the other options with a value. */
 const options: Readonly<Partial<Record<Language, { code?: RegExp; valued?: RegExp }>>> = {
@@ -53,18 +54,22 @@ export function runInterpreter(
   const rest = args.slice(at + 2)
   const { line } = shell.origin
   if (language !== 'shell') reportOptions(shell, program, args.slice(0, at))
+  if (language === 'perl' && args.slice(0, at + 1).some(([one = '']) => /^-[a-z0]*i/.test(one))) {
+    logWrite(shell, args.slice(at + 1).flat(), 'overwrite')
+  }
   if (code?.test(text))
     return runCode(shell, language, { texts: args[at + 1] ?? [], line }, rest, streams)
   if (text === '-m' && language === 'python') {
     const module = textAt(args, at + 1)
     if (module === 'snakemake') return runBuildTool(shell, 'snakemake', rest)
-    followModule(shell, module)
+    followModule({ ...shell, args: rest }, module)
     followArguments(shell, module, reportArguments(shell, module, rest, streams))
     return unknownResult
   }
   if (/^(|-|-s|--args)$/.test(text)) {
     const document = streams.document ?? { texts: [(streams.input ?? []).join('\n')], line }
-    return runCode(shell, language, document, [[program], ...args.slice(at + 1)], streams)
+    const name = language === 'shell' ? [[program]] : []
+    return runCode(shell, language, document, [...name, ...args.slice(at + 1)], streams)
   }
   const names = (args[at] ?? []).map((name) => name.replace(/^--file=/, ''))
   const files = reportPaths(shell, names, { use: 'run', isPath: names.every(isFixed) })
@@ -86,7 +91,7 @@ function runCode(
   if (language === 'shell') {
     return runShellText(childOf(shell, textAt(args, 0), args.slice(1)), code, { output })
   }
-  const start = { ...shell, origin: { file: shell.origin.file, line: code.line } }
+  const start = { ...shell, args, origin: { file: shell.origin.file, line: code.line } }
   for (const text of code.texts) scanCode(start, text, language)
   followArguments(shell, language, reportOptions(shell, language, args))
   return unknownResult

@@ -1,11 +1,10 @@
-// Follows the directories that a script adds to the search path of modules. A user's modulefiles are
-// sent with the software that they name. The site's are not, because each host has its own.
+// Records the calls of `module`, and follows the directories that a script adds to its search path.
+// A user's modulefiles are sent with the software that they name. Each host has its own site modules.
 
-import { isOwnModuleDirectory, requiredModules } from '../script-modules.ts'
-import { entriesOf, isFile, markIncomplete, statusOf, textOf } from './file-lookup.ts'
+import { entriesOf, isFile, markIncomplete, spend, statusOf, textOf } from './file-lookup.ts'
 import { absoluteForms, reportPath } from './report-paths.ts'
-import { itemsOf, type Shell } from './shell-state.ts'
-import { isFixed, onlyValue } from './values.ts'
+import { itemsOf, type Shell, type Streams } from './shell-state.ts'
+import { displayed, isFixed, onlyValue, unknown, type Values } from './values.ts'
 
 const directoriesMax = 32
 const versionsMax = 32
@@ -13,33 +12,61 @@ const versionsMax = 32
 const homeExpression =
   /\$(?:::)?env\(HOME\)|\$\{?HOME\}?|os\.getenv\(["']HOME["']\)(?: *(\.\.|,) *["'])?/g
 const absolutePath = /(?<=^|[\s"'{:])\/[\w.+@/-]+/gm
+const userDirectory = /\/(?:home\w*|users?|u|scratch\w*|work|projects?)\//
+/** `ml NAME` loads a module, unless NAME is one of these commands. */
+const actions = new Set(
+  (
+    'add av avail del delete describe disable display help is-avail is-loaded key keyword li list ' +
+    'load load-any overview purge r refresh reset restore rm s save savelist show spider sw swap ' +
+    'switch try-add try-load unload unuse update use whatis'
+  ).split(' '),
+)
 
 export function reportModuleDirectory(shell: Shell, value: string): void {
   const { lookup, request, moduleDirectories } = shell.scanner
-  for (const path of absoluteForms(shell, value).filter(isFixed)) {
+  const paths = absoluteForms(shell, value).filter(isFixed)
+  if (paths.length === 0 && value !== '') moduleDirectories.add(unknown)
+  for (const path of paths) {
     const status = statusOf(lookup, path)
     const isOwn = status !== undefined && status.uid === lookup.files.uid
-    if (!isOwn && !isOwnModuleDirectory(path, request.env['HOME'])) continue
+    const isUsers = [request.env['HOME'], request.directory].some((one) =>
+      `${path}/`.startsWith(`${one}/`),
+    )
+    if (!isOwn && !isUsers && !userDirectory.test(path)) continue
     reportPath(shell, path, { use: 'search' })
-    if (moduleDirectories.size < directoriesMax) moduleDirectories.add(path)
+    moduleDirectories.add(request.files && moduleDirectories.size < directoriesMax ? path : unknown)
   }
 }
 
 export function reportModuleCommand(
   shell: Shell,
   program: string,
-  operands: readonly string[],
+  operands: readonly Values[],
+  { isFailureHandled = false }: Streams,
 ): void {
-  const [action, ...rest] = operands
-  if (action === 'use') return rest.forEach((value) => reportModuleDirectory(shell, value))
-  if (!operands.every(isFixed)) return
-  const { moduleDirectories, siteModules } = shell.scanner
-  const isLoad = action === 'load' || action === 'add'
-  for (const name of isLoad ? rest : requiredModules(`${program} ${operands.join(' ')}`)) {
-    if (/^use[.-]own$/.test(name)) reportModuleDirectory(shell, `${homeOf(shell)}/privatemodules`)
-    else if (moduleDirectories.size > 0 && !followModuleFiles(shell, name)) {
-      for (const one of requiredModules(`module load ${name}`)) siteModules.add(one)
+  const { moduleDirectories, moduleCalls, lookup } = shell.scanner
+  const first = operands[0]?.[0] ?? ''
+  const isImplied = program === 'ml' && !actions.has(first)
+  const isSwap = /^(sw|swap|switch)$/.test(first)
+  const action = isImplied || isSwap || first === 'add' ? 'load' : first
+  const names = operands
+    .slice(isImplied ? 0 : 1)
+    .slice(isSwap ? -1 : 0)
+    .flat()
+  if (!spend(lookup, 'words', names.length)) return
+  if (action === 'use') return names.forEach((value) => reportModuleDirectory(shell, value))
+  const call = { ...shell.origin, action, isFailureHandled }
+  if (names.length === 0) moduleCalls.push({ ...call, name: '', mayBeOwn: false })
+  for (const name of names) {
+    if (action === 'load' && /^use[.-]own$/.test(name)) {
+      reportModuleDirectory(shell, `${homeOf(shell)}/privatemodules`)
+      continue
     }
+    const mayBeOwn =
+      action === 'load' &&
+      moduleDirectories.size > 0 &&
+      (!isFixed(name) || followModuleFiles(shell, name) || moduleDirectories.has(unknown))
+    moduleCalls.push({ ...call, name: displayed(name), mayBeOwn })
   }
 }
 

@@ -29,13 +29,16 @@ import {
   subshellOf,
   unknownResult,
   type Result,
+  type Scanner,
   type Shell,
   type Streams,
 } from './shell-state.ts'
 import { plainText, type SimpleCommand } from './syntax/shell-syntax.ts'
-import { displayed, isFixed, onlyValue, unknown, type Values } from './values.ts'
+import { displayed, isFixed, onlyValue, unknown, withWildcards, type Values } from './values.ts'
 import { assign, assignedName, assignWord } from './variable-assignment.ts'
 import { segmentsOf, unwrap, type Unwrapped } from './wrappers.ts'
+import { logProgram, printedLineCount } from './writes/program-writes.ts'
+import { logInspection, logWrite, withoutInspections } from './writes/write-log.ts'
 
 const variantsMax = 16
 const wrappersMax = 16
@@ -47,20 +50,25 @@ const launchers = /^(singularity|apptainer|shifter|ch-run|uv|poetry|pipenv|pixi|
 
 export function runSimple(shell: Shell, command: SimpleCommand, inherited: Streams): Result {
   shell.origin = { file: shell.origin.file, line: command.line }
-  const streams = applyRedirections(shell, command.redirections, inherited)
+  const { streams, logWrites } = applyRedirections(shell, command.redirections, inherited)
   const start = command.words.findIndex((word) => assignedName(word) === undefined)
   const assignments = start < 0 ? command.words : command.words.slice(0, start)
   const words = command.words.slice(assignments.length)
   if (words.length === 0) {
     for (const word of assignments) assignWord(shell, word, false)
+    logWrites(0)
     // `$(<file)` is the contents of the file.
     return { output: assignments.length === 0 ? (streams.input ?? []) : [] }
   }
-  if (runDeclaration(shell, words)) return silent
-  const tested = runTest(shell, words)
-  if (tested) return tested
+  const special = runDeclaration(shell, words) ? silent : runTest(shell, words)
+  if (special) {
+    logWrites(plainText(words[0]) === 'true' ? 0 : undefined)
+    return special
+  }
   const isMessage = /^(echo|printf)$/.test(plainText(words[0]) ?? '') && !streams.output
-  const fields = expandWords(shell, words, isMessage ? 'printed' : 'fields')
+  const fields = isMessage
+    ? withoutInspections(shell, () => expandWords(shell, words, 'printed'))
+    : expandWords(shell, words)
   const hidden = new Map(
     assignments
       .map((word) => assignedName(word) ?? '')
@@ -68,6 +76,7 @@ export function runSimple(shell: Shell, command: SimpleCommand, inherited: Strea
   )
   for (const word of assignments) assignWord(shell, word, true)
   const result = runFields(shell, fields, streams, 0)
+  logWrites(printedLineCount(fields, streams))
   restore(shell, hidden)
   return streams.output === inherited.output ? result : { succeeds: result.succeeds, output: [] }
 }
@@ -103,7 +112,7 @@ function runFields(
     const results = segments.map((one) => runWrapped(shell, program, one, streams, depth + 1))
     return results[0] ?? silent
   }
-  recordCommand(shell, fields)
+  recordCommand(shell, shell.scanner.commands, fields)
   const result = runBuiltin(shell, fields, streams) ?? runEvaluation(shell, word, args, streams)
   return result ?? runProgram(shell, fields, streams, depth)
 }
@@ -143,6 +152,7 @@ function runEvaluation(
     return onPath.length > 0 ? onPath : name
   })
   const paths = reportPaths(shell, files, { use: 'run', isPath: files.join().includes('/') })
+  logInspection(shell, files)
   activateEnvironment(shell, [[word], ...args])
   if (!sourceFile(shell, paths, rest)) reportOptions(shell, word, rest)
   return silent
@@ -165,6 +175,9 @@ function runProgram(
   if (results.length > 0 && results.every((result) => result !== undefined)) {
     return { output: bounded(results.flatMap(({ output }) => output)) }
   }
+  logProgram(shell, program, args, streams)
+  // A here-document for these is a comment.
+  if (word === ':' || word === 'true') return silent
   const start = innerCommandStart(shell, program, args)
   const own = args.slice(0, start)
   followArguments(shell, program, reportArguments(shell, program, own, streams))
@@ -205,6 +218,7 @@ function runWrapped(
   streams: Streams,
   depth: number,
 ): Result {
+  recordCommand(outer, outer.scanner.wrappers, [[program], ...options])
   const isBuiltin = program === 'command' || program === 'builtin'
   const shell = isBuiltin ? outer : subshellOf(outer)
   const directory = /^(--chdir|--?wdir|-wd)$/
@@ -222,6 +236,9 @@ function runWrapped(
   }
   if (program === 'xargs' || program === 'parallel') {
     return runForEach(shell, program, { options, command }, streams, depth)
+  }
+  if (program === 'flock' && /^(-c|--command)$/.test(textAt(options, options.length - 1))) {
+    return runFields(shell, [['sh'], ['-c'], ...command], streams, depth)
   }
   return runFields(shell, command, streams, depth)
 }
@@ -292,6 +309,11 @@ function runFind(shell: Shell, all: readonly Values[], depth: number): Result {
   const use = has('-delete') < 0 ? 'read' : 'write'
   reportPaths(shell, tops, { use: has('-name') < 0 ? use : 'parent' })
   if (has('-name') >= 0) reportPaths(shell, matched, { use })
+  if (use === 'write' || textAt(tests, has('-exec') + 1) === 'rm') {
+    // The job may have created files that match.
+    const name = withWildcards(has('-name') < 0 ? '*' : textAt(tests, has('-name') + 1))
+    logWrite(shell, [...tops.map((top) => `${top}/${name}`), ...output], 'replace')
+  }
   if (has('-exec') >= 0 && output.length > 0) {
     const command = tests.slice(has('-exec') + 1).filter(([text]) => text !== ';' && text !== '+')
     runFields(subshellOf(shell), substituted(command, '{}', output), {}, depth + 1)
@@ -328,14 +350,23 @@ function onSearchPath(shell: Shell, name: string, mode: number): Values {
     })
 }
 
-function recordCommand({ scanner, origin, directory }: Shell, fields: readonly Values[]): void {
+function recordCommand(
+  { scanner, origin, directory }: Shell,
+  commands: Scanner['commands'],
+  fields: readonly Values[],
+): void {
   const count = fields.reduce((most, values) => Math.max(most, values.length), 1)
   for (let at = 0; at < Math.min(count, variantsMax); at++) {
     const words = fields.map((values) => displayed(values[at % values.length] ?? ''))
-    const command = { ...origin, words, directory: onlyValue(directory) }
+    const command = {
+      ...origin,
+      words,
+      directory: onlyValue(directory),
+      isConditional: scanner.isConditional,
+    }
     const key = JSON.stringify(command)
-    if (!scanner.commands.has(key) && spend(scanner.lookup, 'commands')) {
-      scanner.commands.set(key, command)
+    if (!commands.has(key) && spend(scanner.lookup, 'commands')) {
+      commands.set(key, command)
     }
   }
 }

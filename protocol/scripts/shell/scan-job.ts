@@ -6,7 +6,7 @@ import { scanProgramText } from './follow-scripts.ts'
 import { interpret } from './interpret.ts'
 import { reportArgument } from './report-paths.ts'
 import type { Scan, ScanRequest } from './scan-result.ts'
-import type { Scanner, Shell } from './shell-state.ts'
+import { newFindings, newWriteLog, type Scanner, type Shell } from './shell-state.ts'
 import { declarationOf, reportDeclaredFiles } from './snakemake-job.ts'
 import { unique } from './values.ts'
 import { reportAssignments } from './variable-assignment.ts'
@@ -16,14 +16,10 @@ export function scanJob(request: ScanRequest): Scan {
   const scanner: Scanner = {
     request,
     isWorkflowStep: declaration !== undefined,
-    lookup: newLookup(request.files),
-    paths: new Map(),
-    commands: new Map(),
-    variables: new Set(),
-    scripts: new Map(),
-    assignments: [],
-    moduleDirectories: new Set(),
-    siteModules: new Set(),
+    lookup: newLookup(request),
+    ...newFindings(),
+    writes: newWriteLog(),
+    isConditional: false,
     visited: new Set(),
     depth: 0,
     repetitions: 1,
@@ -42,7 +38,8 @@ export function scanJob(request: ScanRequest): Scan {
     hidden: undefined,
     origin: { file: '', line: 1 },
   })
-  scanProgramText(start(), '', request.script)
+  const shell = start()
+  scanProgramText(shell, '', request.script)
   const recordsDirectory = declaration && reportDeclaredFiles(start(), declaration)
   reportAssignments(start())
   // The script may use its arguments in a way that the scan cannot trace.
@@ -51,15 +48,21 @@ export function scanJob(request: ScanRequest): Scan {
     const isTraced = named.some((path) => `${path}/`.includes(`/${arg}/`.replace(/\/+/g, '/')))
     if (!isTraced) reportArgument(start(), arg, { use: 'read', isGuess: true })
   }
-  const { incomplete } = scanner.lookup
+  const { incomplete, isTruncated } = scanner.lookup
   return {
     paths: [...scanner.paths.values()],
     commands: [...scanner.commands.values()],
+    wrappers: [...scanner.wrappers.values()],
+    writes: [...scanner.writes.found.values()],
+    assignments: scanner.allAssignments,
+    moduleCalls: scanner.moduleCalls,
+    functions: [...shell.functions.keys()],
+    references: scanner.references,
     variables: scanner.variables,
     scripts: [...scanner.scripts].map(([file, lines]) => ({ file, lines })),
     declaresInputs: scanner.isWorkflowStep,
     ...(recordsDirectory && { recordsDirectory }),
-    ...(scanner.siteModules.size > 0 && { siteModules: [...scanner.siteModules] }),
+    isTruncated,
     ...(incomplete !== undefined && { incomplete }),
   }
 }

@@ -1,8 +1,6 @@
 // Defines what the scan of a job script finds. The same result determines which files are sent and
 // what is reported, so the two cannot differ.
 
-import type { ScriptLine } from '../script-warnings.ts'
-
 export interface ScanRequest {
   readonly script: string
   readonly args: readonly string[]
@@ -12,6 +10,8 @@ export interface ScanRequest {
   readonly env: Readonly<Record<string, string | undefined>>
   /** Without it, the scan finds no file. */
   readonly files?: FileAccess
+  /** Lowers the limits, for a scan that blocks a daemon. */
+  readonly isBrief?: boolean
 }
 
 /** The file system of the submitter. Paths are absolute, and no function throws. */
@@ -69,6 +69,53 @@ export interface ScannedCommand extends Origin {
   readonly words: readonly string[]
   /** The working directory, if it is known. */
   readonly directory: string | undefined
+  /** It runs under a condition that is unknown before the job runs. */
+  readonly isConditional: boolean
+}
+
+/**
+ * - `append`: the job adds to the file, whatever the file contains.
+ * - `header`: it writes one line if the file is missing.
+ * - `overwrite`: it changes or removes the file in any other way.
+ * - `replace`: the same, also for all files below the path.
+ */
+export type WriteMode = 'append' | 'header' | 'overwrite' | 'replace'
+
+export interface ScannedWrite {
+  /** Absolute, with the marks of values.ts for its unknown parts. */
+  readonly path: string
+  readonly mode: WriteMode
+  /** The number of paths that the same word may name. */
+  readonly alternatives: number
+}
+
+/** Both values have the marks of values.ts, and are the first of the possible ones. */
+export interface ScannedAssignment {
+  readonly name: string
+  readonly value: string
+  readonly previous: string
+  /** The value is entirely known, and no other is possible. */
+  readonly isCertain: boolean
+  /** The number of entries of `Scan.commands` before it. */
+  readonly commandCount: number
+}
+
+/** A call of `module` or `ml`, for one of its operands. */
+export interface ModuleCall extends Origin {
+  /** Every command that needs the module to exist is `load`. */
+  readonly action: string
+  /** An unknown part is `*`. It is '' for a command without operands. */
+  readonly name: string
+  /** The script handles a failure of the call, or uses it only as an alternative. */
+  readonly isFailureHandled: boolean
+  /** A directory of the user has this module, or has modules that the scan cannot list. */
+  readonly mayBeOwn: boolean
+}
+
+/** A line without its comment. The first line is 1. */
+export interface ScriptLine {
+  readonly line: number
+  readonly text: string
 }
 
 export interface Scan {
@@ -76,6 +123,15 @@ export interface Scan {
   readonly paths: readonly NamedPath[]
   /** In script order, including those of helper scripts and command substitutions. */
   readonly commands: readonly ScannedCommand[]
+  /** The wrappers of these commands, with their own options. */
+  readonly wrappers: readonly ScannedCommand[]
+  readonly writes: readonly ScannedWrite[]
+  readonly assignments: readonly ScannedAssignment[]
+  readonly moduleCalls: readonly ModuleCall[]
+  /** The functions that are defined when the script ends. */
+  readonly functions: readonly string[]
+  /** The first use of each variable that the job has not set, whether or not `env` has it. */
+  readonly references: ReadonlyMap<string, Origin>
   /** The variables of `env` that the script or a followed file reads. */
   readonly variables: ReadonlySet<string>
   /** The job script and the shell scripts that it runs. */
@@ -84,8 +140,8 @@ export interface Scan {
   readonly declaresInputs: boolean
   /** The directory of a Snakemake workflow, if the paths include all records that this step needs. */
   readonly recordsDirectory?: string
-  /** The modules that a script loads from the site after it has added its own directory of modules. */
-  readonly siteModules?: readonly string[]
+  /** The scan reached a limit that left statements uninterpreted. */
+  readonly isTruncated: boolean
   /** Set if the scan reached a limit, so that the job may use other paths. Names that limit. */
   readonly incomplete?: string
 }

@@ -1,9 +1,17 @@
 // Holds the state of a scan and of the shell that it simulates. After a branch whose condition is
 // unknown, a variable and the working directory have the values of both sides.
 
-import type { ScriptLine } from '../script-warnings.ts'
 import { spend, type Lookup } from './file-lookup.ts'
-import type { NamedPath, Origin, ScannedCommand, ScanRequest } from './scan-result.ts'
+import type {
+  ModuleCall,
+  NamedPath,
+  Origin,
+  ScannedAssignment,
+  ScannedCommand,
+  ScannedWrite,
+  ScanRequest,
+  ScriptLine,
+} from './scan-result.ts'
 import type { Statement } from './syntax/shell-syntax.ts'
 import {
   digits,
@@ -32,19 +40,51 @@ export interface Variable {
   readonly assignments: readonly Assignment[]
 }
 
-export interface Scanner {
+/** A condition such as `[ -f FILE ]`. */
+export interface ExistenceTest {
+  readonly paths: ReadonlySet<string>
+  readonly isNegated: boolean
+  /** The paths that the branch for a missing file has written to. */
+  readonly headed: Set<string>
+}
+
+/** All paths are absolute patterns. */
+interface WriteLog {
+  readonly found: Map<string, ScannedWrite>
+  /** The files whose content, or whose existence, may determine what the job does from here on. */
+  inspected: Set<string>
+  readonly tested: Set<string>
+  /** The tests that enclose the current statement. */
+  guards: readonly { readonly test: ExistenceTest; readonly exists: boolean }[]
+  /** The directories that the job creates. */
+  readonly directories: Set<string>
+  readonly appendedByCode: Set<string>
+  /** The files that are open for appending, by descriptor. */
+  readonly descriptors: Map<string, Values>
+}
+
+interface Findings {
+  readonly paths: Map<string, NamedPath>
+  readonly commands: Map<string, ScannedCommand>
+  readonly wrappers: Map<string, ScannedCommand>
+  readonly variables: Set<string>
+  readonly references: Map<string, Origin>
+  readonly scripts: Map<string, readonly ScriptLine[]>
+  readonly assignments: Assignment[]
+  readonly allAssignments: ScannedAssignment[]
+  /** The user's directories of modulefiles. `unknown` stands for one that cannot be listed. */
+  readonly moduleDirectories: Set<string>
+  readonly moduleCalls: ModuleCall[]
+}
+
+export interface Scanner extends Findings {
   readonly request: ScanRequest
   readonly lookup: Lookup
   /** The job script is a Snakemake step that declares its files. */
   readonly isWorkflowStep: boolean
-  readonly paths: Map<string, NamedPath>
-  readonly commands: Map<string, ScannedCommand>
-  readonly variables: Set<string>
-  readonly scripts: Map<string, readonly ScriptLine[]>
-  readonly assignments: Assignment[]
-  /** The user's directories of modulefiles, and the modules that were not found in them. */
-  readonly moduleDirectories: Set<string>
-  readonly siteModules: Set<string>
+  readonly writes: WriteLog
+  /** The current statement runs under an unknown condition. */
+  isConditional: boolean
   /** The scripts and functions that are running, and the files and counters already seen. */
   readonly visited: Set<string>
   depth: number
@@ -80,6 +120,8 @@ export interface Streams {
   readonly output?: 'pipe' | 'file' | 'substitution' | undefined
   /** The files to which standard output is redirected. */
   readonly outputFiles?: Values | undefined
+  /** The exit status selects an alternative, or the statement is such an alternative. */
+  readonly isFailureHandled?: boolean | undefined
 }
 
 export interface Result {
@@ -89,6 +131,8 @@ export interface Result {
   readonly document?: Streams['document']
   /** Set if the exit status is certain. */
   readonly succeeds?: boolean | undefined
+  /** Set if the exit status is that of this test. */
+  readonly test?: ExistenceTest | undefined
 }
 
 export const silent: Result = { output: [] }
@@ -102,6 +146,37 @@ const numericVariables =
 const hostVariables = /^(TMPDIR|SLURM_TMPDIR|PBS_NODEFILE|PE_HOSTFILE|LSB_DJOB_HOSTFILE)$/
 const submissionDirectories = /^(SLURM_SUBMIT_DIR|(PBS|SGE)_O_WORKDIR|LS_SUBCWD)$/
 const schedulerVariables = /^(SLURM|PBS|SGE|LSB|LS|JOB)_/
+
+export function newFindings(): Findings {
+  return {
+    paths: new Map(),
+    commands: new Map(),
+    wrappers: new Map(),
+    variables: new Set(),
+    references: new Map(),
+    scripts: new Map(),
+    assignments: [],
+    allAssignments: [],
+    moduleDirectories: new Set(),
+    moduleCalls: [],
+  }
+}
+
+export function newWriteLog(): WriteLog {
+  return {
+    found: new Map(),
+    inspected: new Set(),
+    tested: new Set(),
+    guards: [],
+    directories: new Set(),
+    appendedByCode: new Set(),
+    descriptors: new Map(),
+  }
+}
+
+export function noteReference({ scanner: { references }, origin }: Shell, name: string): void {
+  if (!references.has(name)) references.set(name, origin)
+}
 
 export function bounded(values: Values): Values {
   const all = distinct(values)
@@ -123,6 +198,7 @@ export function itemsOf(shell: Shell, name: string): readonly Values[] | undefin
   if (name === 'BASH_SOURCE') return [[shell.origin.file || unknown]]
   const variable = shell.variables.get(name)
   if (variable) return variable.items
+  noteReference(shell, name)
   if (uniqueVariables.test(name)) return [[unique]]
   if (numericVariables.test(name)) return [[digits]]
   if (hostVariables.test(name)) return [[unknown]]

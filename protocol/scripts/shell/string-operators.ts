@@ -1,6 +1,6 @@
 // Applies the string operators of parameter expansion, such as `${X%.txt}` and `${X/a/b}`.
 
-import { spend, type Lookup } from './file-lookup.ts'
+import { spend, spendSteps, type Lookup } from './file-lookup.ts'
 import { compilePattern, isFixed, matchEnds, unknown, type Pattern } from './values.ts'
 
 export interface Operation {
@@ -18,7 +18,9 @@ export function applyOperator(lookup: Lookup, value: string, operation: Operatio
   if (operator === '^') return value.charAt(0).toUpperCase() + value.slice(1)
   if (operator === ',') return value.charAt(0).toLowerCase() + value.slice(1)
   const passes = operator === '/' || operator === '//' ? value.length : 1
-  const cost = Math.ceil((passes * value.length * operation.pattern.length) / 4096)
+  const steps = passes * value.length * operation.pattern.length
+  const cost = Math.ceil(steps / 4096)
+  if (!spendSteps(lookup, steps)) return unknown
   if (operator === '@' || !spend(lookup, 'pattern comparisons', cost)) return unknown
   const pattern = compilePattern(operation.pattern)
   if (operator === '/' || operator === '//') return replaced(value, pattern, operation)

@@ -17,7 +17,7 @@ import {
   type Shell,
 } from './shell-state.ts'
 import { textWord, type Word } from './syntax/shell-syntax.ts'
-import { valuesMax, type Values } from './values.ts'
+import { onlyValue, unknown, valuesMax, type Values } from './values.ts'
 
 const searchVariables =
   /^((|PYTHON|LD_LIBRARY_|LIBRARY_|C|CLASS|MODULE|MATLAB|PKG_CONFIG_|NODE_|JULIA_LOAD_|JULIA_DEPOT_|CMAKE_PREFIX_|\w+_INCLUDE_)PATH|PERL5?LIB|R_LIBS\w*)$/
@@ -69,6 +69,13 @@ export function assign(
   const assignments: Assignment[] = []
   const isVisible = exports || isExported(shell, name)
   spend(scanner.lookup, 'words', values.length >> 3)
+  scanner.allAssignments.push({
+    name,
+    value: values[0] ?? '',
+    previous: peek(shell, name)[0] ?? unknown,
+    isCertain: onlyValue(values) !== undefined,
+    commandCount: scanner.commands.size,
+  })
   if (searchVariables.test(name)) reportSearchPath(shell, name, values)
   else if (namesOutput(name) || (isVisible && temporaryNames.test(name))) {
     for (const value of values) {
@@ -124,6 +131,9 @@ function arrayItems(shell: Shell, words: readonly Word[]): readonly Values[] {
 
 function reportSearchPath(shell: Shell, name: string, values: Values): void {
   const old = new Set(peek(shell, name).flatMap((value) => value.split(':')))
+  // One unknown entry is the variable's own earlier value.
+  const isExtended = values[0]?.split(':').filter((entry) => entry === unknown).length === 1
+  if (old.size === 0 && isExtended) old.add(unknown)
   for (const entry of new Set(values.flatMap((value) => value.split(':')))) {
     // Java expands a final `*` itself.
     const path = entry.replace(/\/\*$/, '')

@@ -44,6 +44,7 @@ interface Fixture {
 interface Case {
   readonly name: string
   readonly directives: (fixture: Fixture) => string
+  readonly commands?: string
   readonly expected: (fixture: Fixture) => Expected
   readonly except?: (fixture: Fixture) => Partial<Record<Path, Expected>>
 }
@@ -133,6 +134,12 @@ const cases: readonly Case[] = [
     expected: () => noDirectory,
     except: ({ cwd }) => ({ batch: { seen_at: join(cwd, 'sub') } }),
   },
+  {
+    name: '[INHERIT-7] every path states the same appends',
+    directives: () => '#SBATCH --array=1-3',
+    commands: 'O=${O:-t.csv}; cd "$SLURM_SUBMIT_DIR/logs"; echo 1 >>$O; rm -f b; echo 1 >>b',
+    expected: () => ({ redirections: ': complete; >> "logs/t.csv"; > "logs/b"; >> "logs/b"' }),
+  },
 ]
 
 /** Removes the fields that differ by design for every script. */
@@ -207,7 +214,7 @@ t.before(async (ctx) => {
     const directives = one.directives(fixture)
     // A begin time keeps the jobs from running.
     const deferred = directives.includes(' -b ') ? '' : `#GRID --begin ${dateIn(1)}\n`
-    const script = `#!/bin/sh\n${directives}\n${deferred}#GRID --name job\ntrue\n`
+    const script = `#!/bin/sh\n${directives}\n${deferred}#GRID --name job\n${one.commands ?? 'true'}\n`
     writeFileSync(join(cwd, 'job.sh'), script)
     const [submit, batch, api, draft] = await Promise.all([
       command(site.program, 'submit', '--quiet', 'job.sh'),
@@ -251,8 +258,11 @@ for (const one of cases) {
         continue
       }
       assert.ok(typeof job !== 'string', `${path}: ${JSON.stringify(job)}`)
+      const variables = job['environment'] as readonly { name: string; value: string }[]
+      const redirections = variables.find(({ name }) => name === 'GRIDNODE_REDIRECTIONS')?.value
+      const fields: Job = { ...job, redirections }
       for (const [name, value] of Object.entries(expected)) {
-        assert.equal([path, name, job[name]], [path, name, value])
+        assert.equal([path, name, fields[name]], [path, name, value])
       }
       if (path in except || typeof jobs.submit === 'string') continue
       assert.equal([path, commonPart(job, path)], [path, commonPart(jobs.submit, path)])

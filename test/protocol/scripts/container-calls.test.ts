@@ -1,20 +1,28 @@
 // Tests the detection of scripts that run Apptainer or Singularity.
 
 import { requirementWithContainers } from '../../../protocol/scripts/container-calls.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { factsWithoutFiles } from '../../../protocol/scripts/script-facts.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('container calls in scripts')
+
+function requirementOf(script: string, options: JobOptions): string | undefined {
+  const { containerProgram } = factsWithoutFiles({ script, args: [], options, env: {} })
+  return requirementWithContainers(containerProgram, options)
+}
 
 t('[DATA-13] a script that runs Apptainer or Singularity requires that program at the host', () => {
   for (const [script, software] of [
     ['apptainer exec tools.sif bwa', 'apptainer'],
     ['srun -n 2 singularity -s exec --nv \\\n  ./tools.sif bwa', 'singularity'],
+    ['RUN="apptainer exec"; $RUN tools.sif bwa', 'apptainer'],
     ['echo "$(apptainer run tools.sif)"', 'apptainer'],
   ] as const) {
-    assert.equal(requirementWithContainers(script, {}), `"${software}" in software`)
+    assert.equal(requirementOf(script, {}), `"${software}" in software`)
   }
   assert.equal(
-    requirementWithContainers('apptainer exec a.sif b', { requirements: 'a || b' }),
+    requirementOf('apptainer exec a.sif b', { requirements: 'a || b' }),
     '(a || b) && "apptainer" in software',
   )
 })
@@ -24,15 +32,16 @@ t(
   () => {
     for (const script of [
       '# apptainer exec tools.sif bwa',
+      ': <<OLD\napptainer exec tools.sif bwa\nOLD',
       'echo try apptainer exec tools.sif',
       'module load singularity-ce/4.1\nsingularity exec tools.sif bwa',
       'bin/apptainer exec tools.sif bwa',
       'if command -v apptainer; then apptainer exec tools.sif bwa; else bwa; fi',
     ]) {
-      assert.equal(requirementWithContainers(script, {}), undefined, script)
+      assert.equal(requirementOf(script, {}), undefined, script)
     }
     const [script, requirements] = ['apptainer exec a.sif b', 'software["apptainer"] >= "1.3"']
-    assert.equal(requirementWithContainers(script, { place: 'home' }), undefined)
-    assert.equal(requirementWithContainers(script, { requirements }), requirements)
+    assert.equal(requirementOf(script, { place: 'home' }), undefined)
+    assert.equal(requirementOf(script, { requirements }), requirements)
   },
 )

@@ -5,6 +5,7 @@ import type { Ranges } from '../../../../protocol/base/ranges.ts'
 import { shaped } from '../../../../protocol/base/shape.ts'
 import { decodeVariables } from '../../../../protocol/rules/jobs/job-variables.ts'
 import { jobDocumentShape } from '../../../../protocol/rules/jobs/job.ts'
+import { redirectionsVariable } from '../../../../protocol/rules/jobs/redirections.ts'
 import { arrayVariables } from '../../../../protocol/scripts/array-variables.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import type { Context } from '../../../base/command.ts'
@@ -48,6 +49,7 @@ export async function prepareStoredCopy(
   const earlier = parsed.value
   const { script, dialect } = earlier
   const outdated = args.flag('array') ? arrayVariables(dialect, []).map(([name]) => name) : []
+  if (args.flag('env')) outdated.push(redirectionsVariable)
   const copied = stored.options.filter(
     ({ name, value }) => name !== 'env' || !outdated.includes(value.split('=')[0]!),
   )

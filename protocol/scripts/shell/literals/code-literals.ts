@@ -6,6 +6,7 @@ import { dirname } from '../posix-path.ts'
 import type { PathUse } from '../scan-result.ts'
 import { unknown, withWildcards } from '../values.ts'
 import { namesOutput } from '../variable-assignment.ts'
+import { fileCalls, perlOpenCalls, type Argument, type FileCall } from './file-calls.ts'
 import type { Language } from './languages.ts'
 
 export interface Literal {
@@ -22,6 +23,8 @@ export interface Literal {
 export interface Code {
   readonly language: Language
   readonly file: string
+  /** The program's arguments. */
+  readonly args?: readonly string[]
   /** Returns the value of an environment variable. */
   variable(name: string): string
 }
@@ -35,6 +38,7 @@ interface Token {
 interface Reader extends Code {
   readonly tokens: readonly Token[]
   readonly literals: Literal[]
+  readonly calls: FileCall[]
   readonly names: Map<string, string>
   at: number
   depth: number
@@ -60,9 +64,25 @@ const callUses: readonly (readonly [RegExp, PathUse])[] = [
   ],
 ]
 
-export function codeLiterals(text: string, code: Code): readonly Literal[] {
-  const tokens = tokenize(code.language === 'matlab' ? withFunctionSyntax(text) : text, code)
-  const reader: Reader = { ...code, tokens, literals: [], names: new Map(), at: 0, depth: 0 }
+/** The index of a program's first argument in each list. */
+const argumentLists = new Map([
+  ['sys.argv', 1],
+  ['argv', 1],
+  ['ARGS', 1],
+  ['$ARGV', 0],
+])
+
+export function codeLiterals(text: string, code: Code): Pick<Reader, 'literals' | 'calls'> {
+  const tokens = tokenize(withFunctionSyntax(text, code.language), code.language)
+  const reader: Reader = {
+    ...code,
+    tokens,
+    literals: [],
+    calls: [],
+    names: new Map(),
+    at: 0,
+    depth: 0,
+  }
   reader.names.set('__file__', code.file || unknown).set('@__DIR__', dirname(code.file))
   while (reader.at < tokens.length) {
     const { key, value } = readItem(reader)
@@ -72,17 +92,53 @@ export function codeLiterals(text: string, code: Code): readonly Literal[] {
       reader.literals.push({ value, line, use: 'read', isOperand: true, isCertain: true })
     } else emit(reader, value, useOfKey(reader, key), false)
   }
-  return reader.literals
+  return reader
 }
 
-/** Removes MATLAB's comments, and rewrites its command syntax, as in `cd /data`. */
-function withFunctionSyntax(text: string): string {
+/** Estimates the work of reading code. Each escaped quote may start a search for a string's end. */
+export function readingSteps(text: string): number {
+  return 32 * text.length + 4096 * (text.match(/\\["']/g)?.length ?? 0)
+}
+
+/** Finds the redirections of `print` and `getline`. `assignments` have the form `NAME=VALUE`. */
+export function awkFileCalls(text: string, assignments: readonly string[]): readonly FileCall[] {
+  const names = new Map<string, string>()
+  for (const [name = '', ...rest] of assignments.map((one) => one.split('='))) {
+    names.set(name, names.has(name) ? unknown : rest.join('='))
+  }
+  const calls: { kind: FileCall['kind']; value: string }[] = []
+  let [command, depth] = ['', 0]
+  let call: (typeof calls)[number] | undefined
+  for (const { kind, text: word } of tokenize(text, 'other')) {
+    const sign = kind === 'sign' ? word : ''
+    if (sign === '(' || sign === ')') depth += sign === '(' ? 1 : -1
+    if (/^[;}\n]$/.test(sign) || depth < 0) [command, depth, call] = ['', 0, undefined]
+    else if (call?.value === '' && sign === '>') call.kind = 'append'
+    else if (call && !/^[()]$/.test(sign)) {
+      call.value += kind === 'string' ? word : (names.get(word) ?? unknown)
+    } else if (kind === 'name' && /^(printf?|getline)$/.test(word)) [command, depth] = [word, 0]
+    else if (command !== '' && depth === 0 && sign === (command === 'getline' ? '<' : '>')) {
+      call = { kind: sign === '<' ? 'read' : 'overwrite', value: '' }
+      calls.push(call)
+    }
+  }
+  return calls
+}
+
+/** Rewrites calls without parentheses, as in MATLAB's `cd /data`, and removes MATLAB's comments. */
+function withFunctionSyntax(text: string, language: Language): string {
+  if (language === 'perl') {
+    return text
+      .replace(/\b(open|unlink|rename) ([^;(\n]{1,256}?)(?= or\b| \|\||;|$)/gm, '$1($2)')
+      .replace(/(?<=[\s(!])-[efsz] (\$\w+|"[^"\n]{1,256}"|'[^'\n]{1,256}')/g, 'stat($1)')
+  }
+  if (language !== 'matlab') return text
   return text
     .replace(/^[ \t]*%.*/gm, '')
     .replace(/\b(cd|run|addpath|load) ([\w.~/][^\s;,()]*)/g, "$1('$2')")
 }
 
-function tokenize(text: string, { language }: Code): readonly Token[] {
+function tokenize(text: string, language: Language): readonly Token[] {
   const tokens: Token[] = []
   let line = 0
   for (const [whole, , long, double, single, name] of text.matchAll(token)) {
@@ -162,17 +218,33 @@ function readTerm(reader: Reader): string {
       reader.at += 2
       name = `${name.slice(-64)}.${member.text}`
       if (member.text === 'parent') value = above(value)
-      else if (signAt(reader) !== '(') value = unknown
+      else if (signAt(reader) !== '(') value = optionValue(reader, name)
     } else if (sign === '(' || sign === '[' || (sign === '{' && name === '$ENV')) {
       const items = readGroup(reader)
       const isIndex = sign === '[' && !environment.test(name)
-      value = isIndex ? unknown : called(reader, name, value, items)
+      value = isIndex ? argumentAt(reader, name, items) : called(reader, name, value, items)
       name = ''
     } else return value
   }
 }
 
-function readGroup(reader: Reader): readonly { key: string; value: string }[] {
+/** Evaluates `sys.argv[1]` and its equivalents. */
+function argumentAt({ args }: Reader, name: string, index: readonly Argument[]): string {
+  const first = argumentLists.get(name)
+  if (first === undefined || index.length !== 1) return unknown
+  return args?.[Number(index[0]?.token) - first] ?? unknown
+}
+
+/** Evaluates `args.out_file`, in which argparse stores the value of `--out-file`. */
+function optionValue({ args = [] }: Reader, name: string): string {
+  const key = /^(?:args|opts?|options)\.(\w+)$/.exec(name)?.[1]
+  if (key === undefined) return unknown
+  const words = args.slice(0, 256).flatMap((arg) => /^(--[\w-]+)=(.*)/.exec(arg)?.slice(1) ?? arg)
+  const at = words.findLastIndex((word) => word.replaceAll('-', '_') === `__${key}`)
+  return (at < 0 ? undefined : words[at + 1]) ?? unknown
+}
+
+function readGroup(reader: Reader): readonly Argument[] {
   reader.at++
   if (reader.depth > 50) return []
   reader.depth++
@@ -180,10 +252,12 @@ function readGroup(reader: Reader): readonly { key: string; value: string }[] {
   while (reader.at < reader.tokens.length && !/^[)\]}]$/.test(signAt(reader))) {
     if (signAt(reader) === ',' || signAt(reader) === '\n') reader.at++
     else {
+      const start = reader.at
       const item = readItem(reader)
       // Braces also enclose the statements of a block.
       if (item.key !== '' && !reader.names.has(item.key)) reader.names.set(item.key, item.value)
-      items.push(item)
+      const isSingle = reader.at - start === (item.key === '' ? 1 : 3)
+      items.push({ ...item, token: isSingle ? reader.tokens[reader.at - 1]?.text : undefined })
     }
   }
   reader.at++
@@ -199,8 +273,11 @@ function called(
   reader: Reader,
   name: string,
   receiver: string,
-  items: readonly { key: string; value: string }[],
+  items: readonly Argument[],
 ): string {
+  const isPerlOpen = reader.language === 'perl' && name === 'open'
+  const calls = isPerlOpen ? perlOpenCalls(items.slice(0, 8)) : fileCalls(name, receiver, items)
+  reader.calls.push(...calls)
   const values = items.filter(({ key }) => key === '').map(({ value }) => value)
   const [first = receiver, second] = values
   const isMethod = receiver !== unknown

@@ -8,7 +8,9 @@ import {
   isFile,
   isInstalled,
   markIncomplete,
+  markTruncated,
   spend,
+  spendSteps,
   statusOf,
   textOf,
 } from '../file-lookup.ts'
@@ -22,7 +24,8 @@ import {
 } from '../report-paths.ts'
 import { itemsOf, markUsed, peek, type Shell } from '../shell-state.ts'
 import { isFixed, unknown, type Values } from '../values.ts'
-import { codeLiterals, type Literal } from './code-literals.ts'
+import { logFileCalls } from '../writes/code-writes.ts'
+import { codeLiterals, readingSteps, type Literal } from './code-literals.ts'
 import { dataLiterals } from './data-literals.ts'
 import { languageOfName, type Language } from './languages.ts'
 
@@ -42,7 +45,7 @@ export function followedText({ scanner: { lookup } }: Shell, path: string): stri
     languageOfName(path) === 'shell' &&
     lookup.files.mayFollow(path)
   ) {
-    markIncomplete(lookup, `more than ${fileBytesMax} bytes in ${path}`)
+    markTruncated(lookup, `more than ${fileBytesMax} bytes in ${path}`)
   }
   return textOf(lookup, path)
 }
@@ -57,6 +60,7 @@ export function followData(shell: Shell, paths: readonly string[]): void {
 }
 
 export function scanData(shell: Shell, text: string): void {
+  if (!shell.scanner.request.files) return
   const literals = dataLiterals(text, (name) => environmentValue(shell, name))
   reportLiterals(shell, literals, undefined)
 }
@@ -65,11 +69,19 @@ export function scanData(shell: Shell, text: string): void {
 export function scanCode(shell: Shell, text: string, language: Language, roots?: Values): void {
   const { file } = shell.origin
   if (!spend(shell.scanner.lookup, 'bytes of text', text.length)) return
+  if (!spendSteps(shell.scanner.lookup, readingSteps(text))) return
   const variable = (name: string): string => environmentValue(shell, name)
-  const literals =
+  const args = shell.args.map((values) => (values.length === 1 ? (values[0] ?? '') : unknown))
+  const { literals, calls } =
     language === 'make'
-      ? dataLiterals(text, variable)
+      ? { literals: dataLiterals(text, variable), calls: [] }
       : codeLiterals(text, { language, file, variable })
+  if (calls.length > 0) {
+    // The paths in the arguments are reported with the command, so only the calls use them.
+    const own =
+      args.length > 0 ? codeLiterals(text, { language, file, variable, args }).calls : calls
+    logFileCalls(shell, own, text)
+  }
   const added = reportLiterals(shell, literals, language)
   if (language === 'matlab') {
     const names = new Set(text.match(/\b[A-Za-z]\w+/g)?.slice(0, 2000))

@@ -1,7 +1,6 @@
-// Tests which files a job script is found to append to or to overwrite.
+// Tests which files the job of a released client is found to append to or to overwrite.
 
 import {
-  encodeRedirections,
   redirectionsOf,
   redirectionsVariable,
 } from '../../../../protocol/rules/jobs/redirections.ts'
@@ -35,10 +34,7 @@ t('[INHERIT-7] a file is classified as appended to only if >> or tee -a names it
 t(
   '[INHERIT-7] redirections in helper scripts are detected along with those of the job script',
   () => {
-    const value = encodeRedirections([
-      'out=t.csv\n[ -f $out ] || echo id >$out\necho x >>"$out"',
-      'echo x >>"$1"; echo y >>/data/log-$(date +%F).txt; echo z >table',
-    ])!
+    const value = 'test -e "t.csv"; > "t.csv"; >> "t.csv"; >> "/data/log-${?}.txt"; > "table"'
     const environment = [{ name: redirectionsVariable, value }]
     const found = redirectionsOf({ script: './a; echo 1 >>table', args: ['argument'], environment })
     assert.equal(['t.csv', 'data/log-1.txt', 'table', 'argument'].map(found), [
@@ -47,6 +43,5 @@ t(
       'overwrite',
       undefined,
     ])
-    assert.equal(encodeRedirections(['echo z >table']), undefined)
   },
 )
