@@ -50,15 +50,10 @@ export const compatNotes = [
     'file also marks the top-level directory: a job submitted anywhere below it is sent the ' +
     "entire tree. So is a directory in GRIDNODE_SHARE that contains the job's. A site that runs your job " +
     'can read and modify every file that is sent.',
-  'Appending. What a task appends to a file is appended to the local file when the task finishes, ' +
-    'so tasks and jobs can share a log or a table. If the file does not exist at submission, the ' +
-    'job script or a shell script that it runs must name it after >> or tee -a; otherwise create ' +
-    'it first. A file that the script overwrites with > is never joined.',
   "Conflicts. A file that was modified locally in the meantime is not overwritten. The task's " +
-    'version is saved next to it as NAME.gridnode-ID, with a message on standard error. If ' +
-    'several tasks write the same file, the first task to finish keeps the name, and the next 16 ' +
-    'versions are saved next to it, up to NAME.gridnode-ID-16; if that file exists, there may be ' +
-    "more versions. 'gridnode fetch' downloads the results of every task.",
+    "version is saved next to it as NAME.gridnode-ID, with a message. 'gridnode job restore' " +
+    "restores the files that a job has deleted or replaced. 'gridnode help results' has the " +
+    'rules, also for tasks that append to one file.',
   'Dependencies. A job that depends on other jobs (--dependency, -W depend, -hold_jid, -w) ' +
     'also sees their changes to the directory, wherever they ran, even before those are copied ' +
     'back. It sees all lines that they appended to a file. If two of them otherwise changed ' +

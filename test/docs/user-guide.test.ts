@@ -43,6 +43,16 @@ t('an existing script runs at another site', async () => {
   assert.equal(result('out.txt'), 'a\nb\n')
 })
 
+t('[ARCHIVE-5] deleted and replaced files are restored', async () => {
+  const { commands, run } = prepare('Restore files', { 'raw/a': 'only copy\n', table: 'old\n' })
+  const job = await run(`gridnode compat ~/grid-bin >/dev/null
+    GRIDNODE_BATCH_OPTIONS=--sites=remote ~/grid-bin/sbatch --parsable -W -t 1 -o /dev/null \\
+      --wrap 'rm -r raw; echo new >table'`)
+  assert.equal(await run('grep -r .'), 'table:new\n')
+  assert.match(await run(commands.replaceAll('JOB', job.trim())), /^deleted +raw\/a$/m)
+  assert.equal(await run('grep -r . *'), 'raw/a:only copy\ntable:old\n')
+})
+
 t('a command runs without a script', async () => {
   const { commands, run } = prepare('Write a job', { Makefile: 'all:\n\t@echo $$GRIDNODE_CORES\n' })
   await run(commands)
