@@ -10,7 +10,7 @@ import { clip } from '../../../protocol/base/clip.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { decimalCredits } from '../../../protocol/base/units.ts'
 import { withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
-import { changedFilesPattern } from '../../../protocol/rules/jobs/output-names.ts'
+import { changedFilesPattern, gatewayVariable } from '../../../protocol/rules/jobs/output-names.ts'
 import type { EndedHow, EndedTask, Submission, SubmitRefusal, TaskStatus } from '../driver.ts'
 import { checkSubmission, taskEnvironment } from '../tranche-store.ts'
 import { taskMetricsSchema, type Detail } from './responses.ts'
@@ -33,8 +33,6 @@ export interface Link {
 
 export const taskDirectory = 'task'
 export const runName = 'run'
-/** [FED-1] Marks a job that a gateway site has submitted. Part of the protocol. */
-const gatewayVariable = 'GRIDNODE_GATEWAY_SITE'
 
 const finalStates: readonly string[] = ['done', 'failed', 'cancelled', 'expired']
 /** The reasons of tasks that ran to their end. A task that failed otherwise is lost. */

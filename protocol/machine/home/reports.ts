@@ -301,7 +301,7 @@ function onTaskReport(
   const preempted = notePreemption(turn, known, report)
   if (preempted) changeJob(turn, tranche.job, { preempted })
   changeJobProgress(turn, tranche.job)
-  const verdict = verdictOf(report)
+  const verdict = verdictOf(report, turn.view.get('jobNotes', tranche.job)?.document)
   const isSaved = isCheckpoint(turn, tranche.job, report)
   if (verdict.kind === 'again') {
     change(turn, 'homeTasks', key, { report })

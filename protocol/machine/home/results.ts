@@ -34,7 +34,8 @@ export function fetchResult(turn: Turn, { job, task, tranche, host, report }: Ho
 }
 
 function verdictFor({ view }: Turn, { job, report }: HomeTask): Verdict {
-  return view.get('jobs', job)?.rental ? rentalVerdictOf(report!) : verdictOf(report!)
+  const judge = view.get('jobs', job)?.rental ? rentalVerdictOf : verdictOf
+  return judge(report!, view.get('jobNotes', job)?.document)
 }
 
 /** Completes a task once its results have arrived, or if it has none. */

@@ -17,6 +17,7 @@ import { monthAfter, monthOf } from '../../base/months.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
 import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import type { OutputRequest } from '../../rules/jobs/output-names.ts'
 import {
   addDetails,
   chargeable,
@@ -136,8 +137,8 @@ export function countOwnTask(
       startedEpochMs,
     ),
   }
-  const isRental = job?.rental !== undefined
-  if (countTask(turn, group, report, { isNew, isRental, job: counted, details }) && isNew) {
+  const isFailed = hasFailed(report, job?.rental !== undefined, documentNow(turn.view, task.job))
+  if (countTask(turn, group, report, { isNew, isFailed, job: counted, details }) && isNew) {
     turn.view.put('jobs', job.id, { ...job, counted: 1 })
   }
 }
@@ -178,10 +179,11 @@ export function countGuestTask(
   const isFirst = counted === undefined
   const isNew = isFirst && !isCounted(turn, contract)
   const details = { gpu_s: secondsFrom(report.started_ms, report.ended_ms) * gpus }
-  countTask(turn, { home, site, ...noOwner }, report, { isNew, isRental, details })
+  const isFailed = hasFailed(report, isRental, view.get('hostJobs', contract)?.document)
+  countTask(turn, { home, site, ...noOwner }, report, { isNew, isFailed, details })
   if (isFirst) change(turn, 'hostContracts', contract, { counted: 1 })
   const tranche = id && view.get('hostTranches', id)
-  if (tranche && hasFailed(report, isRental)) {
+  if (tranche && isFailed) {
     change(turn, 'hostTranches', tranche.id, { failed: (tranche.failed ?? 0) + 1 })
   }
 }
@@ -260,8 +262,8 @@ function secondsFrom(startMs: number, endMs: number): number {
   return Math.max(0, Math.floor((endMs - startMs) / 1_000))
 }
 
-function hasFailed(report: TaskReport, isRental: boolean): boolean {
-  return (isRental ? rentalVerdictOf(report) : verdictOf(report)).kind === 'failed'
+function hasFailed(report: TaskReport, isRental: boolean, job: OutputRequest | undefined): boolean {
+  return (isRental ? rentalVerdictOf : verdictOf)(report, job).kind === 'failed'
 }
 
 /** Returns false if the task never ran. */
@@ -271,19 +273,19 @@ function countTask(
   report: TaskReport,
   {
     isNew,
-    isRental,
+    isFailed,
     job,
     details,
   }: {
     readonly isNew: boolean
-    readonly isRental: boolean
+    readonly isFailed: boolean
     readonly job?: CountedJob
     readonly details: UsageDetails
   },
 ): boolean {
   const used = chargeable([report])
   if (used.tasks === 0) return false
-  const failed = hasFailed(report, isRental) ? 1 : 0
+  const failed = isFailed ? 1 : 0
   const jobs = isNew ? 1 : 0
   // [METRIC-2] A partial value would understate the efficiency.
   const cpu_ms = report.metrics?.partial?.includes('cpu') ? undefined : report.cpu_ms

@@ -10,6 +10,24 @@ export function returnsChangedFiles({ outputs }: { readonly outputs: readonly st
   return outputs.length === 1 && outputs[0] === changedFilesPattern
 }
 
+/** [FED-1] Marks a job that a gateway site has submitted. Part of the protocol. */
+export const gatewayVariable = 'GRIDNODE_GATEWAY_SITE'
+
+export interface OutputRequest {
+  readonly outputs: readonly string[]
+  readonly dialect?: string | undefined
+  readonly environment?: readonly { readonly name: string }[]
+}
+
+/**
+ * Checks whether a job returns files that neither `--out` nor a scheduler's directives ask for. They
+ * may be temporary files, so they must not make the job, its download or a dependent job fail.
+ */
+export function returnsUnrequestedFiles(job: OutputRequest): boolean {
+  const isForwarded = job.environment?.some(({ name }) => name === gatewayVariable)
+  return returnsChangedFiles(job) && job.dialect === undefined && !isForwarded
+}
+
 /** Formats a job's output patterns for display. */
 export function outputsText(outputs: readonly string[]): string {
   return returnsChangedFiles({ outputs }) ? 'new and changed files' : outputs.join(' ')
