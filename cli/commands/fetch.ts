@@ -7,6 +7,7 @@ import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
+import { unfinishedText } from '../jobs/fetch-warnings.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { unreturnedText } from '../jobs/unreturned-text.ts'
 
@@ -51,10 +52,12 @@ async function runFetch(context: Context): Promise<number> {
         `gridnode: --only '${printable(pattern)}' matches no result of job ${job}; see '${context.suggest('fetch', '--list', job)}'\n`,
     )
     .join('')
+  const warnings =
+    (listed.length > 0 ? unfinishedText(home.detail) : '') + unreturnedText(context, home.detail)
   if (args.flag('list')) {
     const files = listed.filter((file) => !file.directory)
     if (json || files.length > 0 || errors === '') await listResults(context, files)
-    await terminal.err.write(errors)
+    await terminal.err.write(warnings + errors)
     return code
   }
   if (listed.length === 0 && errors !== '')
@@ -73,8 +76,7 @@ async function runFetch(context: Context): Promise<number> {
         : `job ${home.name.tasks === undefined ? job : `${job}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', job)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
   await printResult(context, { job, ...fetched }, () => text + uploadsText(fetched))
-  if (!json) await terminal.err.write(unreturnedText(context, home.detail))
-  await terminal.err.write(errors)
+  await terminal.err.write(warnings + errors)
   return code
 }
 

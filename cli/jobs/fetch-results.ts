@@ -2,8 +2,8 @@
 // complete. Existing files are overwritten only on request, and no path can escape the directory.
 // Standard output and standard error get the names specified by the job's script.
 
-import { createReadStream, existsSync, statSync } from 'node:fs'
-import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
+import { createReadStream, statSync } from 'node:fs'
+import { mkdir, open, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { inParallel } from '../../node/system/parallel.ts'
 import { noteTransientBytes } from '../../node/web/transient-buffers.ts'
@@ -11,6 +11,7 @@ import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
 import { uploadedText, type Uploads } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
+import { returnsUnrequestedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
@@ -19,12 +20,21 @@ import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
 import { openInterrupt } from '../base/terminal.ts'
 import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
+import {
+  chooseTarget,
+  conflictCopyOf,
+  moveIntoPlace,
+  partIn,
+  type Target,
+} from './fetch-targets.ts'
+import { collisionsText, omittedLinksText, type Collisions } from './fetch-warnings.ts'
 import { orWithEarlierVersion } from './job-filter.ts'
 import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 
 /** More concurrency would not be faster, because the daemon reads from a single disk. */
 const concurrentFetches = 8
+const streamPattern = /^(?:([0-9]+)\/)?std(out|err)$/
 const writeBufferBytes = 2 * 1024 * 1024
 
 export interface Fetch {
@@ -35,7 +45,7 @@ export interface Fetch {
   readonly force: boolean
 }
 
-export interface Fetched {
+export interface Fetched extends Collisions {
   readonly directory: string
   readonly files: number
   readonly sizeBytes: number
@@ -50,7 +60,7 @@ export async function fetchResults(
 ): Promise<Fetched> {
   const directory = resolve(terminal.cwd, fetch.into)
   const { detail, listed = await listOf(job) } = fetch
-  const found = listed.filter((file) => !file.directory && file.url === undefined)
+  const found = listed.filter((file) => file.url === undefined)
   const uploaded = listed.filter((file) => file.url !== undefined)
   const bytes = uploaded.reduce((sum, file) => sum + file.sizeBytes, 0)
   const url = uploaded.length > 0 ? detail.uploads?.url : undefined
@@ -60,21 +70,25 @@ export async function fetchResults(
       ? await taskRowsOf(job, detail)
       : []
   const sites = new Map(rows.map(({ task, site }) => [task, site]))
-  const files = placed(found, { detail, sites, directory })
-  for (const file of files) checkTarget(file, directory, fetch)
   if (statSync(directory, { throwIfNoEntry: false })?.isDirectory() === false) {
     throw failure(
       'exists',
       `${fetch.into} is not a directory; specify an existing or new directory`,
     )
   }
+  const { entries, ...collisions } = withFreeTargets(
+    placed(found, { detail, sites, directory }),
+    directory,
+    fetch,
+  )
+  const files = entries.filter((entry) => !entry.directory)
   const line = liveLine(terminal)
   const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
   using interrupt = openInterrupt(terminal)
   let done = 0
   try {
     await mkdir(directory, { recursive: true })
-    await createDirectories(directory, listed)
+    await createDirectories(directory, entries)
     const onBytes = (more: number): void => {
       done += more
       line.show(transferText('fetching', done, sizeBytes))
@@ -103,19 +117,19 @@ export async function fetchResults(
   } finally {
     line.clear()
   }
+  await terminal.err.write(collisionsText(collisions) + omittedLinksText(listed))
   // Two streams with the same target count as one file.
   const written = new Set(files.map(({ target }) => target))
-  return { directory, files: written.size, sizeBytes, ...(uploads && { uploads }) }
+  return { directory, files: written.size, sizeBytes, ...(uploads && { uploads }), ...collisions }
 }
 
 /** Creates the empty directories and those whose modes are known. Existing ones are unchanged. */
-async function createDirectories(top: string, listed: readonly ResultFile[]): Promise<void> {
+async function createDirectories(top: string, entries: readonly PlacedFile[]): Promise<void> {
   const create = async (path: string, mode: number | undefined): Promise<void> => {
     const isNew = (await mkdir(join(top, path), { recursive: true })) !== undefined
     if (isNew && mode !== undefined) setDirectoryMode(join(top, path), mode)
   }
-  for (const { path, directory, mode, url, parentModes = [] } of listed) {
-    if (pathErrorOf(path) || url !== undefined) continue
+  for (const { target: path, directory, mode, parentModes = [] } of entries) {
     for (const [at, parentMode] of parentModes.entries()) {
       await create(
         path
@@ -139,9 +153,7 @@ export async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
   return orWithEarlierVersion(job.results(true), () => job.results(false))
 }
 
-interface PlacedFile extends ResultFile {
-  /** Relative to the directory. */
-  readonly target: string
+interface PlacedFile extends ResultFile, Target {
   /** Whether the file is appended to an earlier file with the same target. */
   readonly isAppended: boolean
 }
@@ -163,8 +175,8 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
     statSync(join(directory, path), { throwIfNoEntry: false })?.isDirectory() === true
   return files.toSorted(outFirst).flatMap((file): PlacedFile[] => {
     const plain = { ...file, target: file.path, isAppended: false }
-    const match = /^(?:([0-9]+)\/)?std(out|err)$/.exec(file.path)
-    if (!match || !detail.streams) return [plain]
+    const match = streamPattern.exec(file.path)
+    if (!match || file.directory || !detail.streams) return [plain]
     const key = match[1] ?? ''
     const task = Number(match[1] ?? '0')
     const location = { task, site: sites.get(task) ?? '' }
@@ -182,29 +194,52 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
 
 /** Sorts stderr last, so that it follows stdout if both go to the same file. */
 function outFirst(a: ResultFile, b: ResultFile): number {
-  const rank = ({ path }: ResultFile): number => (/(^|\/)stderr$/.test(path) ? 1 : 0)
+  const rank = ({ path }: ResultFile): number => (streamPattern.exec(path)?.[2] === 'err' ? 1 : 0)
   return rank(a) - rank(b)
 }
 
-/** Validates a target. All targets are validated before the first file is written. */
-function checkTarget(file: PlacedFile, directory: string, fetch: Fetch): void {
-  const problem = pathErrorOf(file.path) ?? pathErrorOf(file.target)
-  if (problem) {
-    const detail =
-      'the daemon reported an invalid result path ' +
-      `'${file.path}' (${problem}); nothing was written`
-    throw failure('bad_path', detail)
+/** Validates all targets before the first file is written. */
+function withFreeTargets(
+  files: readonly PlacedFile[],
+  directory: string,
+  { detail, force }: Fetch,
+): Collisions & { readonly entries: readonly PlacedFile[] } {
+  const isStream = ({ path }: PlacedFile): boolean => streamPattern.test(path)
+  const into = {
+    directory,
+    force,
+    job: detail.job,
+    taken: new Set(files.map(({ target }) => target)),
   }
-  if (!fetch.force && existsSync(join(directory, file.target))) {
-    throw failure(
-      'exists',
-      `${join(directory, file.target)} already exists; nothing was written. Choose another ` +
-        'directory, or use fetch --force to overwrite.',
-    )
+  const renamedStreams = new Set(
+    files.flatMap(({ path, target }) => (path === target ? [] : target)),
+  )
+  // A selection without the streams names the files that the user wants.
+  const isUnrequested =
+    returnsUnrequestedFiles({ outputs: detail.outputs, dialect: detail.streams?.dialect }) &&
+    files.some(isStream)
+  const entries = files.map((file): PlacedFile => {
+    checkPath(file)
+    if (isStream(file)) return { ...file, ...chooseTarget(file, into, false) }
+    if (renamedStreams.has(file.target))
+      return { ...file, target: conflictCopyOf(file.target, into) }
+    return { ...file, ...chooseTarget(file, into, isUnrequested) }
+  })
+  const replaced = entries.flatMap((one) => (one.replaces && !one.isAppended ? one.target : []))
+  const conflictCopies = entries.flatMap(({ target }) => (into.taken.has(target) ? [] : target))
+  return {
+    entries,
+    ...(replaced.length > 0 && { replaced }),
+    ...(conflictCopies.length > 0 && { conflictCopies }),
   }
 }
 
-let partNumber = 0
+function checkPath({ path, target }: PlacedFile): void {
+  const problem = pathErrorOf(path) ?? pathErrorOf(target)
+  if (!problem) return
+  const detail = `the daemon reported an invalid result path '${path}' (${problem}); nothing was written`
+  throw failure('bad_path', detail)
+}
 
 interface OneFile {
   readonly directory: string
@@ -219,7 +254,7 @@ async function fetchFile(
 ): Promise<void> {
   const target = join(directory, file.target)
   // Uses the top directory, so that no subdirectory is created for a file that fails to download.
-  const part = join(directory, `.part-${process.pid}-${(partNumber += 1)}`)
+  const part = partIn(directory)
   try {
     const handle = await open(part, 'wx', resultMode(file))
     let size = 0
@@ -240,7 +275,7 @@ async function fetchFile(
     if (file.mode !== undefined) setMode(part, resultMode(file))
     await mkdir(dirname(target), { recursive: true })
     if (file.isAppended) await writeFile(target, createReadStream(part), { flag: 'a' })
-    else await rename(part, target)
+    else moveIntoPlace(part, directory, file)
   } finally {
     await rm(part, { force: true })
   }

@@ -1,7 +1,7 @@
 // Downloads many small result files in one request, because the per-request overhead would exceed
 // the transfer time.
 
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import {
   bundleBytesMax,
@@ -12,12 +12,10 @@ import {
 import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { resultMode, setMode } from '../base/file-modes.ts'
+import { moveIntoPlace, partIn, type Target } from './fetch-targets.ts'
 import type { JobReader } from './job-home.ts'
 
-interface SmallResult extends ResultFile {
-  /** Relative to the directory. */
-  readonly target: string
-}
+type SmallResult = ResultFile & Target
 
 export function isSmall({ sizeBytes }: ResultFile): boolean {
   return sizeBytes <= bundledBytesMax
@@ -67,7 +65,7 @@ export async function fetchSmall(
     const target = join(directory, file.target)
     if (!created.has(dirname(target))) mkdirSync(dirname(target), { recursive: true })
     created.add(dirname(target))
-    writeAtomically(`${join(directory, '.part')}-${process.pid}-small`, target, bytes, file)
+    writeAtomically(directory, file, bytes)
   }
   return true
 }
@@ -79,11 +77,12 @@ export function truncatedError({ path, sizeBytes }: ResultFile, receivedBytes: n
   return failure('cut_short', detail)
 }
 
-function writeAtomically(part: string, target: string, bytes: Uint8Array, file: ResultFile): void {
+function writeAtomically(directory: string, file: SmallResult, bytes: Uint8Array): void {
+  const part = partIn(directory)
   try {
     writeFileSync(part, bytes, { flag: 'wx', mode: resultMode(file) })
     if (file.mode !== undefined) setMode(part, resultMode(file))
-    renameSync(part, target)
+    moveIntoPlace(part, directory, file)
   } catch (error) {
     rmSync(part, { force: true })
     throw error

@@ -283,10 +283,12 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     if (!json) await terminal.err.write(failedTasksText(context, shown))
   }
   const { tasksIncomplete, checkpointsLost, hasUploads, lostWork } = summary
-  if ((tasksIncomplete || checkpointsLost || hasUploads || lostWork) && !json) {
+  if (tasksIncomplete || (!json && (checkpointsLost || hasUploads || lostWork))) {
     const latest = detail ?? (await job.status())
     const uploads =
-      watch.quiet || !latest.uploads?.files ? '' : `${printable(uploadedText(latest.uploads))}\n`
+      json || watch.quiet || !latest.uploads?.files
+        ? ''
+        : `${printable(uploadedText(latest.uploads))}\n`
     await terminal.err.write(uploads + unreturnedText(context, latest))
   }
   if (!json && !watch.quiet)

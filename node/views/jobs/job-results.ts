@@ -23,6 +23,7 @@ import { uploadsOf } from '../../home/inherited-sources.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
+import { ancestorsOf } from '../../staging/tree-builder.ts'
 import { clock } from '../../system/clock.ts'
 import { numbersOf, tasksOf } from './job-view.ts'
 
@@ -32,8 +33,11 @@ interface TaskResults {
   readonly emptyDirectories: readonly string[]
   readonly directoryModes: ReadonlyMap<string, number>
   readonly uploads: readonly SourceEntry[]
+  /** The first links that are not also among the files, as a copy of their target. */
+  readonly links: readonly string[]
 }
 
+const linksNamedMax = 6
 const tasksPerBatch = 5_000
 
 /**
@@ -109,7 +113,7 @@ function filesOf(
   { array }: JobDocument,
   job: Job,
   task: HomeTask,
-  { files, uploads }: TaskResults,
+  { files, uploads, links }: TaskResults,
 ): readonly ResultFile[] {
   const prefix = array === 1 ? `${task.task}/` : ''
   const stored = byHomeClock([...files.values()], job, task).map(
@@ -119,6 +123,8 @@ function filesOf(
       sizeBytes,
       executable: executable === 1,
       ...(modifiedEpochUs !== undefined && { modifiedEpochUs }),
+      ...(path === 'stdout' &&
+        links.length > 0 && { omittedLinks: links.map((link) => prefix + link) }),
     }),
   )
   const uploaded = uploads.map(({ path, size_bytes: sizeBytes, url, sha256 = '' }) => ({
@@ -203,9 +209,19 @@ async function declaredOutputs(
   if (found) return found
   const sent = inputs && (await loadTree(store, inputs)).manifest
   const { manifest } = await loadTree(store, tree)
-  const { files: outputs, directories, directoryModes } = ownersResults(document, manifest, sent)
+  const {
+    files: outputs,
+    directories,
+    directoryModes,
+    links = [],
+  } = ownersResults(document, manifest, sent)
+  const byPath = new Map(outputs.map((file) => [file.path, file]))
+  const copied = ancestorsOf(links.length > 0 ? [...byPath.keys()] : [])
   const results = {
-    files: new Map(outputs.map((file) => [file.path, file])),
+    files: byPath,
+    links: links
+      .flatMap(({ path }) => (byPath.has(path) || copied.has(path) ? [] : path))
+      .slice(0, linksNamedMax),
     emptyDirectories: directories,
     directoryModes: new Map(directoryModes?.map(({ path, mode }) => [path, mode])),
     uploads: await uploadsOf(store, { document, task, manifest }),

@@ -472,7 +472,11 @@ fetching('lists the results, and writes complete files with their executable bit
   assert.equal(list.out, '   SIZE  FILE\n    3 B  stdout\n4.8 MiB  deep/er/file*\n')
   const cwd = ctx.tmp()
   const ran = await ask(ctx, fetchRoutes, ['fetch', '3f2a'], { cwd })
-  assert.equal(ran, { code: 0, err: '', out: '2 files, 4.8 MiB, in 3f2a91c0b7d4\n' })
+  assert.equal(ran, {
+    code: 0,
+    err: 'warning: the results of job 3f2a91c0b7d4 may be incomplete: 13 tasks unfinished\n',
+    out: '2 files, 4.8 MiB, in 3f2a91c0b7d4\n',
+  })
   assert.ok(readFileSync(join(cwd, '3f2a91c0b7d4/deep/er/file')).equals(large))
   assert.equal(readdirSync(join(cwd, '3f2a91c0b7d4/deep/er')), ['file'])
 })

@@ -1,0 +1,46 @@
+// Formats the warnings of `fetch`: results that are incomplete, and local files that had the name of
+// a result. They go to standard error, also with `--quiet` and `--json`.
+
+import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
+import { plural } from '../../protocol/base/units.ts'
+import { printable } from '../base/output.ts'
+
+export interface Collisions {
+  /** The local files that `--force` has overwritten. */
+  readonly replaced?: readonly string[]
+  /** The names under which results were saved because their own were in use. */
+  readonly conflictCopies?: readonly string[]
+}
+
+const namedMax = 5
+
+export function collisionsText({ replaced = [], conflictCopies = [] }: Collisions): string {
+  return (
+    listText(`note: overwrote ${plural(replaced.length, 'local file')}:`, replaced) +
+    listText('warning: results whose names are in use were saved as', conflictCopies)
+  )
+}
+
+export function omittedLinksText(listed: readonly ResultFile[]): string {
+  return listText(
+    'warning: symbolic links that do not lead to a result file are not downloaded:',
+    listed.flatMap(({ omittedLinks = [] }) => omittedLinks),
+  )
+}
+
+/** Returns '' if all tasks have succeeded. */
+export function unfinishedText({ job, tasks }: JobDetail): string {
+  const { total, done, failed, cancelled } = tasks
+  const counts = { unfinished: total - done - failed - cancelled, failed, cancelled }
+  const parts = Object.entries(counts).flatMap(([state, count]) =>
+    count > 0 ? `${plural(count, 'task')} ${state}` : [],
+  )
+  if (parts.length === 0) return ''
+  return `warning: the results of job ${job} may be incomplete: ${parts.join(', ')}\n`
+}
+
+function listText(start: string, paths: readonly string[]): string {
+  if (paths.length === 0) return ''
+  const more = paths.length > namedMax ? ', …' : ''
+  return `${start} ${printable(paths.slice(0, namedMax).join(', '))}${more}\n`
+}

@@ -1,0 +1,91 @@
+// Tests that `fetch` replaces no local file silently, and reports incomplete results.
+
+import { readdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { fixtureNode, run } from '../fixture-node.ts'
+import { activeDetail } from '../fixtures.ts'
+import { writeFiles } from '../submit/data-bench.ts'
+
+const t = suite('fetch and local files')
+const { job } = activeDetail
+const suffix = `.gridnode-${decimalOf(job)}`
+
+/** The content of each result is its path. */
+async function bench(
+  ctx: Context,
+  paths: readonly string[],
+  detail: Partial<JobDetail> = {},
+  onDownload = (_cwd: string) => {},
+) {
+  const cwd = ctx.tmp()
+  const tasks = { ...activeDetail.tasks, total: 1, done: 1 }
+  const { directory } = await fixtureNode(ctx, {
+    [`GET /v1/jobs/${job}`]: { json: { ...activeDetail, tasks, taskNumbers: '0', ...detail } },
+    [`GET /v1/jobs/${job}/results`]: {
+      json: paths.map((path) => ({ path, sizeBytes: path.length, executable: false })),
+    },
+    [`GET /v1/jobs/${job}/results/file`]({ query }) {
+      onDownload(cwd)
+      return { bytes: query['path']! }
+    },
+  })
+  return {
+    cwd,
+    fetch: (...options: string[]) =>
+      run(ctx, ['fetch', '--dir', directory, ...options, job, '.'], { cwd }),
+    read: (...names: string[]) => names.map((name) => readFileSync(join(cwd, name), 'utf8')),
+  }
+}
+
+t('without --out, a result whose name is in use is saved beside the local file', async (ctx) => {
+  const { cwd, fetch, read } = await bench(ctx, ['stdout', 'a', 'b/x', 'c'], { outputs: ['**/**'] })
+  writeFiles(cwd, { a: 'own', b: 'own', 'c/x': 'own' })
+  const { code, err } = await fetch()
+  assert.equal(code, 0, err)
+  assert.match(err, `saved as a${suffix}, b${suffix}/x, c${suffix}\n`)
+  assert.equal(read('a', 'b', 'c/x', 'stdout'), ['own', 'own', 'own', 'stdout'])
+  assert.equal(read(`a${suffix}`, `b${suffix}/x`, `c${suffix}`), ['a', 'b/x', 'c'])
+  assert.match((await fetch()).err, 'stdout already exists; nothing was written')
+})
+
+t('a broken link, or a file in place of a directory, prevents the entire download', async (ctx) => {
+  for (const result of ['link', 'file/x']) {
+    const { cwd, fetch } = await bench(ctx, ['stdout', result])
+    symlinkSync('unmounted', join(cwd, 'link'))
+    writeFiles(cwd, { file: 'own' })
+    assert.match((await fetch()).err, 'already exists; nothing was written')
+    assert.equal(
+      [readdirSync(cwd), readlinkSync(join(cwd, 'link'))],
+      [['file', 'link'], 'unmounted'],
+    )
+  }
+})
+
+t(
+  'a file that appears during the download is kept, and --force reports what it overwrites',
+  async (ctx) => {
+    const { cwd, fetch, read } = await bench(ctx, ['a'], {}, (at) => writeFiles(at, { a: 'own' }))
+    assert.equal([(await fetch()).code, readdirSync(cwd), read('a')], [1, ['a'], ['own']])
+    assert.equal(
+      [(await fetch('--force')).err, read('a')],
+      ['note: overwrote 1 local file: a\n', ['a']],
+    )
+  },
+)
+
+t("a result with the name of the job's output file is kept too", async (ctx) => {
+  const streams = { dialect: 'slurm', out: 'log', error: '', join: true, array: false } as const
+  const { fetch, read } = await bench(ctx, ['log', 'stdout'], { streams })
+  assert.match((await fetch()).err, `saved as log${suffix}`)
+  assert.equal(read('log', `log${suffix}`), ['stdout', 'log'])
+})
+
+t('--json and --list also report the files that were not returned', async (ctx) => {
+  const unreturned = { task: 0, count: 1, files: [{ path: 'big', reason: 'limit' }] }
+  const { fetch } = await bench(ctx, ['stdout'], { unreturned })
+  for (const option of ['--list', '--json'])
+    assert.match((await fetch(option)).err, 'big was not returned')
+})
