@@ -95,7 +95,7 @@ export function readDirectives(
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
   if (dialect) ignoreForeignDirectives(reading, script, familyOf[dialect])
   const context = { grid: readGrid(script), dialect, overrides: readOptions.overrides ?? {} }
-  reportMisplaced(reading, script, context)
+  reportMisplaced(reading, script)
   return finishReading(reading, context)
 }
 
@@ -280,47 +280,30 @@ function ignoreForeignDirectives(reading: Reading, script: string, own: Family):
   }
 }
 
-/**
- * The options that limit where a job or its files may go, or what it may cost, each with the fields
- * that replace it.
- */
-const restrictions: Readonly<Record<string, readonly (keyof JobOptions)[]>> = {
-  place: ['place'],
-  sites: ['sites'],
-  'sites-max': ['sitesMax'],
-  require: ['requirements'],
-  'no-share': [],
-  budget: ['budget'],
-  'at-most': ['atMost'],
-}
+/** The options that limit where a job or its files may go, or what it may cost. */
+const restrictions = ['place', 'sites', 'sites-max', 'require', 'no-share', 'budget', 'at-most']
 
-/** [SCRIPT-2] A note would come too late for a restriction, because the job has left by then. */
-function reportMisplaced(
-  reading: Reading,
-  script: string,
-  { grid, overrides }: FinishContext,
-): void {
-  const { settings, ignored, faults } = reading
+/** [SCRIPT-2] */
+function reportMisplaced({ settings, ignored, faults }: Reading, script: string): void {
   const handled = new Set([...settings, ...ignored, ...faults].map(({ line }) => line))
-  const given = overrideJobOptions(joinJobOptions(grid.options), overrides)
-  const isLost = ([, typed = '']: RegExpExecArray): boolean => {
-    const name = directiveNamed(typed.toLowerCase())
-    return (
-      name !== undefined && name in restrictions && !restrictions[name]?.some((key) => key in given)
-    )
-  }
   for (const { line, option, why, rest, isEmbedded } of misplacedDirectives(script)) {
     if (handled.has(line)) continue
-    const words = option === '#GRID' && !isEmbedded ? [...rest.matchAll(/--([a-z-]+)/gi)] : []
-    const lost = words.find(isLost)?.[0]
-    if (lost === undefined) ignored.push({ line, option, why })
-    else {
-      const detail =
-        `this restriction would not apply, because ${why}; write #GRID before the first ` +
-        'command, or ##GRID to disable the line'
-      addError(reading, { line, written: `#GRID ${lost}` }, 'unsupported', detail)
-    }
+    const isOwn = option === '#GRID' && !isEmbedded
+    ignored.push(isOwn ? ignoredGridLine(line, { why, text: rest }) : { line, option, why })
   }
+}
+
+function ignoredGridLine(
+  line: number,
+  { why, text }: Record<'why' | 'text', string>,
+): IgnoredDirective {
+  const [restriction] =
+    [...text.matchAll(/--([a-z-]+)/gi)].find(([, typed = '']) =>
+      restrictions.includes(directiveNamed(typed.toLowerCase()) ?? ''),
+    ) ?? []
+  if (restriction === undefined) return { line, option: '#GRID', why }
+  const advice = 'write #GRID before the first command to apply it, or ##GRID to disable the line'
+  return { line, option: `#GRID ${restriction}`, why: `${why}; ${advice}`, isWarning: true }
 }
 
 /** [SCRIPT-2] Parses the `#GRID` lines. */
@@ -330,12 +313,34 @@ function readGrid(script: string): Reading {
   script.split('\n', stop === 0 ? undefined : stop).forEach((written, index) => {
     const [line, text] = [index + 1, gridDirective(written)]
     if (text === undefined) return
-    if (isPromptLine(text)) return readPrompt(reading, text, line)
-    const words = splitWords(text.slice('#GRID'.length))
-    if (words) readGridWords(reading, words, line)
-    else addError(reading, { line, written: '#GRID' }, 'quote', 'unterminated quote')
+    if (written.startsWith('#GRID')) readGridLine(reading, text, line)
+    else readNonstandardLine(reading, text, line)
   })
   return reading
+}
+
+/** An indented or lowercase line is a comment to version 0.3.0, and a directive to 0.4.0. */
+function readNonstandardLine(reading: Reading, text: string, line: number): void {
+  const trial = newReading()
+  readGridLine(trial, text, line)
+  const [error] = trial.faults
+  if (error) {
+    const why = `it is indented or in lower case, and is not a valid directive (${error.detail})`
+    reading.ignored.push({ ...ignoredGridLine(line, { why, text }), isWarning: true })
+    return
+  }
+  readGridLine(reading, text, line)
+  const why =
+    'this line applies although it is indented or in lower case; start it with #GRID, or with ' +
+    '##GRID to disable it'
+  reading.ignored.push({ line, option: 'note', why, isWarning: true })
+}
+
+function readGridLine(reading: Reading, text: string, line: number): void {
+  if (isPromptLine(text)) return readPrompt(reading, text, line)
+  const words = splitWords(text.slice('#GRID'.length))
+  if (words) readGridWords(reading, words, line)
+  else addError(reading, { line, written: '#GRID' }, 'quote', 'unterminated quote')
 }
 
 /**

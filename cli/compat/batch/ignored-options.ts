@@ -5,15 +5,19 @@ import { printable } from '../../base/output.ts'
 
 const notesMax = 20
 
-/** Returns newline-terminated lines for standard error; none with `sbatch --quiet`. */
+/** Returns newline-terminated lines for standard error; only warnings with `sbatch --quiet`. */
 export function ignoredNotes(directives: Directives): readonly string[] {
   const { switches, dialect } = directives
-  const ignored = directives.ignored.filter(({ overridden }) => !overridden)
-  if (dialect === 'slurm' && switches.quiet) return []
+  const isQuiet = dialect === 'slurm' && switches.quiet
+  const ignored = [
+    ...directives.ignored.filter(({ isWarning }) => isWarning),
+    ...directives.ignored.filter((one) => !one.isWarning && !one.overridden && !isQuiet),
+  ]
   const notes = ignored
     .slice(0, notesMax)
     .map(
-      ({ line, option, why }) =>
+      ({ line, option, why, isWarning }) =>
+        (isWarning ? 'warning: ' : '') +
         (line > 0 ? `line ${line}: ` : '') +
         (option === 'note' ? why : `${option} is ignored: ${why}`),
     )

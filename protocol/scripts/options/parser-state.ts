@@ -53,6 +53,8 @@ export interface IgnoredDirective {
    * The batch commands print no warning: another option overrides it, or they apply it themselves.
    */
   readonly overridden?: true
+  /** The job may differ from what its owner intends, so this is printed even in quiet mode. */
+  readonly isWarning?: true
 }
 
 export interface DirectiveError {
