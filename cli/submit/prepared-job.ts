@@ -11,6 +11,7 @@ import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { OptionLayers } from '../../protocol/scripts/option-layers.ts'
+import { createdDirectories } from '../../protocol/scripts/shell/created-directories.ts'
 import { spellingsOf, type OptionTable } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
@@ -65,10 +66,8 @@ export async function prepareJob(
   const { directives } = work
   await checkExpressions(layers.merged)
 
-  if (!json && !args.flag('quiet')) {
-    await warnOfIgnored(context, directives)
-    await warnOfScriptOptions(context, command)
-  }
+  await warnOfIgnored(context, directives)
+  if (!json && !args.flag('quiet')) await warnOfScriptOptions(context, command)
   await reportVariables(terminal, layers.merged)
   const line = liveLine(terminal)
   const inputs = await resolveWorkInputs(context, work, layers)
@@ -95,6 +94,14 @@ export async function prepareJob(
     if (data) await sink.write(summaryText(data, snapshot.data!, tasks))
   }
   const after = dry ? [] : await findParents(context, merged.dependencies)
+  const created = after.length > 0 ? createdDirectories(work) : []
+  if (created.length > 0) {
+    await printNote(
+      terminal,
+      `note: the script creates ${created.join(', ')}, so it does not inherit that from a job ` +
+        "without --out; to inherit it, use 'mkdir -p'",
+    )
+  }
   const constraints = constraintsOf(merged, terminal.nowEpochMs())
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
   const describe = (user: JobRequest['user'], nonce: string): JobDocument =>
@@ -147,13 +154,14 @@ export async function printDraft(context: Context, prepared: PreparedJob): Promi
   return exitCodes.done
 }
 
-async function warnOfIgnored({ terminal }: Context, directives: Directives): Promise<void> {
-  for (const { line, option, why } of directives.ignored) {
-    const text =
-      option === 'note'
-        ? `note: line ${line}: ${why}`
-        : `note: line ${line}: ${option} is ignored: ${why}`
-    await printNote(terminal, text)
+async function warnOfIgnored(
+  { terminal, json, args }: Context,
+  directives: Directives,
+): Promise<void> {
+  for (const { line, option, why, isWarning } of directives.ignored) {
+    if (!isWarning && (json || args.flag('quiet'))) continue
+    const text = option === 'note' ? why : `${option} is ignored: ${why}`
+    await printNote(terminal, `${isWarning ? 'warning' : 'note'}: line ${line}: ${text}`)
   }
 }
 

@@ -34,7 +34,15 @@ export function sharePolicy(
     : undefined
   const account = mapped ? (mapped.ok ? mapped.value : '') : userInfo().username
   const { scheduler } = site.info()
-  return { site: self.site, scheduler, account, homeAccess, isOffered, ...site.exportRules() }
+  return {
+    site: self.site,
+    scheduler,
+    account,
+    homeAccess,
+    isOffered,
+    replacesInputs: true,
+    ...site.exportRules(),
+  }
 }
 
 function homeAccessOf({ tables, info }: Pick<Services, 'tables' | 'info'>): HomeAccess {

@@ -24,6 +24,7 @@ import {
   withoutDataDirectory,
   withPlaceholders,
 } from '../../protocol/rules/jobs/data/inherited-sources.ts'
+import { withoutPaths } from '../../protocol/rules/jobs/data/replaceable-inputs.ts'
 import { inheritedListPath, type SourceEntry } from '../../protocol/rules/jobs/data/uploads.ts'
 import { openInheritance, type Past, type TaskFiles } from '../../protocol/rules/jobs/inherit.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -34,7 +35,10 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
-import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
+import {
+  returnsChangedFiles,
+  returnsUnrequestedFiles,
+} from '../../protocol/rules/jobs/output-names.ts'
 import { expandPattern } from '../../protocol/rules/jobs/output-paths.ts'
 import {
   parseOutputPatterns,
@@ -42,6 +46,7 @@ import {
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { redirectionsOf, type Redirections } from '../../protocol/rules/jobs/redirections.ts'
 import { rebased } from '../../protocol/rules/jobs/roots.ts'
+import { createdDirectories } from '../../protocol/scripts/shell/created-directories.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
@@ -53,6 +58,7 @@ import { inputsOwner, type HomeParts } from './home-work.ts'
 import { openAppends, type OutputFile } from './inherit-appends.ts'
 import { inheritedSources, uploadsOf } from './inherited-sources.ts'
 import { loadPieces } from './job-pieces.ts'
+import { withoutReplacedInputs } from './replace-inputs.ts'
 
 type MergeInputs = Extract<Effect, { kind: 'mergeInputs' }>
 
@@ -101,12 +107,19 @@ export async function mergeInputs(
         left: previousInputs,
       })
     }
+    const created = new Set(createdDirectories(document))
     const movers = new Map<string, ReturnType<typeof mover>>()
     for (const one of left) {
       signal.throwIfAborted()
       const moved =
         movers.get(one.job) ?? mover(get(loop.tables, 'jobNotes', one.job)?.document, document)
       movers.set(one.job, moved)
+      const parent = get(loop.tables, 'jobNotes', one.job)?.document
+      const results = moved(
+        await withStreams(store, loop.tables, one, await resultsOf(store, loop.tables, one)),
+      )
+      // [INHERIT-10]
+      const omits = created.size > 0 && parent && returnsUnrequestedFiles(parent)
       add({
         job: one.job,
         ...inheritedFrom(loop.tables, one),
@@ -116,17 +129,16 @@ export async function mergeInputs(
             ? trees.of(one.given)
             : trees.merged(one.given)),
         ),
-        left: moved(
-          await withStreams(store, loop.tables, one, await resultsOf(store, loop.tables, one)),
-        ),
+        left: omits ? withoutPaths(results, created) : results,
       })
     }
-    const merged = inheritance.over(sent, await appends.over(sent))
+    const { kept, past: replaced } = withoutReplacedInputs(document, sent, inheritance)
+    const merged = inheritance.over(kept, await appends.over(kept))
     if (!merged.ok) {
       const detail = describeStageRefusal(merged.refusal)
       return loop.push({ kind: 'inputsMergeFailed', ...ids, permanent: true, detail })
     }
-    const { past } = merged.value
+    const past = [...replaced, ...merged.value.past]
     const { manifest: stored, sources } = splitPlaceholders(merged.value.manifest)
     const manifest = withFiles(stored, [
       ...(await ownDataFiles(store, parseHash(document.inputs))),

@@ -129,6 +129,8 @@ export interface SharePolicy {
 
   /** Whether one of the job's sites has the ability `roots`. */
   readonly isOffered: boolean
+  /** [INHERIT-9] Absent in version 0.4.0. */
+  readonly replacesInputs?: true
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

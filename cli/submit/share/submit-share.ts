@@ -2,22 +2,27 @@
 // files and, of its directory, only what the script names.
 
 import { realpathSync } from 'node:fs'
-import { relative, resolve } from 'node:path'
+import { dirname, relative, resolve } from 'node:path'
+import { replaceableVariable } from '../../../protocol/rules/jobs/data/replaceable-inputs.ts'
 import { isLinked } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { isPossibleVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
+import { hasCode } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { InputTree } from '../data/input-tree.ts'
 import { inputNames, type JobInputs } from '../data/job-inputs.ts'
 import { packSnapshot, sentPaths } from '../inputs.ts'
 import { taskDirectory, type Work } from '../job-script.ts'
-import { resolveLinks, withDirectoriesAbove } from '../local-paths.ts'
+import { resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { planJobShare, type JobShare } from './job-share.ts'
 import { listShare } from './list-share.ts'
 import { sendLayers, type SentLayers } from './send-layers.ts'
+import { isUnder } from './share-draft.ts'
+import { sharePolicy } from './share-settings.ts'
 
 interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
   readonly snapshot: InputTree
@@ -26,10 +31,82 @@ interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
   readonly seenAt: string | undefined
 }
 
-export function planSubmitShare(
+export async function planSubmitShare(
   context: Context,
   work: Work,
   inputs: JobInputs,
+): Promise<JobShare> {
+  const { options } = inputs
+  if (!options.dependencies) return planWithout(context, work, inputs, () => false)
+  const { replacesInputs, site } = await sharePolicy(context, options)
+  const complete = replacesInputs && (await planDependent(context, work, inputs))
+  if (complete) return complete
+  // An old copy of a large result must not prevent the job.
+  const reduced = await planWithout(context, work, inputs, () => true)
+  if (site === '') return reduced
+  reduced.draft.warnings.push({
+    text:
+      'the files of the current directory are not sent with this dependent job, because ' +
+      (replacesInputs ? 'they are too large' : 'the daemon runs an older version'),
+    advice: 'add those that it does not inherit with --in',
+  })
+  return reduced
+}
+
+/** [INHERIT-9] Returns undefined if the files are too large, or too many to mark as replaceable. */
+async function planDependent(
+  context: Context,
+  work: Work,
+  inputs: JobInputs,
+): Promise<JobShare | undefined> {
+  let planned: JobShare
+  try {
+    planned = await planWithout(context, work, inputs, (path) => !statusOf(path))
+    // An original that the task sees in place would hide an inherited file.
+    const { inPlace, top } = planned.draft
+    const unsent = inPlace.map(({ path }) => path).filter((path) => isInside(path, top))
+    if (unsent.length > 0) {
+      planned = await planWithout(
+        context,
+        work,
+        inputs,
+        (path) => !statusOf(path) || isUnder(path, unsent),
+      )
+      const texts = unsent.map(
+        (path) => `${path} is not sent; the job has it only if it inherits it`,
+      )
+      planned.draft.warnings.push(...texts.map((text) => ({ text })))
+    }
+  } catch (error) {
+    if (hasCode(error, 'share_too_large')) return undefined
+    throw error
+  }
+  const { options, draft } = planned
+  const names = new Set(inputNames(inputs))
+  const parents = withDirectoriesAbove(names)
+  const paths = [...draft.selection.files.keys(), ...draft.selection.links.keys()]
+    .filter((path) => isInside(path, draft.top))
+    .map((path) => relative(draft.top, path))
+    .filter((name) => !names.has('') && !isLinked(name, names))
+    .map((name) => {
+      // A directory without `--in` files is listed instead of its contents.
+      let path = name
+      while (dirname(path) !== '.' && !parents.has(dirname(path))) path = dirname(path)
+      return path
+    })
+  const value = [...new Set(paths)].join('\n')
+  if (value === '') return planned
+  if (!isPossibleVariable(replaceableVariable, value)) return undefined
+  const environment = [...(options.environment ?? []), { name: replaceableVariable, value }]
+  return { ...planned, options: { ...options, environment } }
+}
+
+/** @param isInherited selects the paths in the job's directory that a parent job is to provide */
+function planWithout(
+  context: Context,
+  work: Work,
+  inputs: JobInputs,
+  isInherited: (path: string) => boolean,
 ): Promise<JobShare> {
   const { cwd } = context.terminal
   const { options, local, data } = inputs
@@ -41,8 +118,7 @@ export function planSubmitShare(
   const isProvided = (path: string): boolean => {
     if (!isInside(path, directory)) return false
     const name = relative(directory, path)
-    // The file may be an output of a job that this one depends on.
-    if (options.dependencies || names.has('') || parents.has(name) || isLinked(name, names))
+    if (isInherited(path) || names.has('') || parents.has(name) || isLinked(name, names))
       return true
     return (
       outputs.ok && matchOutputs(outputs.value, { files: [name], directories: [] }).files.length > 0

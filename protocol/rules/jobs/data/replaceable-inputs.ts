@@ -1,0 +1,27 @@
+// [INHERIT-9] Marks the inputs of a dependent job that were sent only because its script names them.
+// They may be old copies of results, so inherited files replace them. The mark is a variable,
+// because released sites reject unknown fields in a job.
+
+import { decodeVariables } from '../job-variables.ts'
+import type { JobDocument } from '../job.ts'
+import type { Manifest } from '../manifest.ts'
+import { selfOrAbove } from './list-summary.ts'
+
+/** Has one file or directory per line. */
+export const replaceableVariable = 'GRIDNODE_REPLACEABLE_INPUTS'
+
+export function replaceablePaths(job: JobDocument): ReadonlySet<string> {
+  return new Set(decodeVariables(job).named.get(replaceableVariable)?.split('\n'))
+}
+
+/** Removes the entries at and below `paths`. */
+export function withoutPaths(tree: Manifest, paths: { has(path: string): boolean }): Manifest {
+  const isKept = ({ path }: { readonly path: string }): boolean => !selfOrAbove(path, paths)
+  return {
+    ...tree,
+    files: tree.files.filter(isKept),
+    directories: tree.directories.filter((path) => isKept({ path })),
+    ...(tree.links && { links: tree.links.filter(isKept) }),
+    ...(tree.directoryModes && { directoryModes: tree.directoryModes.filter(isKept) }),
+  }
+}
