@@ -141,11 +141,15 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
   const { style } = context
   const errors = report.findings.length + report.findingsMore
   const entries = report.logs.reduce((sum, log) => sum + log.entries, 0)
+  const checked =
+    `${plural(report.logs.length, 'ledger')}, ` +
+    `${plural(entries, 'entry', 'entries')}, federation ${report.federation}`
   switch (report.verdict) {
     case 'holds':
       return (
-        `${style.green('Verified')}: ${plural(report.logs.length, 'ledger')}, ` +
-        `${plural(entries, 'entry', 'entries')}, federation ${report.federation}\n` +
+        // Scripts that were written for version 0.3.0 search for this line.
+        (context.terminal.out.tty ? '' : `all holds: ${checked}\n`) +
+        `${style.green('Verified')}: ${checked}\n` +
         `${
           report.completeUntilEpochMs === 0
             ? ''

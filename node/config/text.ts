@@ -1,14 +1,16 @@
-// Generates the config file that init writes. It contains only the keys that init sets, so that an
-// upgrade can change a default that the administrator did not choose. For a config that was deployed
-// first, init records the same choices as defaults in a file of their own.
+// Generates the config file that init writes. Other keys than those that init sets are commented
+// out, so that an upgrade can change a default that the administrator did not choose. For a config
+// that was deployed first, init records the same choices as defaults in a file of their own.
 
-import { standardPath } from '../../protocol/api/config-aliases.ts'
+import { releasedPath, standardPath } from '../../protocol/api/config-aliases.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { Problem } from '../system/failure.ts'
 import { configFileName, ConfigProblem } from './config.ts'
+import { newKeys } from './downgrade/released-config.ts'
 import type { Machine } from './fields.ts'
 import { mergeSources, treeText, valuesByKey } from './files/merge.ts'
 import { initDefaultsName, type ConfigSource } from './files/sources.ts'
+import { configKeys } from './reference.ts'
 import { machineTimeZone } from './time-zone.ts'
 
 export interface InitialConfig {
@@ -28,12 +30,37 @@ type Entry = readonly [key: string, value: string]
 export function configText(initial: InitialConfig, machine: Machine): string {
   const { site, listen, scheduler, set = {} } = initial
   const { cores = machine.cores, memoryBytes = machine.memoryBytes } = initial
-  return fileText(head, [
-    ...entriesOf({ site, listen, scheduler }),
-    ...newSiteEntries(),
-    ...(scheduler === 'embedded' ? [...entriesOf({ cores, memoryBytes }), ...embeddedEntries] : []),
-    ...Object.entries(set),
-  ])
+  return fileText(
+    head,
+    [
+      ...entriesOf({ site, listen, scheduler }),
+      ...newSiteEntries(),
+      ...(scheduler === 'embedded'
+        ? [...entriesOf({ cores, memoryBytes }), ...embeddedEntries]
+        : []),
+      ...Object.entries(set),
+    ],
+    commentedKeys(scheduler, machine),
+  )
+}
+
+/** By standard section and key: a line that is commented out. */
+type CommentedKeys = ReadonlyMap<string, ReadonlyMap<string, string>>
+
+/** Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */
+function commentedKeys(scheduler: SchedulerKind, machine: Machine): CommentedKeys {
+  const sections = new Map<string, Map<string, string>>()
+  for (const { section, name, table, byDefault, example, kinds } of configKeys(machine)) {
+    if (newKeys.has(section) || newKeys.has(`${section}.${name}`)) continue
+    if (inNamedSection.test(`${section}.NAME.key`) || kinds?.includes(scheduler) === false) continue
+    const title = table && name !== '' ? `${section}.${name}` : section
+    const released = releasedPath([section, name])[1]!
+    const note = released === name ? '' : ` # standard name: ${name}`
+    const lines = sections.get(title) ?? new Map<string, string>()
+    sections.set(title, lines)
+    lines.set(name, table ? `#${example}\n` : `#${released} = ${byDefault ?? example}${note}\n`)
+  }
+  return sections
 }
 
 /** Returns only the keys that these options set. @throws Problem if a value is not TOML */
@@ -95,7 +122,11 @@ function entriesOf({
 }
 
 /** A later entry replaces an earlier one with the same key. */
-function fileText(comment: string, entries: readonly Entry[]): string {
+function fileText(
+  comment: string,
+  entries: readonly Entry[],
+  commented: CommentedKeys = new Map(),
+): string {
   const sections = new Map<string, Map<string, string>>()
   for (const [key, value] of entries) {
     const path = standardPath(pathOf(key, value)).map(quoted)
@@ -104,13 +135,21 @@ function fileText(comment: string, entries: readonly Entry[]): string {
   }
   const parts = [...sections].map(([title, keys]) => {
     const lines = [...keys].map(([name, value]) => `${name} = ${value}\n`)
+    for (const [name, line] of commented.get(title) ?? []) if (!keys.has(name)) lines.push(line)
     return `[${title}]\n${lines.join('')}`
   })
+  for (const [title, lines] of commented) {
+    const path = title.split('.')
+    const isInline = sections.get(path[0]!)?.has(path[1] ?? '')
+    if (sections.has(title) || isInline) continue
+    parts.push(`[${releasedPath(path).join('.')}]\n${[...lines.values()].join('')}`)
+  }
   return [comment, ...parts].join('\n')
 }
 
 const head = `# ${configFileName}: the configuration of this site.
 # 'gridnode help config' describes the keys and their defaults.
+# A commented-out key shows its default, or an example if it has none.
 # 'gridnode admin reload' checks and applies changes.
 `
 

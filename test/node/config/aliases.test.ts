@@ -95,7 +95,7 @@ t('the empty sections that init used to write do not conflict with standard name
 t('init accepts released names, and writes standard ones', () => {
   const set = { 'data.from': '[]', 'person.e.ve.gets': '"1 cr a month"' }
   const text = configText({ site: 'a.example', listen: [], scheduler: 'none', set }, machine)
-  assert.match(text, '[data]\nallow = []\n\n')
+  assert.match(text, '[data]\nallow = []\n#')
   assert.match(text, '[user."e.ve"]\nallocation = "1 cr a month"\n')
 })
 

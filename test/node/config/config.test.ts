@@ -56,10 +56,10 @@ t('the documented defaults are the actual ones', () => {
   assert.equal(read(configWithEveryKey(machine)), read(smallest))
 })
 
-t('the file that init writes has only the keys that it sets, and names the reference', () => {
+t('the file that init writes sets only a few keys, and names the reference', () => {
   const text = configText(choices, machine)
   const written = read(text)
-  assert.equal(text.match(/ = /g)?.length, 13)
+  assert.equal(text.match(/^\w+ = /gm)?.length, 13)
   assert.match(text, "'gridnode help config'")
   const defaults = read(smallest)
   // New sites get larger limits. A config without these keys keeps the values that it always had.
@@ -412,6 +412,18 @@ t("the manual's examples can be appended to the file that init writes", () => {
   assert.equal([people!.everybody!.gets, people!.projects.size], [9_000_000n, 1])
   const twice = faults(`${smallest}${more}\n\n[people]\nbeyond = "slow"\n`)
   assert.match(twice, ':11: this section is already defined on line 5; merge the two')
+})
+
+t('a script can uncomment the keys that the init of 0.3.0 wrote', () => {
+  const edited = configText(choices, machine)
+    .replace('#window = "1s"', 'window = "2s"')
+    .replace(/^#gets = .*/m, 'gets = "9 cr a month"')
+    .replace('[credit.limits]\n', '$&"b.example" = "7 cr"\n')
+  const { market, people, credit } = read(edited)
+  assert.equal(
+    [market.windowMs, people!.everybody!.gets, credit.limits.size],
+    [2_000, 9_000_000n, 1],
+  )
 })
 
 t('init can set any key', () => {
