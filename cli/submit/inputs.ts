@@ -274,7 +274,7 @@ async function findInDirectory(
   found: Found,
 ): Promise<void> {
   const entries = readdirSync(directory, { withFileTypes: true })
-  if (entries.length === 0 && name !== '') found.directories.push(name)
+  let isEmpty = true
   const mode = directoryModeOf(statusOf(directory, directory).mode)
   if (name !== '') found.directoryModes.push({ path: name, mode })
   for (const entry of entries) {
@@ -283,12 +283,14 @@ async function findInDirectory(
     // [CHILD-2] In a task, this directory has the files of the host, including the task's token.
     if (entry.name === reservedName && existsSync(join(source, 'token'))) continue
     if (input.isWithheld(source, entry.isSymbolicLink())) continue
+    isEmpty = false
     if (entry.isDirectory()) {
       await findInDirectory(source, path, input, found)
     } else if (!entry.isSymbolicLink() || (await addLink(source, path, input, found))) {
       addFile(source, path, statusOf(source, source), found)
     }
   }
+  if (isEmpty && name !== '') found.directories.push(name)
 }
 
 /** Adds a link. Returns whether to also send a copy of its target, for hosts that ignore links. */
