@@ -1,0 +1,111 @@
+// Runs the latest release's own end-to-end tests of commands, and the examples of its manual, against
+// the current program. Each file of the release is one test, so a path selects it:
+// `node test/released/behavior.test.ts e2e/job-control`. differences.ts lists what may differ.
+// time limit: 7200 s
+
+import { execFileSync, spawn } from 'node:child_process'
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { bundleProgram } from '../../cli/build/bundle.ts'
+import { assert, suite, type Context, type FileResult } from '../harness.ts'
+import { differences } from './differences.ts'
+import { checkout, latest, programOf } from './versions.ts'
+
+const t = suite('tests of the latest release')
+let [root, program] = ['', '']
+
+/** The examples of START, USING, OPERATING and RENTALS. Those of the HTTP API are in `e2e/`. */
+const manuals = ['docs/start', 'docs/user-guide', 'campus/operating', 'campus/rental-peers']
+/** These test the daemon under faults or load, or through the release's internal interfaces. */
+const withoutCommands =
+  /^e2e\/(accounts|allocation|failures|few-links|hostile|namespaces|public-sites|recovery|slurm-limits)\.test/
+const outputCharactersMax = 20_000
+
+const files = [
+  ...manuals.map((name) => `${name}.test.ts`),
+  ...execFileSync(
+    'git',
+    ['-C', checkout, 'ls-tree', '-r', '--name-only', `${latest.commit}:test`],
+    { encoding: 'utf8' },
+  )
+    .split('\n')
+    .filter((path) => /^e2e\/.*\.test\.ts$/.test(path) && !withoutCommands.test(path)),
+]
+
+t.before(async (ctx) => {
+  const installed = dirname(dirname(programOf(ctx, latest)))
+  // Hard links need the file system of the checkout.
+  const folder = mkdtempSync(join(checkout, '.cache', 'behavior-'))
+  ctx.after(() => rmSync(folder, { recursive: true, force: true }))
+  root = join(folder, 'release')
+  execFileSync('chmod', ['755', folder])
+  execFileSync('cp', ['-a', installed, root])
+  linkPackages(installed, root)
+  // No test may pass by running the released program.
+  rmSync(join(root, 'cli', 'gridnode'))
+  packageCurrentVersion(join(root, 'test/manual/packages.ts'))
+  for (const { file, was, now } of differences) {
+    const path = join(root, 'test', file)
+    const parts = readFileSync(path, 'utf8').split(was)
+    assert.equal(parts.length, 2, `${file} has this text exactly once: ${was}`)
+    writeFileSync(path, parts.join(now))
+  }
+  const current = join(folder, 'current')
+  mkdirSync(current)
+  await bundleProgram(checkout, current)
+  linkPackages(checkout, current)
+  program = join(current, 'cli', 'gridnode')
+})
+
+for (const file of files) {
+  t(file, async (ctx) => {
+    const { code, output } = await runFile(ctx, file)
+    const line = /^#test-result (.*)$/m.exec(output)?.[1]
+    assert.ok(line, output.slice(-outputCharactersMax))
+    const { causes, skipped } = JSON.parse(line) as FileResult
+    const failures = Object.entries(causes).map(([name, cause]) => `${name}\n${cause}`)
+    assert.ok(code === 0, failures.join('\n\n') || output.slice(-outputCharactersMax))
+    if (skipped[0]) ctx.skip(`${skipped[0].name}: ${skipped[0].reason}`)
+  })
+}
+
+/** Gives the manual's installation commands the packages of the current version. */
+function packageCurrentVersion(builder: string): void {
+  const text = readFileSync(builder, 'utf8')
+    .replaceAll('../../cli/build/', pathToFileURL(join(checkout, 'cli/build/')).href)
+    .replaceAll('stageProgram(checkout', `stageProgram(${JSON.stringify(checkout)}`)
+  writeFileSync(builder, text)
+}
+
+/** A symbolic link would break where a test mounts the tree at another path. */
+function linkPackages(from: string, to: string): void {
+  const packages = join(to, 'node_modules')
+  rmSync(packages, { recursive: true, force: true })
+  mkdirSync(packages)
+  // Other tests write to the compile cache meanwhile.
+  const script = 'cp -al "$1"/* "$1"/.bin "$1"/.package-lock.json "$2"'
+  execFileSync('sh', ['-c', script, 'sh', realpathSync(join(from, 'node_modules')), packages])
+}
+
+async function runFile(
+  ctx: Context,
+  file: string,
+): Promise<{ code: number | null; output: string }> {
+  const child = spawn(process.execPath, [join(root, 'test', file)], {
+    cwd: root,
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...process.env, GRIDNODE_TEST_PROGRAM: program, GRIDNODE_TEST_QUICK: '' },
+  })
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => (output += text))
+  }
+  const closed = new Promise<number | null>((resolve, reject) =>
+    child.once('error', reject).once('close', resolve),
+  )
+  // On SIGTERM, the release's harness stops its daemons.
+  ctx.after(() => child.kill('SIGTERM') && closed)
+  const code = await closed
+  return { code, output }
+}

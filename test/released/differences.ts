@@ -1,0 +1,19 @@
+// Lists how the current version is expected to differ from the latest release, as edits to that
+// release's tests (behavior.test.ts). An edit changes one expectation, so the rest of its test still
+// applies. A new release empties the list.
+
+export interface Difference {
+  /** Relative to the release's `test/`. */
+  readonly file: string
+  /** Text that occurs exactly once in the file, and its replacement. */
+  readonly was: string
+  readonly now: string
+  /**
+   * No other change may affect a user's script. `addition` is a further message, field or file that
+   * only an exact comparison notices, and `internal` is something that users cannot observe.
+   */
+  readonly kind: 'wrong_result' | 'access_hole' | 'releases_contradict' | 'addition' | 'internal'
+  readonly reason: string
+}
+
+export const differences: readonly Difference[] = []
