@@ -12,6 +12,7 @@ import { packWithData, type InputTree } from '../../submit/data/input-tree.ts'
 import type { JobInputs } from '../../submit/data/job-inputs.ts'
 import { nameOf, packSnapshot, sentPaths } from '../../submit/inputs.ts'
 import { statusOf } from '../../submit/local-paths.ts'
+import { printNote } from '../../submit/notes.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { listShare } from '../../submit/share/list-share.ts'
 
@@ -45,10 +46,11 @@ export async function readBatchInputs(
     const path = resolve(input.from, input.path)
     // An earlier job may yet create the file.
     if (path === join(directory, name) && (isListed(join(below, name)) || !statusOf(path))) continue
-    throw usageFailure(
-      `input ${input.path} must be a file that is sent with the job's directory, under the same ` +
-        "name; for other files, use --share or 'gridnode submit'",
-    )
+    const rule =
+      "must be a file that is sent with the job's directory, under the same name; for other " +
+      "files, use --share or 'gridnode submit'"
+    if (data?.local.includes(input)) throw usageFailure(`input ${input.path} ${rule}`)
+    await printNote(terminal, `warning: --in ${input.path} is ignored: it ${rule}`)
   }
   if (!data) {
     const files = [...manifest.files, ...archives]

@@ -26,7 +26,7 @@ export interface JobInputs {
 /** Resolves the inputs for `submit`, `quote` and `explain`. */
 export function resolveWorkInputs(
   context: Context,
-  { script, scriptDirectory, directives }: Work,
+  { script, args, scriptDirectory, directives }: Work,
   { merged, commandLine }: OptionLayers,
 ): Promise<JobInputs> {
   // As in Slurm, a path in an #SBATCH line is relative to the current directory.
@@ -34,7 +34,7 @@ export function resolveWorkInputs(
     commandLine[option] !== undefined || directives.written[option]?.startsWith('#SBATCH')
       ? context.terminal.cwd
       : scriptDirectory
-  return resolveInputs(context, { options: merged, script, directoryOf })
+  return resolveInputs(context, { options: merged, script, args, directoryOf })
 }
 
 /** Returns the paths of all inputs in the job's directory. */

@@ -100,6 +100,7 @@ function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
   const isProvided = ({ path, use }: NamedPath): boolean =>
     !isInside(path, directory) &&
     ((use === 'run' && hostCommands.test(basename(path)) && !text.includes(path)) ||
+      (use === 'run' && basename(path) === 'gridnode') ||
       prefixes.some((prefix) => isInside(path, prefix)) ||
       (options.image !== undefined && imageDirectories.test(path)))
   return {

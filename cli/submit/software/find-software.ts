@@ -155,6 +155,8 @@ function follow(
   const [program = '', ...args] = words
   const name = basename(program)
   if (program === '' || builtins.test(program) || program.includes('*')) return
+  // [CHILD-1] The host provides it. A copy of the launcher would hide the host's installation.
+  if (name === 'gridnode') return
   if (program === 'source' || program === '.') followSource(search, args)
   else if (program === 'deactivate') shell.active = shell.active.slice(1)
   else if (program === 'workon' || program === 'mkvirtualenv') followWrapper(search, words)

@@ -399,10 +399,10 @@ t(
   },
 )
 
-t('sbatch rejects an --in file outside the job directory', async (ctx) => {
+t('sbatch warns of an --in file outside the job directory', async (ctx) => {
   const script = '#!/bin/sh\n#GRID --in @/scratch/c/c\ncat c\n'
   const bench = await shareBench(ctx, { ...shared, '~/job/job.sh': script })
-  assert.match((await bench.call('sbatch', 'job.sh')).err, 'input @/scratch/c/c must be a file')
+  assert.match((await bench.call('sbatch', 'job.sh')).err, 'warning: --in @/scratch/c/c is ignored')
 })
 
 t('--no-share sends nothing from the parent directory', async (ctx) => {

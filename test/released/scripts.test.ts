@@ -1,0 +1,109 @@
+// Runs shell scripts that were written for versions 0.3.0 and 0.4.0 against the current version.
+// full suite only
+
+import { dirname, join } from 'node:path'
+import { run } from '../e2e/command.ts'
+import { program, type Site } from '../e2e/site.ts'
+import { assert, suite, type Context } from '../harness.ts'
+import { addSite } from './pair.ts'
+
+const t = suite('scripts for released versions')
+let site: Site
+let home = ''
+
+t.before(async (ctx) => {
+  home = ctx.tmp()
+  const options = ['--cores=2', '--set=accounts.shared=true', '--set=api.remote=true']
+  site = await addSite(ctx, ctx.tmp(), { name: 'a', program, options })
+})
+
+async function shell(ctx: Context, script: string) {
+  const env = {
+    HOME: home,
+    GRIDNODE_DIR: site.directory,
+    GRIDNODE_USER_KEY: join(home, 'key'),
+    PATH: `${dirname(program)}:/usr/bin:/bin`,
+  }
+  const ran = await run('sh', ['-ec', script], { cwd: ctx.tmp(), env })
+  assert.equal(ran.code, 0, ran.err + ran.out)
+  return ran
+}
+
+t('[RUN-13] temporary files above the limit fail a job only if --out selects them', async (ctx) => {
+  const { out, err } = await shell(
+    ctx,
+    `mkdir res; echo own >res/tmp
+    gridnode submit -q --fetch res -- sh -c 'truncate -s 11G big; echo 1 >tmp; echo ok' >/dev/null
+    cat res/stdout res/tmp
+    gridnode submit -q --wait --out big -- truncate -s 11G big >/dev/null 2>&1 || echo failed`,
+  )
+  assert.equal(out, 'ok\nown\nfailed\n')
+  assert.match(err, 'big was not returned')
+})
+
+t(
+  '[INHERIT-10] a dependent job can create the directory that its parent left, or read it',
+  async (ctx) => {
+    const { out, err } = await shell(
+      ctx,
+      `a=$(gridnode submit -q -- sh -ec 'mkdir work; echo 1 >work/x; echo 2 >y')
+    gridnode submit --after afterok:$a --fetch b -- sh -ec 'mkdir work; cat y' >&2
+    gridnode submit --after afterok:$a --fetch c -- sh -ec 'mkdir -p work; cat work/x' >&2
+    cat b/stdout c/stdout`,
+    )
+    assert.equal(out, '2\n1\n')
+    assert.match(err, 'the script creates work')
+  },
+)
+
+t(
+  '[INHERIT-9] a dependent job gets its program, and results instead of their old copies',
+  async (ctx) => {
+    const { out } = await shell(
+      ctx,
+      `a=$(gridnode submit -q -- sh -c 'echo new >x; echo new >declared; echo same >y')
+    echo old >x; echo own >declared; echo same >y; echo 'cat x y declared' >step.sh
+    printf '#!/bin/sh\\n#SBATCH -t 1 -o log\\nsh step.sh\\n' >b.sh
+    b=$(gridnode submit -q --after afterok:$a --in declared --fetch b b.sh)
+    rm x y
+    gridnode submit --after afterok:$b --fetch c -- cat x y >&2
+    cat b/log c/stdout`,
+    )
+    assert.equal(out, 'new\nsame\nown\nnew\nsame\n')
+  },
+)
+
+t("[CHILD-1] a task runs the host's gridnode", async (ctx) => {
+  const { out } = await shell(
+    ctx,
+    `gridnode submit --fetch res --sites home --may-submit 5 -- sh -c 'gridnode submit -q -- true' >&2
+    cat res/stdout`,
+  )
+  assert.match(out, /^[0-9a-f]{12}\n$/)
+})
+
+t(
+  'comments that resemble directives give warnings, and a directory of credentials exists',
+  async (ctx) => {
+    const { err } = await shell(
+      ctx,
+      `mkdir app; echo API_TOKEN=x7Kq92mZpL4vTb81 >app/.env
+    printf '#!/bin/sh\\n# GRID --budget 5\\n#grid --nx 100\\nrmdir app\\n' >a.sh
+    gridnode submit -q --wait --in app a.sh`,
+    )
+    assert.match(err, /warning: line 2: #GRID --budget is ignored[^]*warning: line 3/)
+  },
+)
+
+t('fetch names a link that it does not download', async (ctx) => {
+  const { err } = await shell(
+    ctx,
+    'mkdir d; ln -s /bin/sh d/sh; gridnode submit --in d --out d --fetch res -- touch d/x',
+  )
+  assert.match(err, 'are not downloaded: d/sh')
+})
+
+t('verify prints the verdict of both versions', async (ctx) => {
+  const { out } = await shell(ctx, 'gridnode ledger export copy; gridnode verify copy')
+  assert.match(out, /^all holds: 1 ledger.*\nVerified: 1 ledger/m)
+})
