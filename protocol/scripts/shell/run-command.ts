@@ -9,7 +9,7 @@ import { found, linesOfFiles, outputOf } from './command-output.ts'
 import { runTest } from './conditions.ts'
 import { activateEnvironment } from './environment-activation.ts'
 import { expandWords, joined } from './expand-word.ts'
-import { spend, statusOf } from './file-lookup.ts'
+import { spend, spendSteps, statusOf } from './file-lookup.ts'
 import {
   executeFile,
   followArguments,
@@ -34,7 +34,16 @@ import {
   type Streams,
 } from './shell-state.ts'
 import { plainText, type SimpleCommand } from './syntax/shell-syntax.ts'
-import { displayed, isFixed, onlyValue, unknown, withWildcards, type Values } from './values.ts'
+import {
+  compilePattern,
+  displayed,
+  isFixed,
+  matches,
+  onlyValue,
+  unknown,
+  withWildcards,
+  type Values,
+} from './values.ts'
 import { assign, assignedName, assignWord } from './variable-assignment.ts'
 import { segmentsOf, unwrap, type Unwrapped } from './wrappers.ts'
 import { logProgram, printedLineCount } from './writes/program-writes.ts'
@@ -106,6 +115,8 @@ function runFields(
   const program = filterName(basename(word))
   if (shell.functions.has(word) && !opaqueFunctions.test(word))
     return call(shell, word, args, streams)
+  const called = functionsMatching(shell, word)
+  if (called.length > 0) return runFields(shell, [called, ...args], streams, depth + 1)
   const segments = segmentsOf(program, args).flatMap((segment) => unwrap(program, segment) ?? [])
   if (segments.length > 0) {
     reportPaths(shell, programFiles(shell, word), { use: 'run', isPath: true })
@@ -115,6 +126,15 @@ function runFields(
   recordCommand(shell, shell.scanner.commands, fields)
   const result = runBuiltin(shell, fields, streams) ?? runEvaluation(shell, word, args, streams)
   return result ?? runProgram(shell, fields, streams, depth)
+}
+
+/** Returns the functions that a word such as `step_$SLURM_ARRAY_TASK_ID` may name. */
+function functionsMatching({ functions, scanner }: Shell, word: string): Values {
+  if (isFixed(word) || !/^\w[^/]{0,64}$/.test(word)) return []
+  const names = [...functions.keys()]
+  if (!spendSteps(scanner.lookup, names.join('').length * word.length)) return []
+  const pattern = compilePattern(word)
+  return names.filter((name) => matches(pattern, name))
 }
 
 function call(shell: Shell, name: string, args: readonly Values[], streams: Streams): Result {
