@@ -86,7 +86,7 @@ export const commandTable: CommandTable = {
     subcommands: {
       ...members('hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue', 'move'),
       restore: { command: 'restore-files' },
-      ...members('purge', 'peek', 'exec', 'shell', 'forward'),
+      ...members('rescue', 'purge', 'peek', 'exec', 'shell', 'forward'),
     },
     load: async () => (await import('./commands/groups.ts')).job,
   },
@@ -134,6 +134,11 @@ export const commandTable: CommandTable = {
     role: 'user',
     summary: 'restore the files that a job has deleted or replaced',
     load: async () => (await import('./commands/jobs/restore.ts')).restore,
+  },
+  rescue: {
+    role: 'user',
+    summary: 'download results that exceeded a limit',
+    load: async () => (await import('./commands/jobs/rescue.ts')).rescue,
   },
   purge: {
     role: 'user',

@@ -31,6 +31,7 @@ import { openBidder } from './host/bidder.ts'
 import { openTaskSubmission, type TaskSubmission } from './host/children/task-submission.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
 import { withGuestCores } from './host/guest-cores.ts'
+import { KeptTasks } from './host/kept-tasks.ts'
 import { watchPlatform } from './host/platform/watch-platform.ts'
 import { openRemovals } from './host/removals.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
@@ -159,7 +160,18 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const liveLog = await openLog(parts)
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
-  const tasks = opened.add(openTaskAccess({ site, loop, workspace, driver }), (one) => one.stop())
+  const kept = new KeptTasks({
+    jobsDirectory,
+    workspace,
+    logger,
+    resultBytesMax: resultBytesMax(config),
+    keepResultsSeconds: () => current.self.keepResultsSeconds,
+    isOpen: (tranche) => get(tables, 'hostTranches', tranche) !== undefined,
+  })
+  await opened.add(kept, (one) => one.stop()).start()
+  const tasks = opened.add(openTaskAccess({ site, loop, workspace, kept, driver }), (one) =>
+    one.stop(),
+  )
   serving.register({ matches: tasks.handles, handle: tasks.answer })
   serving.register({ matches: isMetricsRequest, handle: metricsHandler(tables, driver) })
   // These services need the network. Until they have registered, peers get an empty response.
@@ -204,6 +216,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       workspace,
       data,
       pool,
+      kept,
       jobsSpace,
       refreshCapacity: () => pollRequested.notify(),
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),

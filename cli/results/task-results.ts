@@ -6,7 +6,11 @@ import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upl
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
-import { overflowText, unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
+import {
+  overflowText,
+  rescueLines,
+  unreturnedLines,
+} from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
@@ -63,6 +67,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const notes = [
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
+    ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
     ...(hasFailed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),

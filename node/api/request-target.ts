@@ -112,6 +112,14 @@ export function runningTask(
   if (!assigned.ok) return assigned
   const assignment = assigned.value
   const row = get(tables, 'homeTasks', taskKey(job.id, task))
+  const unreturned = row?.report?.unreturned
+  const isFinished = row?.state === 'done' || row?.state === 'failed' || row?.state === 'cancelled'
+  // [RUN-18]
+  if (request.verb === 'peek' && !isAssignee && isFinished && unreturned?.overflow) {
+    return (unreturned.kept_until_ms ?? 0) > clock.now()
+      ? (checkNotPurged(job) ?? ok({ host: row.host, tranche: row.tranche, task, vouches: [] }))
+      : refused('conflict', `${row.host} no longer has the files of task ${task} of job ${job.id}`)
+  }
   if (row?.state !== 'running') {
     const detail = `task ${task} of job ${job.id} is not running (state: ${row?.state ?? 'waiting'})`
     return refuse({ reason: 'not_running', detail })

@@ -132,6 +132,8 @@ export async function collectTask(
       const nothing = { tree: '', treeBytes: 0, missing: [], unreturned: unusable } as const
       return parts.loop.push({ kind: 'taskCollected', ...ids, ...nothing })
     }
+    const owner = { home: tranche.home, user: document.user }
+    const keptUntil = overflow && (await parts.kept?.keep({ ...ids, ...owner }, signal))
     await parts.outbox.prepare(tranche.home, collected.treeHash)
     parts.loop.push({
       kind: 'taskCollected',
@@ -139,7 +141,9 @@ export async function collectTask(
       tree: collected.treeHash,
       treeBytes: packedSizeOf(collected.manifest),
       missing: collected.missing.slice(0, 256),
-      ...(unreturned && { unreturned }),
+      ...(unreturned && {
+        unreturned: { ...unreturned, ...(keptUntil && { kept_until_ms: keptUntil }) },
+      }),
       ...(upload && { upload }),
       ...(how && { how }),
     })

@@ -42,6 +42,7 @@ import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { createTaskDirectories, sharesCommands, startName } from './job-directories.ts'
+import type { KeptTasks } from './kept-tasks.ts'
 import { localAccount } from './local-account.ts'
 import { asRental } from './rentals/rental-submission.ts'
 import { isBareCommand, scriptArguments } from './script-setup.ts'
@@ -57,6 +58,8 @@ export interface HostParts {
   readonly inbox: Inbox
   readonly outbox: Outbox
   readonly workspace: Workspace
+  /** Without it, results above a limit are deleted with their tranche. */
+  readonly kept?: KeptTasks
   readonly jobsSpace: JobsSpace
   /** Requests a poll of the capacity. */
   readonly refreshCapacity: () => void
@@ -451,7 +454,9 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
     if (!tranche) return
     try {
       await parts.driver.forget(id)
-      await parts.workspace.removeTasks(id, [...rangesValues(tranche.tasks)])
+      const isDue = (task: number): boolean => !parts.kept?.homeOf({ tranche: id, task })
+      await parts.workspace.removeTasks(id, [...rangesValues(tranche.tasks)].filter(isDue))
+      await parts.kept?.seal(id)
       await Promise.all([parts.store.release(outOwner(id)), removeInputs(parts, id)])
       const account = get(parts.loop.tables, 'hostContracts', tranche.contract)?.account
       if (account) parts.pool.inspectSoon(account.name)

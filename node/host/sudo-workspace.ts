@@ -183,6 +183,12 @@ export async function copyAsAccount(
   await workspace.removeTasks(preparedName(tranche), tasks)
 }
 
+/** Lets the daemon delete a task's directory later, without its account. */
+export async function allowRemoval(directory: string): Promise<void> {
+  const script = 'find "$1" -type d -exec chmod u+rwx,g+rwx,-t {} + 2>/dev/null; :'
+  if (usesSudo()) await asOwner(directory, script, [directory])
+}
+
 /** Returns a function that undoes the effect of sharing on a manifest, if there was any. */
 async function readOriginals(
   workspace: Workspace,

@@ -1,5 +1,6 @@
 // Gives a home access to a running task of its job: it can list and read the files in the task's
-// directory, and run a process of the owner alongside the task.
+// directory, and run a process of the owner alongside the task. The files of a finished task can be
+// read while they are kept [RUN-18].
 //
 // Invariants: nothing outside the task's directory is read, and no link is followed. Sessions are
 // streamed (sessions/streamed.ts) or, for older homes and commands, polled by the requests here.
@@ -23,10 +24,12 @@ import { requestBytesMax, type Exec } from '../../protocol/rules/jobs/request.ts
 import { vouchesShape } from '../../protocol/rules/jobs/users/vouch.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get } from '../loop/tables.ts'
+import type { InspectedPath } from '../staging/inspect.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock, type Timer } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import { orTimeout } from '../system/waiting.ts'
+import type { KeptTasks } from './kept-tasks.ts'
 import {
   openSessions,
   type SessionDriver,
@@ -39,6 +42,7 @@ interface TaskAccessParts {
   readonly site: SiteName
   readonly loop: Loop
   readonly workspace: Workspace
+  readonly kept?: KeptTasks
   readonly driver: SessionDriver
 }
 
@@ -100,7 +104,13 @@ interface Session {
 
 type TaskResponse = Readonly<Record<string, string | number>>
 
-export function openTaskAccess({ site, loop, workspace, driver }: TaskAccessParts): TaskAccess {
+export function openTaskAccess({
+  site,
+  loop,
+  workspace,
+  kept,
+  driver,
+}: TaskAccessParts): TaskAccess {
   const sessions = openSessions({ site, loop, driver })
   const polled = new Map<string, Session>()
 
@@ -164,15 +174,19 @@ export function openTaskAccess({ site, loop, workspace, driver }: TaskAccessPart
       const params = value.ok ? shaped(requestShape, value.value) : value
       if (!params.ok) return encode(refused(params.refusal.detail))
       const { tranche, task } = params.value
-      if (get(loop.tables, 'hostTranches', tranche)?.home !== from) return encode(over())
+      const isKept = params.value.kind === 'look' && kept?.homeOf(params.value) === from
+      if (!isKept && get(loop.tables, 'hostTranches', tranche)?.home !== from) return encode(over())
       try {
         if (params.value.kind === 'exec') {
           const { note, vouches = [], offset } = params.value
           return encode(await exec({ from, tranche, task, note, vouches }, offset))
         }
         const { path, offset } = params.value
-        const directory = workspace.directory(tranche, task)
-        return encode(await readPath(workspace, directory, { path, offset }))
+        const range = { offset, bytesMax: readBytesMax }
+        const seen = isKept
+          ? await kept.inspect(params.value, path, range)
+          : await workspace.inspect(workspace.directory(tranche, task), path, range)
+        return encode(responseOf(seen))
       } catch (error) {
         return encode(refused(messageOf(error)))
       }
@@ -236,13 +250,7 @@ async function readOutput(
   }
 }
 
-async function readPath(
-  workspace: Workspace,
-  directory: string,
-  at: { path: string; offset: number },
-): Promise<TaskResponse> {
-  const { path, offset } = at
-  const seen = await workspace.inspect(directory, path, { offset, bytesMax: readBytesMax })
+function responseOf(seen: InspectedPath): TaskResponse {
   if (seen.kind === 'directory') {
     const entries = JSON.stringify(seen.entries)
     return { kind: 'directory', entries }

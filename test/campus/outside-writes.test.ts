@@ -1,15 +1,17 @@
-// Tests on the campus that what a job writes outside its directory reaches its owner.
+// Tests on the campus that what a job writes outside its directory, or above a limit, reaches its owner.
 //
 // full suite only
 
-import { assert, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'
 
-const t = suite('[ROOT-5] writes outside the directory of a job')
+const t = suite('[ROOT-5] no write of a job vanishes')
 
 let campus: Campus
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { embedded: {}, slurm: {} } })
+  campus = await openCampus(ctx, {
+    sites: { embedded: {}, slurm: { set: { 'staging.spool_max': '"40MiB"' } } },
+  })
 })
 
 /** Runs commands whose paths the scan cannot see. Returns the results outside the job's directory. */
@@ -77,4 +79,27 @@ t('a requeued task continues them', async () => {
     './home/ada/requeued/log:run 0',
     './home/ada/requeued/log:run 1',
   ])
+})
+
+t('[RUN-18] only the owner can rescue results above the limit, also after a restart', async () => {
+  const [home, host] = [campus.site('embedded'), campus.site('slurm')]
+  const [ada, root] = [home.user('ada'), host.user('root')]
+  const commands =
+    'id -un >who; umask 77; mkdir d; head -c 30M /dev/urandom >d/big; md5sum d/big >sum'
+  ada.write('large/job.sh', `#!/bin/sh\n${commands}\n`)
+  await ada.attempt('sbatch -W -t 5 -o log job.sh', { cwd: 'large', compat: 'slurm', host })
+  const log = ada.read('large/log').replaceAll(/\s+/g, ' ')
+  const [, command, job] =
+    /until .{16} UTC.*'(gridnode job rescue (\w+) --task \d+)'/.exec(log) ?? []
+  assert.ok(command, log)
+  assert.match((await ada.run(`gridnode status ${job}`)).replaceAll(/\s+/g, ' '), command)
+  const directory = `/shared/gridnode/${(await root.run('ls /shared/gridnode/kept')).trim().replace('.', '/')}`
+  const asAccount = `runuser -u ${ada.read('large/who').trim()} -- ls ${directory}`
+  await eventually(async () => (await root.attempt(asAccount)).err.includes('Permission denied'))
+  await host.restart()
+  await eventually(async () => (await ada.attempt(`gridnode job peek ${job}`)).code === 0)
+  assert.match((await home.user('bob').attempt(command)).err, /not found/)
+  assert.match(await ada.run(`${command} saved && cd saved && md5sum -c sum`), /d\/big: OK/)
+  // The daemon's account can delete the files without the job account.
+  await host.user('gridnode').run(`rm -rf ${directory}`)
 })

@@ -5,6 +5,7 @@ import { baseTargets } from './base-targets.ts'
 import { calendarTargets } from './calendar-targets.ts'
 import { elfTarget } from './cli/elf-target.ts'
 import { errorLineTarget } from './cli/error-line-target.ts'
+import { keptListingTarget } from './cli/kept-listing-target.ts'
 import { tesTarget } from './cli/tes-target.ts'
 import { consoleTargets } from './console-targets.ts'
 import { corpus } from './corpus.ts'
@@ -39,6 +40,7 @@ export function allTargets(): Target[] {
     leaderTokenTarget,
     elfTarget,
     tesTarget,
+    keptListingTarget,
     errorLineTarget,
     scanTarget,
     ...ticketTargets(),

@@ -109,6 +109,7 @@ interface Doings extends Traffic {
 }
 
 const unreturned = {
+  kept_until_ms: 1_800_000_000_000,
   count: 2,
   files: [{ path: 'big.dat', reason: 'limit' }],
   overflow: { bytes: 2, bytes_max: 1, files: 2, files_max: 9 },

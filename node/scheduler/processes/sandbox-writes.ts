@@ -59,14 +59,11 @@ export function bubblewrapWith(mounts: readonly string[], task: Task): string[] 
     return step[0] === '--tmpfs' && stored.includes(path) ? ['--bind', sourceOf(path), path] : step
   })
   const masks = maskSources(roots)
-  return [
-    ...['/bin/sh', '-c', prepare, 'gridnode-outside', join(directory, outsideList)],
-    ...[...stored, ...masks].map(sourceOf),
-    '--',
-    ...[...all.map(targetOf), ...masks, `~${substituteHome}`, `~${homedir()}`],
-    '--',
-    ...['bwrap', ...all.flat(), ...maskArguments(seenAt, roots, directory), ...readOnly],
-  ]
+  const start = ['/bin/sh', '-c', prepare, 'gridnode-outside', join(directory, outsideList)]
+  const created = [...stored, ...masks].map(sourceOf)
+  const listed = [...all.map(targetOf), ...masks, `~${substituteHome}`, `~${homedir()}`]
+  const command = ['bwrap', ...all.flat(), ...maskArguments(seenAt, roots, directory), ...readOnly]
+  return [...start, ...created, '--', ...listed, '--', ...command]
 }
 
 /** Splits mount arguments into options with their values. */

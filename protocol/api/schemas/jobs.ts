@@ -270,6 +270,7 @@ const unreturned = object(
         'The results exceed a limit of the host, so the task has failed.',
       ),
     ),
+    kept_until_ms: optional(integer('Until when `gridnode job rescue` can download the files.')),
   },
   'The files that the first of `tasksIncomplete` did not return.',
 )

@@ -1,6 +1,7 @@
 // Explains to a task's owner which files were not returned, and why. The web console loads this
 // file, so it imports no codecs.
 
+import { isoTime } from '../../base/months.ts'
 import { formatBytes } from '../../base/units.ts'
 import type { Overflow, Unreturned, UnreturnedReason } from './unreturned.ts'
 
@@ -37,6 +38,19 @@ export function unreturnedLines({ count: all, files }: Unreturned): readonly str
   return lines
 }
 
+/** [RUN-18] Returns the line that states how to download results above a limit, if they are kept. */
+export function rescueLines(
+  { kept_until_ms: untilEpochMs }: Unreturned,
+  { job, task }: { readonly job: string; readonly task: number },
+): readonly string[] {
+  if (untilEpochMs === undefined) return []
+  const until = isoTime(untilEpochMs).slice(0, 16).replace('T', ' ')
+  const command = `gridnode job rescue ${job} --task ${task}`
+  return [
+    `the host keeps all files of the task until ${until} UTC; download them with '${command}'`,
+  ]
+}
+
 const nextAttemptTexts = {
   partial: 'The next attempt gets the other files',
   earlier: 'The next attempt gets the earlier checkpoint',
@@ -71,10 +85,12 @@ export function checkpointWarnings({
  * Returns the warnings for a job: the files of its first incomplete task, and a count of others.
  */
 export function unreturnedWarnings({
+  job,
   unreturned,
   tasks,
   tasksIncomplete = 1,
 }: {
+  readonly job: string
   readonly unreturned?: Unreturned & { readonly task: number }
   readonly tasks: { readonly total: number; readonly failed?: number }
   readonly tasksIncomplete?: number
@@ -84,7 +100,10 @@ export function unreturnedWarnings({
   // A failed task has the overflow as its reason.
   const overflow =
     unreturned.overflow && tasks.failed === 0 ? [overflowText(unreturned.overflow)] : []
-  const lines = [...overflow, ...unreturnedLines(unreturned)].map((line) => prefix + line)
+  const rescue = rescueLines(unreturned, { job, task: unreturned.task })
+  const lines = [...overflow, ...unreturnedLines(unreturned), ...rescue].map(
+    (line) => prefix + line,
+  )
   const more = tasksIncomplete - 1
   return more > 0
     ? [

@@ -39,6 +39,8 @@ export const unreturnedShape = openRecord({
       files_max: count,
     }),
   ),
+  /** [RUN-18] Until when the host keeps the task's directory for its owner. */
+  kept_until_ms: optional(count),
 })
 
 export type Unreturned = Shaped<typeof unreturnedShape>

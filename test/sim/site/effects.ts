@@ -385,7 +385,7 @@ function endOfTree(
   const hasExited = how === 'exited'
   return {
     ...(hasExited && tranche.restarts! < 2 && draw % 3 === 0 && { how: 'requeued' as const }),
-    ...(draw < 8 && { unreturned: { count: 1, files: [], overflow } }),
+    ...(draw < 8 && { unreturned: { count: 1, files: [], overflow, kept_until_ms: 1 } }),
     ...(draw > 240 && { upload: { files: 1, bytes: 1, ...(draw > 250 && { error: 'a: 403' }) } }),
   }
 }

@@ -60,8 +60,9 @@ async function written(directory: string, seenAt: string): Promise<string[]> {
 
 /** Returns a prefix that emulates a node whose /mnt is `mnt`, for an account without privileges. */
 function onNode(mnt: string, home = '/nonexistent'): string[] {
+  const node = ['bwrap', '--dev-bind', '/', '/', '--bind', mnt, '/mnt', '--setenv', 'HOME', home]
   return [
-    ...['bwrap', '--dev-bind', '/', '/', '--bind', mnt, '/mnt', '--setenv', 'HOME', home],
+    ...node,
     ...(process.getuid?.() === 0
       ? ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups']
       : []),
