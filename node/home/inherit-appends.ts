@@ -4,7 +4,6 @@
 // Every task contributes the lines that it appended. A line that the submitted file or another task's
 // input already has, as often, is not added again: it was inherited or copied back.
 
-import { isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { JoinedFile, TaskFiles } from '../../protocol/rules/jobs/inherit.ts'
 import { chunksOf, type Manifest, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import type { Redirection, Redirections } from '../../protocol/rules/jobs/redirections.ts'
@@ -14,7 +13,8 @@ import { storeGeneratedFile } from '../staging/generated-file.ts'
 import { storedContent } from '../staging/stored-tree.ts'
 
 export interface Appends {
-  add(taskFiles: TaskFiles, redirections?: Redirections): void
+  /** @param earlier the redirections of the jobs whose files the task passes on unchanged */
+  add(taskFiles: TaskFiles, redirections?: Redirections, earlier?: Redirections): void
   /** Stores the joined files. Other files with several versions remain conflicts. */
   over(sent: Manifest): Promise<readonly JoinedFile[]>
 }
@@ -44,13 +44,14 @@ export function openAppends(store: ChunkStore): Appends {
     return listed.get(manifest)!.get(path)
   }
   return {
-    add(taskFiles, redirections) {
+    add(taskFiles, redirections, earlier) {
       for (const left of taskFiles.left.files) {
         const { path } = left
         const [sent, given] = [fileOf(taskFiles.sent, path), fileOf(taskFiles.given, path)]
         if (streamNames.includes(path) || (isSame(sent, left) && isSame(given, left))) continue
         if (!byPath.has(path)) byPath.set(path, [])
-        byPath.get(path)!.push({ sent, given, left, redirection: redirections?.(path) })
+        const redirection = (isSame(given, left) ? earlier : redirections)?.(path)
+        byPath.get(path)!.push({ sent, given, left, redirection })
       }
     },
     async over(manifest) {
@@ -108,7 +109,7 @@ async function isStored(store: ChunkStore, files: readonly ManifestFile[]): Prom
   return (await store.missing(chunksOf({ files, directories: [] }))).size === 0
 }
 
-/** Returns undefined unless every change to the file is an append. */
+/** Returns undefined unless the scripts show that every change to the file is an append. */
 async function joinedText(
   store: ChunkStore,
   own: ManifestFile | undefined,
@@ -118,8 +119,10 @@ async function joinedText(
   const isStated = ({ redirection }: Versions): boolean =>
     redirection === 'append' || redirection === 'header'
   const mayAppend = (one: Versions): boolean =>
-    one.redirection !== 'overwrite' &&
-    (one.given ? one.left.sizeBytes > one.given.sizeBytes : isStated(one))
+    isStated(one) && (!one.given || one.left.sizeBytes > one.given.sizeBytes)
+  // A version that a task only passes on needs no evidence if another task has appended to it.
+  const extended = new Set(changed.map(({ given }) => given?.chunks.join()))
+  if (!all.every((one) => isStated(one) || extended.has(one.left.chunks.join()))) return undefined
   const addedBytes = changed.reduce(
     (sum, one) => sum + one.left.sizeBytes - (one.given?.sizeBytes ?? 0),
     0,
@@ -142,17 +145,10 @@ async function joinedText(
     const first = group[0]!
     const [sent, given] = [await textOf(store, first.sent), await textOf(store, first.given)]
     if (!given.startsWith(sent)) return undefined
-    // A file that the owner has rewritten since is not a version of the same log. The parent's
-    // version is the longer one if its directory was rescanned after this job was submitted.
-    const isSameLog = (file: ManifestFile): boolean =>
-      first.sent !== undefined &&
-      (submitted.startsWith(sent) || (sent.startsWith(submitted) && !isNewer(file, first.sent)))
-    if (own && !all.some(isStated) && !isSameLog(own)) return undefined
     const pieces = [given]
     for (const one of group.filter(({ left }) => !isSame(first.given, left))) {
       const left = await textOf(store, one.left)
-      const isLines = left.endsWith('\n') && !left.includes('\0')
-      if (!left.startsWith(given) || (given === '' && !isLines && !isStated(one))) return undefined
+      if (!left.startsWith(given)) return undefined
       let start = given.length
       const header = one.redirection === 'header' ? left.slice(0, left.indexOf('\n') + 1) : ''
       if (given === '' && headers.has(header)) start = header.length

@@ -1,15 +1,23 @@
 // Merges the output files of earlier jobs into the inputs of a dependent job. Each version of a
 // file has a history: if a task received one version and produced another, the latter is newer.
 
+import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
 import { decimalOf } from '../../base/decimal-id.ts'
 import type { JobId } from '../../base/ids.ts'
+import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { isPlaceholder } from './data/inherited-sources.ts'
-import { isNewer, type DirectoryMode, type ManifestLink } from './file-attributes.ts'
-import { manifestOf, type Manifest, type ManifestFile, type StageRefusal } from './manifest.ts'
-import { matchOutputs, type OutputPattern } from './output-patterns.ts'
-import { hasSameContent } from './results.ts'
+import { isLinked, isNewer, type DirectoryMode, type ManifestLink } from './file-attributes.ts'
+import {
+  manifestOf,
+  nameBytesMax,
+  type Manifest,
+  type ManifestFile,
+  type StageRefusal,
+} from './manifest.ts'
+import type { OutputPattern } from './output-patterns.ts'
+import { hasSameContent, matchingPaths } from './results.ts'
 
 /** Earlier versions of the files of a merged tree, except those that the owner submitted. */
 export type Past = readonly { readonly path: string; readonly versions: readonly string[] }[]
@@ -83,6 +91,7 @@ export function openInheritance(): Inheritance {
     const newer = known && newerOf(known, change)
     if (!known || newer) changes.set(path, newer ?? change)
     // [INHERIT-2] A deletion is ignored if another task has changed the file.
+    else if (!known.file) changes.set(path, change)
     else if (change.file) conflicts.push({ path, change })
   }
   const modes = new Map<string, DirectoryMode>()
@@ -118,18 +127,17 @@ export function openInheritance(): Inheritance {
       const missing = taskFiles.given.files
         .map(({ path }) => path)
         .filter((path) => !kept.has(path) && !streams.has(path))
-      // [INHERIT-1] A missing file that matches no output pattern was merely not collected.
-      const taken = matchOutputs(taskFiles.outputs, { files: missing, directories: [] })
+      const gone = removalTest(taskFiles)
       // A task has only a link to an inherited source, and that link is never collected.
-      const deleted = new Set(taken.files.filter((path) => !isPlaceholder(given.get(path)!.file)))
+      const deleted = new Set(gone(missing).filter((path) => !isPlaceholder(given.get(path)!.file)))
       for (const path of missing) note(path, deleted.has(path) ? undefined : given.get(path)!.file)
       if (taskFiles.sent !== taskFiles.given) {
         for (const path of sent.keys()) {
           if (!given.has(path) && !kept.has(path)) note(path, undefined)
         }
       }
-      noteDirectories(taskFiles, { created, removed })
-      noteLinks(taskFiles, links)
+      noteDirectories(taskFiles, gone, { created, removed })
+      noteLinks(taskFiles, gone, links)
       for (const one of left.directoryModes ?? []) modes.set(one.path, one)
     },
     over(sent, joined = []) {
@@ -168,6 +176,34 @@ export function openInheritance(): Inheritance {
   }
 }
 
+/** Selects, from inputs that a task's results lack, those that the task deleted or replaced. */
+type RemovalTest = (absent: readonly string[]) => readonly string[]
+
+/** [INHERIT-1] An input that matches no output pattern was merely not collected. */
+function removalTest({ outputs, given, left }: TaskFiles): RemovalTest {
+  const { changes } = left
+  if (!changes) return (absent) => matchingPaths(outputs, absent)
+  if (!changes.complete) return () => []
+  const deleted = new Set(changes.deleted)
+  const links = new Set(given.links?.map(({ path }) => path))
+  const leaves = new Set([...left.files, ...(left.links ?? [])].map(({ path }) => path))
+  const directories = directoriesOf(left)
+  return (absent) => {
+    // The copies below a link follow its target, so the host does not list them.
+    const listed = absent.filter((path) => deleted.has(path) || isLinked(path, links))
+    const replaced = absent.filter(
+      (path) => !isLinked(path, links) && (isLinked(path, leaves) || directories.has(path)),
+    )
+    return [...matchingPaths(outputs, listed), ...replaced]
+  }
+}
+
+/** Returns all directories of a tree, including those that are not empty. */
+function directoriesOf({ files, directories, links = [] }: Manifest): Set<string> {
+  const paths = [...directories, ...[...files, ...links].map(({ path }) => path)]
+  return new Set([...directories, ...paths.flatMap(parentDirectories)])
+}
+
 function listFiles({ files }: Manifest): Files {
   return new Map(files.map((file) => [file.path, { file, version: versionOf(file) }]))
 }
@@ -198,17 +234,37 @@ function newerOf(first: Change, second: Change): Change | undefined {
 type LinkChanges = Map<string, string | undefined>
 
 /** Records link changes. If two tasks change a link, the one that finished later wins. */
-function noteLinks({ sent, given, left, outputs }: TaskFiles, changes: LinkChanges): void {
-  const original = new Map(sent.links?.map(({ path, target }) => [path, target]))
-  const kept = new Map(left.links?.map(({ path, target }) => [path, target]))
-  const absentNow = (given.links ?? []).filter(({ path }) => !kept.has(path))
+function noteLinks(
+  { sent, given, left, outputs }: TaskFiles,
+  gone: RemovalTest,
+  changes: LinkChanges,
+): void {
+  const [original, before, kept] = [targetsOf(sent), targetsOf(given), targetsOf(left)]
+  if (original.size + before.size + kept.size === 0) return
   // A released host returns neither links nor times, so a missing link was not removed.
-  const hasAttributes = kept.size > 0 || left.files.some((file) => file.modifiedEpochUs)
-  const paths = hasAttributes ? absentNow.map(({ path }) => path) : []
-  const removed = new Set(matchOutputs(outputs, { files: paths, directories: [] }).files)
-  for (const { path, target } of absentNow) if (!removed.has(path)) kept.set(path, target)
-  for (const path of removed) changes.set(path, undefined)
+  const hasAttributes =
+    left.changes !== undefined || kept.size > 0 || left.files.some((file) => file.modifiedEpochUs)
+  const absentNow = hasAttributes ? [...before.keys()].filter((path) => !kept.has(path)) : []
+  const present = new Set([...left.files.map(({ path }) => path), ...directoriesOf(left)])
+  const replaced = matchingPaths(
+    outputs,
+    absentNow.filter((path) => present.has(path)),
+  )
+  const removed = new Set([...gone(absentNow), ...replaced])
+  if (left.changes?.complete === false) {
+    // A link would hide the input that it has replaced.
+    const inputs = [...given.files.map(({ path }) => path), ...directoriesOf(given)]
+    for (const path of inputs) if (!isLinked(path, before)) kept.delete(path)
+  }
+  for (const [path, target] of before)
+    if (!kept.has(path) && !removed.has(path)) kept.set(path, target)
+  for (const path of [...removed, ...original.keys()])
+    if (!kept.has(path)) changes.set(path, undefined)
   for (const [path, target] of kept) if (original.get(path) !== target) changes.set(path, target)
+}
+
+function targetsOf({ links = [] }: Manifest): Map<string, string> {
+  return new Map(links.map(({ path, target }) => [path, target]))
 }
 
 function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly ManifestLink[] {
@@ -218,20 +274,41 @@ function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly 
 
 /** Records created and removed directories. Manifests list only empty directories. */
 function noteDirectories(
-  { given, left }: TaskFiles,
+  { sent, given, left }: TaskFiles,
+  gone: RemovalTest,
   { created, removed }: { created: Set<string>; removed: Set<string> },
 ): void {
-  if (given.directories.length === 0 && left.directories.length === 0) return
-  const [before, after] = [new Set(given.directories), new Set(left.directories)]
-  for (const path of after) if (!before.has(path)) created.add(path)
-  for (const path of before) if (!after.has(path)) removed.add(path)
+  if ([sent, given, left].every(({ directories }) => directories.length === 0)) return
+  const remaining = directoriesOf(left)
+  const deleted = new Set(gone(given.directories.filter((path) => !remaining.has(path))))
+  const after = new Set([
+    ...left.directories,
+    ...given.directories.filter((path) => !deleted.has(path)),
+  ])
+  // The comparison with the submitted tree passes on the changes of earlier jobs.
+  const original = new Set(sent.directories)
+  for (const path of after) if (!original.has(path)) created.add(path)
+  for (const path of deleted) created.delete(path)
+  for (const path of [...original, ...deleted]) if (!after.has(path)) removed.add(path)
 }
 
-/** Returns the names for conflict copies of a file from `job`, in order of use [INHERIT-2]. */
+/**
+ * Returns the names for conflict copies of a file from `job`, in order of use [INHERIT-2]. A name
+ * that would be too long is truncated, and ends with a hash that keeps it distinct.
+ */
 export function conflictCopyNames(path: string, job: JobId | string): string[] {
-  const name = `${path}.gridnode-${decimalOf(job)}`
+  const suffix = `.gridnode-${decimalOf(job)}`
+  const directory = path.slice(0, path.lastIndexOf('/') + 1)
+  const name = path.slice(directory.length)
+  const bytesMax =
+    Math.min(nameBytesMax, limits.pathBytes - Buffer.byteLength(directory)) -
+    `${suffix}-${conflictCopiesMax}`.length
+  const mark = `~${sha256Hex(name).slice(0, 8)}`
+  const fits = Buffer.byteLength(name) <= bytesMax
+  if (!fits && bytesMax < mark.length) return conflictCopyNames(path.replaceAll('/', '_'), job)
+  const first = directory + (fits ? name : clip(name, bytesMax - mark.length) + mark) + suffix
   return Array.from({ length: conflictCopiesMax }, (_, at) =>
-    at === 0 ? name : `${name}-${at + 1}`,
+    at === 0 ? first : `${first}-${at + 1}`,
   )
 }
 
@@ -285,8 +362,9 @@ function applyChanges(
   for (const { path, change } of [...late, ...conflicts]) {
     const both = `${change.job} ${path}`
     if (exhausted.has(both)) continue
+    const flat = conflictCopyNames(path.replaceAll('/', '_'), change.job)
     const freeName = conflictCopyNames(path, change.job)
-      .map((name) => (isFree(name) ? name : name.replaceAll('/', '_')))
+      .map((name, at) => (isFree(name) ? name : flat[at]!))
       .find((name) => [absent, change.version].includes(versionOf(files.get(name))))
     if (freeName === undefined) exhausted.add(both)
     else put({ ...change.file!, path: freeName })
@@ -294,7 +372,12 @@ function applyChanges(
   const empty = [...directories].filter((path) => isFree(path) && !files.has(path))
   const above = new Set(empty.flatMap(parentDirectories))
   const deepest = empty.filter((path) => !above.has(path))
-  const manifest = manifestOf({ ...sent, files: [...files.values()], directories: deepest })
+  const manifest = manifestOf({
+    links: sent.links ?? [],
+    directoryModes: sent.directoryModes ?? [],
+    files: [...files.values()],
+    directories: deepest,
+  })
   return manifest.ok ? ok({ manifest: manifest.value, past }) : manifest
 }
 

@@ -91,7 +91,7 @@ export const chunksPerTreeMax = 500_000
 /** First path component reserved for gridnode; no manifest may use it. */
 export const reservedName = '.gridnode'
 
-const nameBytesMax = 255
+export const nameBytesMax = 255
 const rootKind = 'gridnode/v1/tree'
 const manifestKind = 'gridnode/v1/manifest'
 

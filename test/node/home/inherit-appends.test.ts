@@ -109,7 +109,7 @@ t(
       const file = await storeGeneratedFile(store, 'log', Buffer.from(text))
       return { files: [{ ...file, modifiedEpochUs: seconds * 1e6 }], directories: [] }
     }
-    const joinedOver = async (submittedSeconds: number) => {
+    const joinedOver = async (redirection?: 'append') => {
       const appends = openAppends(store)
       for (const [text, added, seconds] of [
         ['id\n', '1\n', 1],
@@ -117,20 +117,23 @@ t(
         ['id\n2\n', '3\n', 3],
       ] as const) {
         const [given, left] = [await tree(text, seconds), await tree(text + added, seconds + 1)]
-        appends.add({
-          job: '1'.repeat(12) as JobId,
-          outputs: [],
-          past: [],
-          sent: given,
-          given,
-          left,
-        })
+        appends.add(
+          {
+            job: '1'.repeat(12) as JobId,
+            outputs: [],
+            past: [],
+            sent: given,
+            given,
+            left,
+          },
+          () => redirection,
+        )
       }
-      const [joined] = await appends.over(await tree('id\n', submittedSeconds))
+      const [joined] = await appends.over(await tree('id\n', 1))
       return joined && Buffer.from((await store.read(joined.file.chunks[0]!))!).toString()
     }
-    assert.equal(await joinedOver(1), 'id\n1\n2\n3\n')
-    // The owner has truncated the file since.
-    assert.equal(await joinedOver(9), undefined)
+    assert.equal(await joinedOver('append'), 'id\n1\n2\n3\n')
+    // A longer file alone is no evidence of an append.
+    assert.equal(await joinedOver(), undefined)
   },
 )

@@ -201,3 +201,12 @@ t('the creation and deletion of empty directories is inherited', () => {
   const made = inheritance.over(given)
   assert.equal(made.ok && shown(made.value.manifest), { 'a/': '', 'new/deep/': '' })
 })
+
+t('[INHERIT-1] a change overrides the deletion by another parent, in either order', () => {
+  const sent = { f: '0' }
+  const both = [
+    ran(sent, [], (at) => void delete at['f']),
+    ran(sent, [], (at) => void (at['f'] = '1')),
+  ]
+  assert.equal([files(sent, both), files(sent, both.toReversed())], [{ f: '1' }, { f: '1' }])
+})
