@@ -12,9 +12,10 @@ import {
   titleOf,
   wrap,
   type Command,
+  type Context,
   type ResolvedCommand,
 } from './base/command.ts'
-import { CommandFailure, exitCodes, messageOf } from './base/failure.ts'
+import { CommandFailure, exitCodes, hasCode, messageOf } from './base/failure.ts'
 import { inLocalTime, printable, styleFor } from './base/output.ts'
 import {
   localSite,
@@ -22,6 +23,7 @@ import {
   selectSite,
   type SelectedSite,
 } from './base/site-selection.ts'
+import { hasOpenJobs, hasUnreadNotes } from './base/state-directory.ts'
 import { processTerminal, type Terminal } from './base/terminal.ts'
 import { commandTable } from './command-table.ts'
 
@@ -100,21 +102,26 @@ async function runLoaded(
   // These commands report whether the daemon responds.
   const retries = !['health', 'version', 'start'].includes(resolved.name)
   let opened: SiteClient | undefined
+  const context: Context = {
+    terminal: site.terminal,
+    args: withReleasedSubcommand(parsed, command),
+    json: parsed.flag('json'),
+    directory: site.directory,
+    style: styleFor(terminal.out.colors),
+    suggest: (verb, ...words) =>
+      verb === 'start' && site.directory === packagedDirectory()
+        ? 'systemctl enable --now gridnode'
+        : suggestion(verb, words, chosen),
+    client: () => (opened ??= siteClient(site, { retries })),
+    commands: commandTable,
+  }
   try {
-    return await command.run({
-      terminal: site.terminal,
-      args: withReleasedSubcommand(parsed, command),
-      json: parsed.flag('json'),
-      directory: site.directory,
-      style: styleFor(terminal.out.colors),
-      suggest: (verb, ...words) =>
-        verb === 'start' && site.directory === packagedDirectory()
-          ? 'systemctl enable --now gridnode'
-          : suggestion(verb, words, chosen),
-      client: () => (opened ??= siteClient(site, { retries })),
-      commands: commandTable,
-    })
+    const code = await command.run(context)
+    if (opened) await resumeCopyBack(resolved.name, context)
+    return code
   } catch (error) {
+    if (hasCode(error, 'not_found') && resolved.name !== 'compat')
+      await resumeCopyBack(resolved.name, context)
     if (error instanceof Error) {
       const named = withTypedNames(error.message, command.options, resolved.args)
       const text = chosen === undefined ? named : forSite(named, chosen)
@@ -123,6 +130,16 @@ async function runLoaded(
     }
     throw error
   }
+}
+
+/** Commands that query jobs restart a copy-back helper that was killed, as by a reboot. */
+async function resumeCopyBack(name: string, context: Context): Promise<void> {
+  if (!['status', 'logs', 'why', 'wait', 'fetch', 'cancel', 'submit', 'compat'].includes(name))
+    return
+  if (!hasOpenJobs(context.terminal) && !hasUnreadNotes(context.terminal)) return
+  const { resumeHelper } = await import('./results/copy-back-helper.ts')
+  // A state directory that cannot be written must not fail the command.
+  await resumeHelper(context, { printsExpired: name !== 'compat' }).catch(() => undefined)
 }
 
 /** An invalid token or login must not break the commands that explain or replace it. */

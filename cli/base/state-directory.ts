@@ -26,3 +26,22 @@ export function stateDirectory(
   const { XDG_STATE_HOME: states, HOME: home } = env
   return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
 }
+
+/** Returns whether this account has jobs whose copy-back is not complete. It creates nothing. */
+export function hasOpenJobs(terminal: Terminal): boolean {
+  return hasOwnFiles(join(stateDirectory(terminal), 'open'))
+}
+
+export function hasUnreadNotes(terminal: Terminal): boolean {
+  return hasOwnFiles(join(stateDirectory(terminal), 'notes'))
+}
+
+/** Under sudo, the directory may be that of the invoking user. */
+function hasOwnFiles(directory: string): boolean {
+  try {
+    const isForeign = process.getuid?.() === 0 && statSync(directory).uid !== 0
+    return !isForeign && readdirSync(directory).length > 0
+  } catch {
+    return false
+  }
+}

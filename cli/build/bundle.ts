@@ -124,7 +124,8 @@ function onlyCompat(): Plugin {
     setup(bundler) {
       bundler.onResolve({ filter: /^\.\// }, ({ path, kind, resolveDir }) => {
         const isCommand = kind === 'dynamic-import' && basename(resolveDir) === 'cli'
-        return isCommand && path !== './commands/compat.ts' ? { external: true } : undefined
+        const isNeeded = path === './commands/compat.ts' || path.startsWith('./results/')
+        return isCommand && !isNeeded ? { external: true } : undefined
       })
     },
   }

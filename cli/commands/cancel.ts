@@ -6,9 +6,11 @@ import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, paintState, printable } from '../base/output.ts'
 import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
-import { cancelOwnJob, requestValue } from '../jobs/job-home.ts'
+import { cancelOwnJob, requestValue, type JobHome } from '../jobs/job-home.ts'
 import { homeByUniqueName, resolveNames } from '../jobs/job-lookup.ts'
 import { tasksText } from '../jobs/job-text.ts'
+import { taskRanges } from '../jobs/task-rows.ts'
+import { copyCancelledBack, type Cancelled } from '../results/cancelled-jobs.ts'
 
 export const cancel: Command = {
   usage: ['[options] JOB...', '[options] --name NAME'],
@@ -41,10 +43,14 @@ async function runCancel(context: Context): Promise<number> {
     return printResult(context, [], () => 'no matching unfinished jobs\n')
   }
   const details: JobDetail[] = []
+  const cancelled: Cancelled[] = []
   let firstRefusal: CommandFailure | undefined
   for (const jobArg of names) {
     try {
-      details.push(await cancelOne(context, jobArg))
+      const home = await homeByUniqueName(context, jobArg, { isOperator: args.flag('operator') })
+      details.push(await cancelOne(context, home))
+      const { tasks } = home.name
+      cancelled.push({ job: home.job, tasks: tasks === undefined ? undefined : taskRanges(tasks) })
     } catch (error) {
       // A failure to cancel one job does not affect the others.
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
@@ -73,14 +79,14 @@ async function runCancel(context: Context): Promise<number> {
       )
     }
   }
+  await copyCancelledBack(context, cancelled)
   if (!firstRefusal) return exitCodes.done
   if (names.length === 1) throw firstRefusal
   return exitCodes.failed
 }
 
-async function cancelOne(context: Context, jobArg: string): Promise<JobDetail> {
+async function cancelOne(context: Context, home: JobHome): Promise<JobDetail> {
   const isOperator = context.args.flag('operator')
-  const home = await homeByUniqueName(context, jobArg, { isOperator })
   const { site, job } = home
   const { tasks } = home.name
   const children = context.args.flag('children') && { children: 1 }

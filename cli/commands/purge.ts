@@ -1,22 +1,28 @@
 // `gridnode job purge`: deletes the stored results of finished jobs.
 
+import { existsSync } from 'node:fs'
+import { hasUncopiedResults } from '../../protocol/api/copy-back/copy-back-text.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { usageFailure } from '../base/failure.ts'
+import { failure, usageFailure } from '../base/failure.ts'
+import { stateDirectory } from '../base/state-directory.ts'
 import { userName } from '../base/user-key.ts'
 import { controlOptions, sendControl } from '../jobs/control-command.ts'
 import { allJobs } from '../jobs/job-filter.ts'
+import type { JobHome } from '../jobs/job-home.ts'
+import { openRecords } from '../results/records.ts'
 
 export const purge: Command = {
   usage: ['[options] JOB...', '[options] --name NAME', '[options] --all'],
   about:
     'Deletes the results and output of finished jobs at their home, which frees your share of ' +
     "its spool. 'gridnode account' shows that share. The jobs remain in lists and reports, and " +
-    'files that you have fetched are not affected. Results that have not been fetched or copied ' +
-    'back are lost.',
+    'files that you have fetched are not affected. Results that have not been fetched are lost. ' +
+    'A job whose results have not all been copied back requires --force.',
   options: {
     name: { kind: 'value', value: 'NAME', help: 'select finished jobs with this name' },
     all: { kind: 'flag', help: 'select all your finished jobs' },
     user: { kind: 'value', short: 'u', value: 'NAME', help: 'select finished jobs of this user' },
+    force: { kind: 'flag', help: 'also delete results that have not been copied back' },
     operator: controlOptions['operator']!,
   },
   examples: [
@@ -33,9 +39,27 @@ async function runPurge(context: Context): Promise<number> {
   if (isFiltered === args.words.length > 0) {
     throw usageFailure('expected either job ids, or --name, --user or --all')
   }
-  if (!isFiltered) return sendControl(context, 'purge', args.words)
+  const check = args.flag('force') ? undefined : (home: JobHome) => requireCopied(context, home)
+  if (!isFiltered) return sendControl(context, 'purge', args.words, { check })
   const jobs = await allJobs(context, { state: 'ended', name, user: user ?? userName(terminal) })
   const selected = jobs.flatMap(({ job, isPurged }) => (isPurged ? [] : job))
-  if (selected.length > 0) return sendControl(context, 'purge', selected, { isList: true })
+  if (selected.length > 0) return sendControl(context, 'purge', selected, { isList: true, check })
   return printResult(context, [], () => 'no matching jobs have results\n')
+}
+
+function requireCopied(context: Context, { job, detail }: JobHome): void {
+  // The home rejects an active job.
+  if (detail.isPurged || detail.endedEpochMs === undefined) return
+  if (!(detail.copyBack ? hasUncopiedResults(detail) : isUncopiedHere(context, job))) return
+  throw failure(
+    'not_copied_back',
+    `job ${job} has results that were not copied back; get them with ` +
+      `'${context.suggest('wait', job)}' or '${context.suggest('fetch', job)}', or add --force to delete them`,
+  )
+}
+
+/** An older daemon stores no report. */
+function isUncopiedHere({ terminal }: Context, job: string): boolean {
+  const record = existsSync(stateDirectory(terminal)) ? openRecords(terminal).get(job) : undefined
+  return !!record && (!record.whole || !!record.totals?.unapplied)
 }

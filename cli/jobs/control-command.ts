@@ -95,17 +95,19 @@ export async function sendControl(
   context: Context,
   verb: JobAction,
   selected: readonly string[],
-  options: Partial<Pick<ControlRequest, 'params' | 'prepare'>> & { readonly isList?: boolean } = {},
+  options: Partial<Pick<ControlRequest, 'params' | 'prepare' | 'check'>> & {
+    readonly isList?: boolean
+  } = {},
 ): Promise<number> {
   const { terminal, json } = context
-  const { params = {}, prepare, isList = selected.length > 1 } = options
+  const { params = {}, prepare, check, isList = selected.length > 1 } = options
   const seconds = numberOption(context.args, 'wait', { min: 0, max: 99_999 }) ?? 10
   const untilMs = terminal.nowEpochMs() + seconds * 1_000
   const results: ControlResult[] = []
   let firstRefusal: CommandFailure | undefined
   for (const word of await resolveNames(context, selected, targetOf(verb))) {
     try {
-      results.push(await requestOne(context, { verb, word, params, untilMs, prepare }))
+      results.push(await requestOne(context, { verb, word, params, untilMs, prepare, check }))
       if (!json) await terminal.out.write(resultText(context, results.at(-1)!))
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
@@ -130,16 +132,19 @@ interface ControlRequest {
   readonly word: string
   readonly params: RequestParams
   readonly untilMs: number
+  /** Throws if the request must not be sent. */
+  readonly check: ((home: JobHome) => void) | undefined
   /** Runs before a request of the job's owner. */
   readonly prepare: ((home: JobHome) => Promise<void>) | undefined
 }
 
 async function requestOne(
   context: Context,
-  { verb, word, params, untilMs, prepare }: ControlRequest,
+  { verb, word, params, untilMs, prepare, check }: ControlRequest,
 ): Promise<ControlResult> {
   const isOperator = context.args.flag('operator')
   const home = await homeByUniqueName(context, word, { ...targetOf(verb), isOperator })
+  check?.(home)
   if (!isOperator) await prepare?.(home)
   const nonce = freshNonce()
   const { tasks } = home.name

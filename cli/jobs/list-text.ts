@@ -1,5 +1,6 @@
 // Formats the job list of `gridnode status`.
 
+import { briefCopyBack } from '../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { shownReason, shownState } from '../../protocol/api/shown-state.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
@@ -73,6 +74,8 @@ function sitesText({ sites }: JobSummary): string {
 function briefReason(job: JobSummary, now: number): string {
   const { tasks, wait, rental } = job
   const state = shownState(job)
+  const copyBack = briefCopyBack(job)
+  if (copyBack !== '') return copyBack
   if (tasks.failed > 0 && tasks.total > 1 && (state === 'failed' || state === 'running')) {
     return `${plural(tasks.failed, 'task')} failed`
   }

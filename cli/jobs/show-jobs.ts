@@ -1,5 +1,6 @@
 // `gridnode status JOB...`: shows the details of jobs.
 
+import { changedFilesText, copyBackWarnings } from '../../protocol/api/copy-back/copy-back-text.ts'
 import {
   taskRowsMax,
   type AskedRow,
@@ -133,6 +134,9 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
     fact('rerun of', `job ${detail.rerunOf}, which keeps its own results`)
   for (const rerun of detail.reruns ?? []) fact('rerun as', `job ${rerun.job}: ${rerunText(rerun)}`)
   if (detail.isPurged) fact('results', 'purged')
+  for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
+  const changedFiles = changedFilesText(detail, context.suggest)
+  if (changedFiles !== '') fact('changes', changedFiles)
   for (const row of schedulingFacts(detail.scheduling, (at) => clockText(at, now))) fact(...row)
   if (!detail.usage)
     fact(

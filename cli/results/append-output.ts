@@ -84,7 +84,10 @@ export async function appendPiece(
     try {
       const text = await download(spool, write)
       revalidate([target])
-      const offset = (await statOf(target))?.size ?? 0
+      const status = await statOf(target)
+      // An intent that cannot be completed would block every later append to this file.
+      await access(status ? target : dirname(target), constants.W_OK)
+      const offset = status?.size ?? 0
       const intent: Intent = { spool, offset, receipt: receiptPath(records, append), text }
       replace(intentFile, JSON.stringify(intent))
     } catch (error) {

@@ -13,7 +13,8 @@ import { CommandFailure, exitCodes } from '../base/failure.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { followRoundMs, openFollower, type Follower } from './follow-streams.ts'
 import { copyBackOpen } from './open-jobs.ts'
-import { openRecords, type Records } from './records.ts'
+import { expiredJobs, openRecords, type JobRecord, type Records } from './records.ts'
+import { reportToHome } from './report-outcome.ts'
 import { rescanDue } from './rescan.ts'
 
 const program = fileURLToPath(new URL('../main.ts', import.meta.url))
@@ -27,7 +28,32 @@ export function helperMayRun({ env }: Pick<Terminal, 'env'>): boolean {
   return env['GRIDNODE_BATCH_HELPER'] !== 'off'
 }
 
-export function startHelper(context: Context): void {
+/** Begins the copy-back of a job that the daemon has just accepted. */
+export async function beginCopyBack(context: Context, record: JobRecord): Promise<void> {
+  openRecords(context.terminal).supersedeOverdue(record.root)
+  startHelper(context)
+  await reportToHome(context, record)
+}
+
+/** Starts the helper if jobs need it. */
+export async function resumeHelper(
+  context: Context,
+  { printsExpired }: { readonly printsExpired: boolean },
+): Promise<void> {
+  const { terminal, directory } = context
+  const records = openRecords(terminal)
+  if (
+    helperMayRun(terminal) &&
+    !records.helperRuns(directory) &&
+    records.open().some(({ node }) => node === directory)
+  ) {
+    startHelper(context)
+  }
+  const notes = printsExpired && !context.json ? records.takeNotes([expiredJobs]) : ''
+  if (notes !== '') await terminal.err.write(notes)
+}
+
+function startHelper(context: Context): void {
   const { terminal, directory } = context
   if (!helperMayRun(terminal)) return
   if (openRecords(terminal).helperRuns(directory)) return

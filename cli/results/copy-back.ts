@@ -1,51 +1,56 @@
 // Copies the results of a job's tasks back into the submission directory. This runs in the user's
 // own process, so it has only the user's permissions.
 //
-// Invariant: copy failures are reported in the task's error file and by the next batch command,
-// because the copying process may have no terminal.
+// Invariants: the copying process may have no terminal, so its outcome goes to the task's error file,
+// the home and the next batch command. A task's outcome is stored before it is reported, and the
+// home has the final report before the job's record is closed.
 
-import { appendFile, stat } from 'node:fs/promises'
-import { resolve } from 'node:path'
 import type { BatchRow } from '../../protocol/api/batch.ts'
 import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
-import type { JobRecord, Records } from './records.ts'
-import { streamFiles } from './stream-files.ts'
+import { lockedReceipt, writeReceipt } from './append-output.ts'
+import type { JobRecord, Records, Totals } from './records.ts'
+import { appendToErrorFile, outcomeText, reportToHome, totalsWith } from './report-outcome.ts'
 import { copyTaskBack, type Task, type TaskOutcome } from './task-results.ts'
+import { writeStreams } from './write-streams.ts'
 
 const finalStates = ['done', 'failed', 'cancelled']
-const notesMax = 20
 
 /**
  * Copies back the results of all finished tasks. If a copy fails, prints a warning and leaves it
- * for the next command to retry.
+ * for the next command to retry. Returns whether that happened.
  */
 export async function copyBack(
   context: Context,
   records: Records,
   rows: readonly BatchRow[],
-): Promise<void> {
-  const byRoot = Map.groupBy(
-    rows.flatMap((row) => {
-      const record = records.get(row.job)
-      return record && !record.whole && hasNewResults(record, row) ? [{ row, record }] : []
-    }),
-    ({ record }) => record.root,
-  )
-  for (const [root, found] of byRoot) {
-    const release = await records.lockFiles(root)
-    if (!release) return
+): Promise<boolean> {
+  let isBlocked = false
+  for (const row of rows.toSorted(inEndedOrder)) {
+    const record = records.get(row.job)
+    if (!record) continue
+    if (record.whole || !hasNewResults(record, row)) {
+      // The process that copied the results was killed, or is of a version that does not report.
+      if (row.copyBack?.tasksPending) await reportToHome(context, record)
+      continue
+    }
     try {
-      const ordered = found.toSorted((a, b) => inEndedOrder(a.row, b.row))
-      // Another process may have copied some of these while this one waited for the lock.
-      for (const { row } of ordered) await copyJobBack(context, records, row)
-    } finally {
-      release()
+      const release = await records.lockFiles(record.root)
+      if (!release) break
+      await copyJobBack(context, records, row).finally(release)
+    } catch (error) {
+      if (hasCode(error, 'unreachable')) throw error
+      isBlocked = true
+      const message = messageOf(error)
+      await warn(context, `job ${decimalOf(row.job)}: cannot copy results back yet: ${message}`)
+      await reportToHome(context, records.get(row.job) ?? record, message)
     }
   }
+  return isBlocked
 }
 
 /** Active jobs come last: their finished tasks may have changed the results of a finished parent. */
@@ -69,6 +74,7 @@ function hasNewResults(record: JobRecord, row: BatchRow): boolean {
 }
 
 async function copyJobBack(context: Context, records: Records, row: BatchRow): Promise<void> {
+  // Another process may have copied some tasks while this one waited for the lock.
   let record = records.get(row.job)
   if (!record || record.whole) return
   const rules = openPathRules(record.top ?? record.root, context.terminal)
@@ -77,48 +83,56 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
     .filter(({ state }) => finalStates.includes(state))
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
-  try {
-    for (const { task } of ended) {
-      if (record.brought.includes(task)) continue
-      const one = { rules, record, sent, row, task, crowded }
-      await storeNotes(records, one, await copyTaskBack(context, one))
-      record = { ...record, brought: [...record.brought, task] }
-      records.put(record)
-    }
-    if (row.endedEpochMs === undefined) return
-    records.put({ ...record, whole: true })
-  } catch (error) {
-    if (hasCode(error, 'unreachable')) throw error
-    const message = messageOf(error)
-    await warn(context, `job ${decimalOf(row.job)}: cannot copy results back yet: ${message}`)
+  const superseded = new Set(records.supersededTasks(row.job))
+  for (const { task } of ended) {
+    if (record.brought.includes(task)) continue
+    const one: Task = { rules, record, sent, row, task, crowded }
+    const copy = superseded.has(task) ? copyOnlyStreams : copyTaskBack
+    const totals = await copyAndNote(records, one, () => copy(context, one))
+    record = { ...record, brought: [...record.brought, task], totals }
+    records.put(record)
   }
+  const latest = { ...record, whole: row.endedEpochMs !== undefined }
+  if ((await reportToHome(context, latest)) && latest.whole) records.put(latest)
 }
 
-/**
- * Stores the messages for the next command and appends the notes to the task's error file.
- * Conflicts are not appended, because the conflict copy already makes them visible.
- */
-async function storeNotes(
+/** A repeated merge can have other messages, so the retry of a note uses the stored outcome. */
+async function copyAndNote(
   records: Records,
-  { record, row, task }: Task,
-  { notes, conflicts }: TaskOutcome,
-): Promise<void> {
-  if (notes.length + conflicts.length === 0) return
-  const name = `job ${decimalOf(row.job)}${row.array ? `, task ${task}` : ''}`
-  const textOf = (all: readonly string[]): string => {
-    const more = all.length - notesMax
-    return [...all.slice(0, notesMax), ...(more > 0 ? [`and ${more} more such files`] : [])]
-      .map((note) => `gridnode: ${name}: ${printable(note)}\n`)
-      .join('')
+  one: Task,
+  copy: () => Promise<TaskOutcome>,
+): Promise<Totals> {
+  const key = { ...one, key: 'outcome' }
+  const stored = lockedReceipt(records, key)
+  const outcome = stored ? (JSON.parse(stored) as TaskOutcome) : await copy()
+  const text = outcomeText(one, outcome)
+  if (text !== '') {
+    if (!stored) writeReceipt(records, key, JSON.stringify(outcome))
+    await appendToErrorFile(records, one, { key: 'notes', text })
+    records.addNotes(one.row.job, text)
   }
-  records.addNotes(row.job, textOf(notes) + textOf(conflicts))
-  const { error } = streamFiles(record, row, task)
-  if (error === '' || notes.length === 0) return
-  const path = resolve(record.directory, error)
-  // The reader of a pipe has seen its end, so opening it again would block forever.
-  if ((await stat(path).catch(() => undefined))?.isFIFO()) return
-  // If this fails, the next command still prints them.
-  await appendFile(path, textOf(notes)).catch(() => undefined)
+  return totalsWith(one, outcome)
+}
+
+/** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */
+async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome> {
+  const { row, task } = one
+  const tree = await context
+    .client()
+    .call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
+    .catch((error: unknown) => {
+      if (!hasCode(error, 'not_found')) throw error
+    })
+  if (!tree) return copyTaskBack(context, one)
+  await writeStreams(context, one, tree)
+  const sent = new Map((tree.given ?? one.sent).files.map(([path, digest]) => [path, digest]))
+  const unapplied = tree.files.filter(
+    ({ path, digest }) => !streamNames.includes(path) && sent.get(path) !== digest,
+  ).length
+  const note =
+    'its changes to files were not copied back, because they arrived after it was cancelled and ' +
+    `another job was submitted from its directory; download them with 'gridnode fetch ${row.job}'`
+  return { notes: [note], conflicts: [], deleted: 0, replaced: 0, unapplied }
 }
 
 async function warn(context: Context, text: string): Promise<void> {

@@ -1,9 +1,14 @@
 // Queries the daemon for the user's jobs whose copy-back is not complete.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
+import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { rangesOf, subtractRanges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
+import { printable } from '../base/output.ts'
+import { taskRanges } from '../jobs/task-rows.ts'
 import { copyBack } from './copy-back.ts'
-import type { Records } from './records.ts'
+import { expiredJobs, type JobRecord, type Records } from './records.ts'
+import { appendToErrorFile } from './report-outcome.ts'
 
 const idsMax = 1_000
 /** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
@@ -32,26 +37,63 @@ export async function withOpen(
   const others = records
     .open()
     .filter(({ job, node }) => node === context.directory && !known.has(job))
-  const found: BatchRow[] = [...rows]
-  for (const piece of inBatches(others.map(({ job }) => job))) {
-    found.push(
-      ...(await context.client().call('GET /v1/batch', {
-        query: {
-          jobs: piece.join(','),
-          state: 'all',
-          limit: idsMax,
-        },
-      })),
-    )
-  }
+  const found = [
+    ...rows,
+    ...(await rowsOf(
+      context,
+      others.map(({ job }) => job),
+    )),
+  ]
   const all = new Set(found.map(({ job }) => job))
   const longAgo = context.terminal.nowEpochMs() - purgedAgeMs
   for (const record of others) {
     // The daemon has purged the job, including the files that were not copied back.
     const isPurged = !all.has(record.job) && record.submittedEpochMs < longAgo
-    if (isPurged) records.put({ ...record, whole: true })
+    // After a failure, such as a full disk, the record stays open for the next command.
+    if (isPurged) await closeExpired(records, record).catch(() => undefined)
   }
   return found
+}
+
+/** Omits the jobs that the daemon does not have. */
+export async function rowsOf(context: Context, jobs: readonly string[]): Promise<BatchRow[]> {
+  const rows: BatchRow[] = []
+  for (const piece of inBatches(jobs)) {
+    const query = { jobs: piece.join(','), state: 'all', limit: idsMax } as const
+    rows.push(...(await context.client().call('GET /v1/batch', { query })))
+  }
+  return rows
+}
+
+/** Returns whether the job depends on jobs that are not yet copied back, which must go first. */
+export function followsOpen(records: Records, job: string): boolean {
+  // The parent of a `singleton` dependency is stored as ''.
+  return (records.get(job)?.after ?? []).some(
+    (parent) => parent !== '' && records.get(parent)?.whole === false,
+  )
+}
+
+/** Reports the loss in the error file of the first missing task, and through the next command. */
+async function closeExpired(records: Records, { job, root }: JobRecord): Promise<void> {
+  const release = await records.lockFiles(root)
+  if (!release) return
+  try {
+    const record = records.get(job)
+    if (!record || record.whole) return
+    const { naming, brought } = record
+    const task = naming && subtractRanges(taskRanges(naming.tasks), rangesOf(brought))[0]?.[0]
+    const text =
+      `gridnode: job ${decimalOf(job)}: its results were not copied back to ` +
+      `${printable(record.directory)}: the job has expired, or never reached its site\n`
+    if (naming && task !== undefined) {
+      const row = { ...naming, job, taskRows: [] }
+      await appendToErrorFile(records, { record, row, task }, { key: 'expired', text })
+    }
+    if (!naming || task !== undefined) records.addNotes(expiredJobs, text)
+    records.put({ ...record, whole: true })
+  } finally {
+    release()
+  }
 }
 
 export function inBatches(jobs: readonly string[]): string[][] {

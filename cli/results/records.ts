@@ -21,6 +21,7 @@ import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { TreeListing } from '../../protocol/api/batch.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
+import type { CopyBackReport } from '../../protocol/rules/jobs/data/copy-back-report.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { failure } from '../base/failure.ts'
@@ -62,10 +63,23 @@ export interface JobRecord extends Destination {
   readonly returnsOnlyRoots?: true
   /** What was not sent. A workflow manager hides these lines, so they go to a failed task's error file. */
   readonly omissions?: readonly string[]
+  /** Names the output files after the daemon has purged the job. `tasks` are ranges. */
+  readonly naming?: { readonly user: string; readonly array: boolean; readonly tasks: string }
+  /** The outcome of the tasks in `brought`. */
+  readonly totals?: Totals
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */
   readonly whole: boolean
+}
+
+export type Totals = Omit<CopyBackReport, 'tasks' | 'complete' | 'blocked'>
+
+/** Cancelled tasks that were not copied back when the cancelling command returned. */
+interface Overdue {
+  readonly tasks: readonly number[]
+  /** Those after whose cancellation another job was submitted from the same directory. */
+  readonly superseded: readonly number[]
 }
 
 /** A pending rescan of a job's directory before the job starts. */
@@ -103,6 +117,10 @@ export interface Records {
   pendingRescans(node: string): readonly PendingRescan[]
   awaitsRescan(job: string): boolean
   finishRescan(job: string): void
+  /** See cancelled-jobs.ts. */
+  markOverdue(job: string, tasks: readonly number[]): void
+  supersedeOverdue(root: string): void
+  supersededTasks(job: string): readonly number[]
   /** Stores messages about a job's results until a command prints them. */
   addNotes(job: string, text: string): void
   /** Returns and removes the messages for the given jobs, or for all jobs. */
@@ -124,6 +142,9 @@ export interface Records {
 /** The result file in which a DRMAA job records how its command ended. It is not copied back. */
 export const endRecordName = '.gridnode-drmaa-end'
 
+/** Replaces the job id for the notes about jobs that the daemon no longer has. */
+export const expiredJobs = 'expired'
+
 const recordsMax = 20_000
 /** Limit on what killed processes have left: temporary files, and the locks of former containers. */
 const leftoversMax = 1_000
@@ -144,7 +165,9 @@ export function openRecords(terminal: Terminal): Records {
   const appendDirectory = join(directory, 'append')
   const helperDirectory = join(directory, 'helpers')
   const partDirectory = join(directory, 'parts')
+  const overdueDirectory = join(directory, 'overdue')
   for (const one of [
+    overdueDirectory,
     helperDirectory,
     partDirectory,
     openDirectory,
@@ -191,8 +214,11 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(sentDirectory, job), { force: true })
     rmSync(join(rescanDirectory, job), { force: true })
     rmSync(join(scanDirectory, job), { force: true })
+    rmSync(join(overdueDirectory, job), { force: true })
     rmSync(join(appendDirectory, job), { force: true, recursive: true })
   }
+  const overdueOf = (job: string): Overdue =>
+    read<Overdue>(join(overdueDirectory, job)) ?? { tasks: [], superseded: [] }
   revalidate([openDirectory, completeDirectory])
   return {
     appendDirectory,
@@ -221,6 +247,21 @@ export function openRecords(terminal: Terminal): Records {
         .filter(({ loginNode = loginNodeId() }) => loginNode === loginNodeId()),
     awaitsRescan: (job) => existsSync(join(rescanDirectory, job)),
     finishRescan: (job) => rmSync(join(rescanDirectory, job), { force: true }),
+    markOverdue(job, added) {
+      const known = overdueOf(job)
+      const tasks = [...new Set([...known.tasks, ...added])]
+      write(join(overdueDirectory, job), JSON.stringify({ ...known, tasks }))
+    },
+    supersedeOverdue(root) {
+      for (const job of readdirSync(overdueDirectory)) {
+        const { tasks, superseded } = overdueOf(job)
+        if (tasks.length === superseded.length || read(join(openDirectory, job))?.root !== root)
+          continue
+        write(join(overdueDirectory, job), JSON.stringify({ tasks, superseded: tasks }))
+      }
+    },
+    supersededTasks: (job) =>
+      readdirSync(overdueDirectory).includes(job) ? overdueOf(job).superseded : [],
     addNotes(job, text) {
       const file = join(notesDirectory, job)
       const size = statSync(file, { throwIfNoEntry: false })?.size

@@ -6,8 +6,9 @@ import type { Context } from '../base/command.ts'
 import { CommandFailure } from '../base/failure.ts'
 import type { PreparedJob } from '../submit/prepared-job.ts'
 import { destinationOf } from '../submit/share/share.ts'
-import { startHelper } from './copy-back-helper.ts'
-import { copyBackOpen } from './open-jobs.ts'
+import { beginCopyBack } from './copy-back-helper.ts'
+import { copyBack } from './copy-back.ts'
+import { rowsOf, withOpen } from './open-jobs.ts'
 import { openRecords } from './records.ts'
 import { listingOf } from './rescan.ts'
 
@@ -41,7 +42,7 @@ export async function withRecord(
   records.put(record, listingOf({ manifest }))
   try {
     const response = await post()
-    startHelper(context)
+    await beginCopyBack(context, record)
     return response
   } catch (error) {
     // If the response was lost, the job may have been submitted, so keep its record.
@@ -53,6 +54,10 @@ export async function withRecord(
 /** Copies back the results of a finished job, and prints what could not be copied. */
 export async function finishCopyBack(context: Context, job: string): Promise<void> {
   const records = openRecords(context.terminal)
-  await copyBackOpen(context, records, () => undefined)
+  await copyBack(
+    context,
+    records,
+    await withOpen(context, records, await rowsOf(context, records.get(job) ? [job] : [])),
+  )
   await context.terminal.err.write(records.takeNotes([job]))
 }

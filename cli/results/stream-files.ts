@@ -4,13 +4,16 @@ import type { BatchRow } from '../../protocol/api/batch.ts'
 import { expandPattern } from '../../protocol/rules/jobs/output-paths.ts'
 import type { JobRecord } from './records.ts'
 
+/** What the names of a job's output files depend on. */
+export type NamedRow = Pick<BatchRow, 'job' | 'user' | 'array' | 'taskRows'>
+
 /** Placeholder for the job's sequence number in a PBS pattern, without server or task. */
 export const sequence = '$GN_ID'
 
 /** Returns the output and error paths; '' for none. They are equal if the streams are joined. */
 export function streamFiles(
   record: JobRecord,
-  row: BatchRow,
+  row: NamedRow,
   task: number,
 ): { readonly out: string; readonly error: string } {
   const { dialect, name } = record

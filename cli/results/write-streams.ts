@@ -113,7 +113,9 @@ export async function writePieces(
   await whileLocked(records, file.record, async () => {
     const record = records.get(file.record.job)
     if (!record || record.whole || record.brought.includes(file.task)) return
-    revalidate([file.target])
+    revalidate([file.target, record.root])
+    // The user has moved or removed the directory.
+    if (!statusOf(record.root)) return
     await create(file)
     if (file.appends) {
       return appendPiece(records, file, (receipt) => (isCurrent(receipt) ? write : undefined))

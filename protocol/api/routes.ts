@@ -7,6 +7,7 @@
 //   response, and any other response is JSON.
 
 import type { ReportScope } from '../accounting/report.ts'
+import type { CopyBackReport } from '../rules/jobs/data/copy-back-report.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
 import type { BatchRow, ResultTree } from './batch.ts'
 import type { BidsResponse } from './bids.ts'
@@ -289,6 +290,7 @@ export interface Routes {
   }
   'GET /v1/jobs/:id/results': { query: { directories?: Flag }; response: readonly ResultFile[] }
   'GET /v1/jobs/:id/results/file': { query: { path: string }; response: Uint8Array }
+  'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
   'GET /v1/jobs/:id/tree': { query: { task?: number }; response: ResultTree }

@@ -13,6 +13,7 @@ import { storeOffer, storeVerifiedOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
+import { onCopyBackReported } from './home/archive/copy-back.ts'
 import { restoreWritten } from './home/archive/move-job.ts'
 import { scheduleSweep } from './home/archive/sweep.ts'
 import { abandonCalls, onBidResponse, sendWaitingCalls } from './home/auction.ts'
@@ -213,6 +214,8 @@ function route(turn: Turn, event: Event): void {
       return onEstimateRequested(turn, event)
     case 'cancelRequested':
       return onCancelRequested(turn, event)
+    case 'copyBackReported':
+      return onCopyBackReported(turn, event)
     case 'verbRequested':
       return onVerbRequested(turn, event)
     case 'inviteRequested':

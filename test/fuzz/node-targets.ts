@@ -47,6 +47,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { encode } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
+import { sampleReport } from '../fixtures/copy-back-report.ts'
 import { configWithEveryKey } from '../node/config/every-key.ts'
 import type { Random } from '../sim/random.ts'
 import type { Corpus } from './corpus.ts'
@@ -241,6 +242,7 @@ const bodies = (corpus: Corpus): string[] => [
   '{"site":"a","limit":"5"}',
   '{"below":5,"mirrors":["/a"],"retention_seconds":7}',
   '{"valid_seconds":600}',
+  JSON.stringify(sampleReport),
   '{}',
   '{"witnesses":["a","b"],"quorum":2,"authorities":[]}',
   '{"grantee":"a","name":"physics","amount":"5","starts":1,"until":2}',

@@ -6,6 +6,7 @@ import { rangesValues } from '../../protocol/base/ranges.ts'
 import type { Event, EventKind } from '../../protocol/machine/model/events.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { jobActions } from '../../protocol/rules/jobs/request.ts'
+import { sampleReport } from '../fixtures/copy-back-report.ts'
 import * as pair from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
 
@@ -87,6 +88,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     userRemoved: {},
     userErased: { pseudonym: 'erased' },
     cancelRequested: {},
+    copyBackReported: { report: sampleReport },
     verbRequested: { asked: { verb: 'alter', job, nonce: 'n', priority: 1 } },
     inviteRequested: { secretHash: hash, expiresEpochMs: later },
     inviteRevoked: { secretHash: hash },

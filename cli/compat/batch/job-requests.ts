@@ -11,6 +11,7 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure } from '../../base/failure.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
+import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { rescanHeld } from '../../results/rescan.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
@@ -49,12 +50,14 @@ export async function sendToEachJob(
   request: ControlRequest,
 ): Promise<number> {
   const { out, err } = context.terminal
+  const cancelled: NamedJob[] = []
   let worst = 0
   for (const text of ids) {
     const named = readId(text)
     try {
       if (!named) throw failure('not_found', '')
       await sendJobRequest(context, named, request.verb, request.params)
+      if (request.verb === 'cancel') cancelled.push(named)
       if (request.done) await out.write(`${request.done(text)}\n`)
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
@@ -66,6 +69,7 @@ export async function sendToEachJob(
       worst = Math.max(worst, isUnknown ? request.unknownCode : 1)
     }
   }
+  if (cancelled.length > 0) await copyCancelledBack(context, cancelled)
   return worst
 }
 

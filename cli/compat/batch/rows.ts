@@ -24,8 +24,8 @@ import { userName } from '../../base/user-key.ts'
 import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { copyBack, isCopiedBack } from '../../results/copy-back.ts'
-import { inBatches, withOpen } from '../../results/open-jobs.ts'
-import { openRecords, type JobRecord, type Records } from '../../results/records.ts'
+import { followsOpen, inBatches, withOpen } from '../../results/open-jobs.ts'
+import { expiredJobs, openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import { streamFiles } from '../../results/stream-files.ts'
 import { readId, type NamedJob } from './job-ids.ts'
 
@@ -164,7 +164,7 @@ async function linesAfterCopyBack(
         : line,
     )
   // Print after computing the lines, so that a job never shows as finished before its messages.
-  const notes = records.takeNotes(jobs)
+  const notes = records.takeNotes(jobs && [...jobs, expiredJobs])
   if (notes !== '') await context.terminal.err.write(notes)
   return lines
 }
@@ -182,14 +182,6 @@ function selectLines(lines: readonly Line[], named: readonly NamedJob[]): readon
     if (size === 1) return { ...line, waiting: '', task: common[0]![0] }
     return size === 0 ? [] : { ...line, waiting: formatRanges(common) }
   })
-}
-
-/** Returns whether the job depends on jobs that are not yet copied back, which must go first. */
-function followsOpen(records: Records, job: string): boolean {
-  // The parent of a `singleton` dependency is stored as ''.
-  return (records.get(job)?.after ?? []).some(
-    (parent) => parent !== '' && records.get(parent)?.whole === false,
-  )
 }
 
 function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {

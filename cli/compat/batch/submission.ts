@@ -26,7 +26,7 @@ import { CommandFailure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
-import { helperMayRun, startHelper } from '../../results/copy-back-helper.ts'
+import { beginCopyBack, helperMayRun } from '../../results/copy-back-helper.ts'
 import { openRecords, type JobRecord } from '../../results/records.ts'
 import { listingOf, startDelayMs } from '../../results/rescan.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
@@ -222,6 +222,7 @@ async function submitOnce(
     command: batch.command,
     streams: batch.streams,
     umask: ownUmask(),
+    naming: { user: user.name, array: document.array === 1, tasks: document.tasks },
     ...(after.length > 0 && { after: after.map(({ job }) => job) }),
     ...(isPartial && { hasPartialResults: true }),
     brought: [],
@@ -256,7 +257,7 @@ async function submitOnce(
     for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
     await reportVariables(terminal, options)
     await printNotes(context, notes, 'gridnode')
-    startHelper(context)
+    await beginCopyBack(context, record)
     return { job, id: decimalOf(job), response, document }
   } catch (error) {
     // If the response was lost, the job may have been submitted, so keep its record.

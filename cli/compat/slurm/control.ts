@@ -103,7 +103,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
     unknown: (text) => `scancel: error: Kill job error on job id ${text}: Invalid job id specified`,
   }
   const sites = await sitesOfClusters(context, 'scancel', parsed.value('clusters'))
-  // Explicit ids need no query or copy-back, so that many jobs can be cancelled quickly.
+  // Explicit ids need no listing, so that many jobs can be cancelled quickly.
   if (!filtered) return sendToEachJob(context, ids, request)
   const { lines } = await findLines(context, {
     ...(ids.length > 0 && { ids }),

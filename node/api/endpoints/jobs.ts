@@ -182,6 +182,10 @@ export const jobEndpoints = [
       const detail = asSeen(tables, reader, {
         ...jobDetail(tables, job, tasks),
         ...schedulingOf(node, job, clock.now()),
+        ...(job.copyBack &&
+          job.state.kind === 'ended' && {
+            expiresEpochMs: job.state.epochMs + node.self.keepResultsSeconds * 1_000,
+          }),
         ...(!tasks && rerunsOf(tables, job)),
         ...(!tasks && estimateStart(node, job, clock.now())),
         ...(!tasks && estimateCompletion(tables, job, clock.now())),

@@ -8,6 +8,7 @@ import { allocationEndpoints } from './allocations.ts'
 import { billingEndpoints } from './billing.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
 import { consoleEndpoints } from './console.ts'
+import { copyBackEndpoints } from './copy-back.ts'
 import { gatewayEndpoints } from './gateway.ts'
 import { inputEndpoints } from './inputs.ts'
 import { invitationEndpoints } from './invitations.ts'
@@ -32,6 +33,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   ...gatewayEndpoints,
   tunnelEndpoint,
   ...inputEndpoints,
+  ...copyBackEndpoints,
   ...jobEndpoints,
   ...sessionEndpoints,
   ...quoteEndpoints,

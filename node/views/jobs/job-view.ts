@@ -1,6 +1,7 @@
 // Builds the user-facing views of jobs: summaries, full details, and the explanation of where tasks
 // were placed.
 
+import { copyBackDetail, copyBackSummary } from '../../../protocol/api/copy-back/copy-back-view.ts'
 import {
   namedRowsMax,
   taskRowsMax,
@@ -172,6 +173,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
     ...(job.refunded !== undefined && { refunded: String(job.refunded) }),
     held: String(job.reserved),
     sites: sitesOf(tables, job),
+    ...copyBackSummary(job, states),
     ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
     ...(job.lostCheckpoints && { checkpointsLost: job.lostCheckpoints.count }),
     ...(job.lostWork && { lostWork: job.lostWork }),
@@ -301,6 +303,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(held !== '' && job.state.kind === 'open' && { heldTasks: held }),
     ...(commands.length > 0 && { asked: commands.map(commandRow) }),
     ...givenBack(job),
+    ...copyBackDetail(job, summary),
     ...unreturnedOf(tables, job),
     ...(document.data?.out_to && {
       uploads: { url: document.data.out_to.url, files: 0, bytes: 0, ...job.uploads },

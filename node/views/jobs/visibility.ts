@@ -53,7 +53,7 @@ export function maySee(tables: Tables, job: string, reader: Reader, part: JobPar
 /** Marks a job that the reader does not control, and removes what is private. */
 export function asSeen<Job extends JobSummary>(tables: Tables, reader: Reader, job: Job): Job {
   if (maySee(tables, job.job, reader, 'control')) return job
-  const { allowance: _, ...rest } = job
+  const { allowance: _, copyBack: _copyBack, ...rest } = job
   const rental =
     job.rental && reader !== 'unrestricted' && rentalFor(provenName(tables, reader), job.rental)
   const note = maySee(tables, job.job, reader, 'contents') ? job.note : publicNote(job)

@@ -17,6 +17,7 @@ import {
   startEstimate,
   wait,
 } from './auctions.ts'
+import { copyBack } from './copy-back.ts'
 import {
   amount,
   anyOf,
@@ -118,6 +119,7 @@ const summaryFields = {
     ),
   ),
   hasUploads: flag('A task has uploaded its outputs to `out_to`, or has failed to.'),
+  copyBack: optional(copyBack),
   isPurged: flag('Its results and output have been deleted on request.'),
   isOthers: flag('The job belongs to another user, and the caller cannot control it.'),
 }
@@ -395,6 +397,9 @@ export const jobDetail = named(
       ),
     ),
     usage: optional(jobUsage),
+    expiresEpochMs: optional(
+      integer('With `copyBack`: when the finished job and its results expire.'),
+    ),
     endsAboutEpochMs: optional(integer('Estimated completion time. Absent if unknown.')),
     costsAbout: optional(amount('Estimated final cost. Absent if unknown.')),
     heldTasks: optional(string('Tasks under a job hold by the owner, as ranges.')),

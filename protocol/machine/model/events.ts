@@ -6,6 +6,7 @@ import type { ContractId, Hash, JobId, SiteName, TrancheId } from '../../base/id
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
+import type { CopyBackReport } from '../../rules/jobs/data/copy-back-report.ts'
 import type { UploadReport } from '../../rules/jobs/data/upload-report.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
@@ -227,6 +228,12 @@ export type Event = { readonly at: number } & (
       readonly archived?: readonly string[]
       /** The number of jobs that the preceding events have deleted. */
       readonly deleted?: number
+    }
+  | {
+      readonly kind: 'copyBackReported'
+      readonly request: string
+      readonly job: JobId
+      readonly report: CopyBackReport
     }
   | { readonly kind: 'cancelRequested'; readonly request: string; readonly job: JobId }
   /**

@@ -5,6 +5,7 @@ import type { ContractId, Hash, JobId, Sid, SiteName, TrancheId } from '../../ba
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { LostCheckpoint } from '../../rules/jobs/checkpoint.ts'
+import type { CopyBackReport } from '../../rules/jobs/data/copy-back-report.ts'
 import type { UploadTotals } from '../../rules/jobs/data/upload-report.ts'
 import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
@@ -56,6 +57,8 @@ export interface Job {
   readonly inputBytes?: number
   /** [ARCHIVE-4] Set once its results have been deleted on request. */
   readonly isPurged?: true
+  /** The owner's latest report. Absent if no command copies the results back. */
+  readonly copyBack?: CopyBackReport
   /** [JOB-18] The job from which this one was resubmitted. */
   readonly rerunOf?: JobId
   /** [JOB-18] The latest jobs that were resubmitted from this one, oldest first. */

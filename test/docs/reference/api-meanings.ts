@@ -44,6 +44,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'GET /v1/jobs/:id/results': 'Lists the result files.',
   'GET /v1/jobs/:id/results/file': 'Downloads one result file. Supports `Range`.',
   'GET /v1/jobs/:id/results/all': 'Downloads all results as a tar or zip archive. Supports `Range`.',
+  'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
   'GET /v1/batch': 'Lists jobs with the fields that the batch commands show.',
   'GET /v1/jobs/:id/tree': 'Lists the files of a finished task.',

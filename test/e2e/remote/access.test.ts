@@ -24,6 +24,7 @@ import {
 import { encodeFrame } from '../../../protocol/rules/jobs/session-frames.ts'
 import { signKeyRequest } from '../../../protocol/rules/jobs/users/key-request.ts'
 import { signLogin } from '../../../protocol/rules/jobs/users/login.ts'
+import { sampleReport } from '../../fixtures/copy-back-report.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { ended, jobOf, openFederation, untilJob } from '../federation.ts'
@@ -73,7 +74,7 @@ const listed = {
     POST /v1/view/tree, POST /v1/preflight, POST /v1/preflight/mail, POST /v1/quotes,
     GET /v1/quotes/:hash, POST /v1/jobs, POST /v1/jobs/:id/cancel, POST /v1/jobs/:id/hold,
     POST /v1/jobs/:id/release, GET /v1/jobs/:id/session, POST /v1/quotes/rental,
-    POST /v1/preflight/share`,
+    POST /v1/preflight/share, PUT /v1/jobs/:id/copy-back`,
   allocations: 'GET /v1/allocations, PUT /v1/allocations, POST /v1/allocations/remove',
   local: `
     POST /v1/backup, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
@@ -235,6 +236,8 @@ function callsOf(
         ]
       case '/v1/jobs/:id/results/files':
         return [{ paths: ['stdout'] }]
+      case '/v1/jobs/:id/copy-back':
+        return [sampleReport]
       case '/v1/chunks/missing':
         return [{ hashes: [inputs.tree, inputs.chunk] }]
       case '/v1/view/tree':

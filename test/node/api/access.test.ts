@@ -68,6 +68,7 @@ sweoA ---- -  GET /v1/guests
 ----A ---a -  GET /v1/view/guests
 ----A ---a -  GET /v1/view/users
 ----A ---a -  GET /v1/view/user
+-w--A ---- -  PUT /v1/jobs/:id/copy-back
 sweoA -u-a -  POST /v1/jobs
 sweoA ---- -  GET /v1/jobs
 sweoA -u-a -  GET /v1/jobs/:id

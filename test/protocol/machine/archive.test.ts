@@ -6,6 +6,7 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { sampleReport } from '../../fixtures/copy-back-report.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import * as pair from './pair.ts'
@@ -48,6 +49,8 @@ function scene(self: Partial<Self> = {}) {
     },
     ask: (job: JobId, verb: string, change?: object) =>
       response({ kind: 'verbRequested', job, asked: { verb, job, nonce: nonce(), change } }),
+    report: (job: JobId, change: object) =>
+      response({ kind: 'copyBackReported', job, report: { ...sampleReport, ...change } }),
     where: (id: JobId) =>
       home.tables.get('jobs')?.has(id)
         ? 'resident'
@@ -215,4 +218,27 @@ t("[JOB-18] an archived job lists its last reruns, but no other user's job", () 
   const stored = (job: JobId) => pair.view(home).get('jobs', job)!
   assert.equal([where(id), stored(id).reruns], ['archived', reruns.slice(1)])
   assert.equal([stored(reruns[0]!).rerunOf, stored(other.id).rerunOf], [id, undefined])
+})
+
+t('an archived job shows its newest copy-back report, in any order of arrival', () => {
+  const { world, home, run, report, where } = scene({ keepResultsSeconds: 60 })
+  const id = run({ tasks: '1-3', array: 1 })
+  const reports = [
+    { tasks: 1 },
+    { tasks: 1, blocked: 'full' },
+    { tasks: 0 },
+    { tasks: 3, complete: 1 },
+    { tasks: 2, blocked: 'full' },
+  ]
+  const shown = reports.map((change) => {
+    report(id, change)
+    pair.pass(world, 2_000)
+    openOverview(home.tables, home.name)
+    const { copyBack } = jobSummary(home.tables, pair.view(home).get('jobs', id)!)
+    return `${copyBack?.state} ${copyBack?.tasksPending}`
+  })
+  assert.equal(shown, ['pending 2', 'blocked 2', 'blocked 2', 'current 0', 'current 0'])
+  assert.equal(where(id), 'archived')
+  pair.pass(world, 60_000)
+  assert.equal([report(id, {}).kind, where(id)], ['refused', 'purged'])
 })

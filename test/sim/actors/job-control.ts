@@ -7,6 +7,7 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { formatRanges, parseRanges, takeRanges } from '../../../protocol/base/ranges.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobAction, JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import { sampleReport } from '../../fixtures/copy-back-report.ts'
 import { seededRandom, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
@@ -39,7 +40,14 @@ export function startVerbs(world: World): void {
       if (known.length === 0) return
       const job = random.pick(known)
       const machine = world.machines.find(({ identity }) => identity.site === job.site)
-      if (machine) askFor(world, machine, job.signed, wishFor(world, machine, job.signed, random))
+      if (!machine) return
+      askFor(world, machine, job.signed, wishFor(world, machine, job.signed, random))
+      const report = { ...sampleReport, tasks: random.int(4) }
+      world.ask(machine, {
+        times: 1,
+        ask: (request) => ({ kind: 'copyBackReported', request, job: job.signed.id, report }),
+        answered: ({ kind }) => world.log(`user: copy-back of ${job.signed.id} ${kind}`),
+      })
     })
   }
 }

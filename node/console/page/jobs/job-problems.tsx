@@ -1,13 +1,17 @@
 // Shows on a job's first screen what needs attention: why it cannot run, why its tasks failed, and
-// which files were not returned.
+// which files were not returned or copied back.
 
+import {
+  changedFilesText,
+  copyBackWarnings,
+} from '../../../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import {
   checkpointWarnings,
   unreturnedWarnings,
 } from '../../../../protocol/rules/jobs/unreturned-text.ts'
-import { plain } from '../shared/format.ts'
+import { clockText, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Banner } from '../shared/status.tsx'
 import { JobFailures } from './job-failures.tsx'
@@ -17,6 +21,7 @@ export function JobProblems({ job }: { job: JobDetail }): Rendered {
   const obstacle = job.wait?.obstacle
   // Only the reason is reworded, because the rest of a line is a file name.
   const leftBehind = unreturnedWarnings(job).map((line) => line.replace(/: [^:]*$/, inFormTerms))
+  const changedFiles = changedFilesText(job, suggest)
   return (
     <>
       {obstacle && (
@@ -30,10 +35,18 @@ export function JobProblems({ job }: { job: JobDetail }): Rendered {
       )}
       <JobFailures job={job} />
       <Warnings title="Files were left behind" lines={leftBehind} />
+      <Warnings title="Copy-back of results" lines={copyBackWarnings(job, suggest, clockText)} />
+      {changedFiles !== '' && (
+        <Banner title="The job changed existing files">{changedFiles}</Banner>
+      )}
       <Warnings title="An upload failed" lines={uploadWarnings(job)} />
       <Warnings title="A checkpoint was lost" lines={checkpointWarnings(job)} />
     </>
   )
+}
+
+function suggest(command: string, ...words: readonly string[]): string {
+  return ['gridnode', command, ...words].join(' ')
 }
 
 function Warnings({ title, lines }: { title: string; lines: readonly string[] }): Rendered | null {

@@ -1,10 +1,12 @@
 // Formats the reason that is shown beside a job's state.
 
+import { briefCopyBack } from '../../../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { shownReason } from '../../../../protocol/api/shown-state.ts'
 import { capitalized, noteText } from '../shared/format.ts'
 
 /** Returns '' if the state needs no explanation. */
 export function reasonText(job: JobSummary): string {
-  return capitalized(noteText({ tasks: job.tasks, note: shownReason(job) }))
+  const note = noteText({ tasks: job.tasks, note: shownReason(job) })
+  return capitalized([briefCopyBack(job), note].filter(Boolean).join('; '))
 }

@@ -1,0 +1,60 @@
+// Describes the copy-back of a job for `gridnode status` and the console.
+
+import { plural } from '../../base/units.ts'
+import type { JobDetail, JobSummary } from '../jobs.ts'
+
+/** Formats a command line for the reader's site. */
+type Suggest = (command: string, ...words: readonly string[]) => string
+
+/** Returns whether a purge would destroy results that the owner expects in a directory. */
+export function hasUncopiedResults({ copyBack, isPurged }: JobSummary): boolean {
+  return !isPurged && !!copyBack && copyBack.tasksPending + copyBack.unapplied > 0
+}
+
+/** Returns a phrase for a list of jobs, or '' if nothing needs attention. */
+export function briefCopyBack({ copyBack, isPurged, endedEpochMs }: JobSummary): string {
+  if (!copyBack || isPurged) return ''
+  if (copyBack.state === 'blocked') return 'copy-back blocked'
+  if (endedEpochMs === undefined) return ''
+  if (copyBack.state === 'pending') return 'not copied back'
+  if (copyBack.unapplied > 0) return 'partly copied back'
+  return copyBack.conflicts > 0 ? plural(copyBack.conflicts, 'conflict') : ''
+}
+
+/** Returns '' if no file was deleted or replaced. */
+export function changedFilesText(
+  { job, copyBack, isPurged }: JobSummary,
+  suggest: Suggest,
+): string {
+  const counts = (['deleted', 'replaced'] as const).flatMap((kind) =>
+    copyBack?.[kind] ? `${plural(copyBack[kind], 'file')} ${kind}` : [],
+  )
+  if (counts.length === 0 || isPurged) return counts.join(', ')
+  return `${counts.join(', ')}; undo with '${suggest('job restore', job)}'`
+}
+
+export function copyBackWarnings(
+  detail: JobDetail,
+  suggest: Suggest,
+  timeText: (epochMs: number) => string,
+): string[] {
+  const { job, copyBack, isPurged, expiresEpochMs } = detail
+  if (!copyBack) return []
+  const { tasksPending, unapplied, reason, notes = [], notesOmitted } = copyBack
+  const lines: string[] = []
+  if (tasksPending > 0) {
+    const results = `the results of ${plural(tasksPending, 'task')}`
+    const advice = `run '${suggest('wait', job)}' where the job was submitted`
+    if (isPurged) lines.push(`${results} were purged before they were copied back`)
+    else if (reason === undefined) lines.push(`${results} are not copied back yet; ${advice}`)
+    else lines.push(`${results} cannot be copied back: ${reason}`, `to retry, ${advice}`)
+  }
+  if (unapplied > 0 && !isPurged) {
+    lines.push(`${plural(unapplied, 'file')} not copied back; run '${suggest('fetch', job)}'`)
+  }
+  if (hasUncopiedResults(detail) && expiresEpochMs !== undefined) {
+    lines.push(`these results expire at ${timeText(expiresEpochMs)}`)
+  }
+  const more = notesOmitted ? [`and ${notesOmitted} more; see the error files of the tasks`] : []
+  return [...lines, ...notes, ...more]
+}

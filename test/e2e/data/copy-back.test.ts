@@ -1,0 +1,98 @@
+// Tests the state of a copy-back in `status`, and its effect on `job purge` and `cancel`.
+// full suite only
+// takes 30 s
+
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { attempt, place, run, siteFor } from '../batch-place.ts'
+import { openFederation, type Federation } from '../federation.ts'
+import { program } from '../site.ts'
+
+const t = suite('the state of a copy-back')
+let federation: Federation
+let folder = ''
+
+t.before(async (ctx) => {
+  if (spawnSync('bwrap', ['--version']).status !== 0) ctx.skip('needs bwrap')
+  folder = ctx.tmp()
+  federation = await openFederation(ctx, {
+    sites: [{ name: 'a.example', cores: 2 }],
+    set: { 'scheduler.sandbox': '"bubblewrap"' },
+  })
+})
+
+/** A directory whose commands start no background process, as if it had been killed. */
+function openDirectory(name: string) {
+  const { client, directory: node } = federation.sites[0]!
+  const { directory, env } = place(folder, name, { node, flavour: 'slurm' })
+  const withHelper = { directory, env: { ...env, GRIDNODE_DIR: siteFor(folder, node) } }
+  const here = { directory, env: { ...withHelper.env, GRIDNODE_BATCH_HELPER: 'off' } }
+  const path = (file: string): string => join(directory, file)
+  return {
+    withHelper,
+    path,
+    read: (file: string) => readFileSync(path(file), 'utf8'),
+    gridnode: (...args: string[]) => attempt(here, [program, ...args]),
+    status: (...args: string[]) => run(here, [program, 'status', ...args]).replaceAll(/\s+/g, ' '),
+    submit(script: string): string {
+      const id = run(here, ['sbatch', '--parsable', '-o', 'out', '--wrap', script])
+      return Number(id).toString(16).padStart(12, '0')
+    },
+    until: (job: string, isReached: (detail: JobDetail) => boolean) =>
+      eventually(async () => isReached(await client.get<JobDetail>(`/v1/jobs/${job}`))),
+  }
+}
+
+const hasEnded = ({ endedEpochMs }: JobDetail): boolean => endedEpochMs !== undefined
+
+t('status shows a pending, a blocked and a finished copy-back, and restarts it', async () => {
+  const { withHelper, path, read, gridnode, status, submit, until } = openDirectory('states')
+  for (const name of ['old', 'kept']) writeFileSync(path(name), 'sent\n')
+  const job = submit('rm old; echo task >kept; echo printed')
+  await until(job, hasEnded)
+  assert.match(status(), 'not copied back')
+  assert.match(status(job), /1 task are not copied back yet.*these results expire at/)
+  const refused = gridnode('job', 'purge', job)
+  assert.equal([refused.code, /not copied back.*--force/.test(refused.err)], [1, true])
+
+  writeFileSync(path('.gridnodeignore'), './invalid\n')
+  gridnode('wait', job)
+  assert.match(status(job), /cannot be copied back: .*gridnodeignore/)
+  rmSync(path('.gridnodeignore'))
+
+  run(withHelper, [program, 'status'])
+  await until(job, ({ copyBack }) => copyBack?.state === 'current')
+  assert.equal([read('out'), read('kept'), existsSync(path('old'))], ['printed\n', 'task\n', false])
+  assert.match(
+    status(job),
+    `1 file deleted, 1 file replaced; undo with 'gridnode job restore ${job}'`,
+  )
+  assert.equal(gridnode('job', 'purge', job).code, 0)
+})
+
+t('conflicts and skipped files are shown, and only --force purges the latter', async () => {
+  const { path, read, gridnode, status, submit } = openDirectory('conflict')
+  writeFileSync(path('.gridnodeignore'), '*.gz\n')
+  const job = submit('echo task >both; echo x >a.gz')
+  writeFileSync(path('both'), 'local\n')
+  gridnode('wait', job)
+  const { copyBack } = JSON.parse(status('--json', job)) as JobDetail
+  assert.equal([copyBack?.conflicts, copyBack?.unapplied, copyBack?.notes?.length], [1, 1, 2])
+  for (const note of copyBack!.notes!) assert.equal(read('out').split(note).length, 2)
+  assert.equal(gridnode('job', 'purge', job).code, 1)
+  assert.equal(gridnode('job', 'purge', '--force', job).code, 0)
+})
+
+t('rows of a cancelled job do not return after the user has removed them', async () => {
+  const { path, read, gridnode, submit, until } = openDirectory('cancel')
+  const job = submit('echo old >>t.csv; echo started; sleep 280')
+  await until(job, ({ tasks }) => tasks.running === 1)
+  await eventually(() => gridnode('logs', job).out.includes('started'))
+  assert.equal(gridnode('cancel', job).code, 0)
+  rmSync(path('t.csv'), { force: true })
+  gridnode('wait', submit('echo new >>t.csv'), job)
+  assert.equal(read('t.csv'), 'new\n')
+})
