@@ -80,6 +80,7 @@ t('[INHERIT-7] an append is found in any form of the shell', (ctx) => {
     '{ cd sub; echo $N; } &>>t.csv',
     'echo $N | dd oflag=append conv=notrunc of=t.csv',
     'exec >>t.csv; echo $N',
+    'exec 9>>t.csv; echo $N >>$(echo T.CSV | tr A-Z a-z)',
     'exec 3>>t.csv; echo $N >&3',
     'echo $N | tee -a log t.csv',
     'flock t.csv -c "echo $N >>t.csv"',
