@@ -44,7 +44,7 @@ import {
   parseOutputPatterns,
   type OutputPattern,
 } from '../../protocol/rules/jobs/output-patterns.ts'
-import { redirectionsOf, type Redirections } from '../../protocol/rules/jobs/redirections.ts'
+import type { Redirections } from '../../protocol/rules/jobs/redirections.ts'
 import { rebased } from '../../protocol/rules/jobs/roots.ts'
 import { createdDirectories } from '../../protocol/scripts/shell/created-directories.ts'
 import { get, viewOf } from '../loop/tables.ts'
@@ -56,6 +56,12 @@ import { BoundedMap } from '../system/bounded-map.ts'
 import { messageOf } from '../system/failure.ts'
 import { inputsOwner, type HomeParts } from './home-work.ts'
 import { openAppends, type OutputFile } from './inherit-appends.ts'
+import {
+  ancestorRedirections,
+  parentRedirections,
+  sharesPaths,
+  withCompleteness,
+} from './inherit-evidence.ts'
 import { inheritedSources, uploadsOf } from './inherited-sources.ts'
 import { loadPieces } from './job-pieces.ts'
 import { withoutReplacedInputs } from './replace-inputs.ts'
@@ -83,17 +89,17 @@ export async function mergeInputs(
     const trees = openTreeCache(store)
     const sent = await trees.of(parseHash(document.inputs) ?? '')
     const [inheritance, appends] = [openInheritance(), openAppends(store)]
-    const scripts = new Map<string, Redirections | undefined>()
+    const scripts = new Map<string, readonly [Redirections | undefined, Redirections]>()
     const add = (taskFiles: TaskFiles): void => {
       if (!scripts.has(taskFiles.job)) {
         const parent = get(loop.tables, 'jobNotes', taskFiles.job)?.document
-        scripts.set(
-          taskFiles.job,
-          parent && taskFiles.job !== job ? redirectionsOf(parent) : undefined,
-        )
+        scripts.set(taskFiles.job, [
+          parent && parentRedirections(parent, document),
+          ancestorRedirections(loop.tables, taskFiles.job, document),
+        ])
       }
       inheritance.add(taskFiles)
-      appends.add(taskFiles, scripts.get(taskFiles.job))
+      appends.add(taskFiles, ...scripts.get(taskFiles.job)!)
     }
     if (previous !== undefined) {
       const previousInputs = await trees.merged(previous)
@@ -116,7 +122,12 @@ export async function mergeInputs(
       movers.set(one.job, moved)
       const parent = get(loop.tables, 'jobNotes', one.job)?.document
       const results = moved(
-        await withStreams(store, loop.tables, one, await resultsOf(store, loop.tables, one)),
+        await withStreams(
+          store,
+          loop.tables,
+          one,
+          withCompleteness(loop.tables, one, await resultsOf(store, loop.tables, one)),
+        ),
       )
       // [INHERIT-10]
       const omits = created.size > 0 && parent && returnsUnrequestedFiles(parent)
@@ -167,15 +178,10 @@ export async function mergeInputs(
   }
 }
 
-/**
- * [INHERIT-8] Returns a function that moves the files of a parent to where the job sees them. Only
- * jobs of batch commands refer to each other's directories by absolute path.
- */
+/** [INHERIT-8] Returns a function that moves the files of a parent to where the job sees them. */
 function mover(parent: JobDocument | undefined, job: JobDocument): (tree: Manifest) => Manifest {
-  const isBatch = (one: JobDocument): boolean =>
-    one.seen_at !== undefined && one.outputs[0] === '**'
   const to = { seen_at: job.seen_at ?? '/gridnode/task', roots: job.roots }
-  const from = { seen_at: parent && isBatch(parent) && isBatch(job) ? parent.seen_at! : to.seen_at }
+  const from = { seen_at: parent && sharesPaths(parent, job) ? parent.seen_at! : to.seen_at }
   if (from.seen_at === to.seen_at && !parent?.roots) return (tree) => tree
   // The tasks of an array share their input trees, which the merge recognizes by identity.
   const known = new WeakMap<Manifest, Manifest>()
@@ -225,10 +231,9 @@ function inheritedFrom(
   { job }: ParentOutput,
 ): { readonly outputs: readonly OutputPattern[]; readonly past: Past } {
   const document = get(tables, 'jobNotes', job)?.document
-  // The results of such a job omit unchanged inputs, so a missing file was not necessarily deleted.
-  // Neither do the results of a job with a data list have its read-only or other tasks' inputs.
+  // A job that returns only new and changed files passes on no deletions.
   const outputs = parseOutputPatterns(
-    !document || document.data || returnsChangedFiles(document) ? [] : document.outputs,
+    !document || returnsChangedFiles(document) ? [] : document.outputs,
   )
   const past = get(tables, 'inherited', job)?.past ?? []
   return { outputs: outputs.ok ? outputs.value : [], past }
