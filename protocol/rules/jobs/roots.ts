@@ -196,6 +196,9 @@ export function rebased(manifest: Manifest, from: Layout, to: Layout): Manifest 
     ...manifest,
     files: move(manifest.files),
     directories: manifest.directories.flatMap(moved),
+    ...(manifest.changes && {
+      changes: { ...manifest.changes, deleted: manifest.changes.deleted.flatMap(moved) },
+    }),
     ...(manifest.links && { links: move(manifest.links) }),
     ...(manifest.directoryModes && { directoryModes: move(manifest.directoryModes) }),
   }
