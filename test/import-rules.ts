@@ -92,7 +92,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['openid-client', ['node/console/sign-on/']],
   ['oidc-provider', ['test/']],
   ['aws4', ['node/data/s3.ts', 'test/']],
-  ['ignore', ['cli/submit/share/ignore-file.ts']],
+  ['ignore', ['cli/submit/share/ignore-file.ts', 'cli/submit/secrets/git-ignored.ts']],
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/', 'test/fuzz/']],
   ['preact', ['node/console/page/']],

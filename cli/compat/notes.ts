@@ -32,7 +32,8 @@ export const compatNotes = [
   'Software and other directories. The environments, programs and files that the script and its ' +
     'helper scripts use are sent too, and tasks see them at the same paths. Software and ' +
     'reference data are read-only, and are sent once per site. Results in other directories are ' +
-    'copied back. Keys, credentials and shell start-up files are never sent. If something cannot ' +
+    'copied back. Shell start-up files, and files that are recognized as keys or credentials, ' +
+    'are not sent; list other private files in .gridnodeignore. If something cannot ' +
     "be sent, the job runs at this site, and a line says why. 'gridnode quote' lists these " +
     'paths. To add others, use #GRID --share, or set GRIDNODE_SHARE to a list such as ' +
     '$SCRATCH/reads:/proj/ref,readonly.',

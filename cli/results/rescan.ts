@@ -15,6 +15,7 @@ import { requestValue } from '../jobs/job-home.ts'
 import { packSnapshot } from '../submit/inputs.ts'
 import { digestOf } from '../submit/share/file-hashes.ts'
 import { listShare, selectAgain, type Listing } from '../submit/share/list-share.ts'
+import { credentialLines } from '../submit/share/share-text.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
 import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
 
@@ -83,9 +84,10 @@ export async function rescanHeld(context: Context, job: string): Promise<void> {
   const again = rescan && { ...rescan, tree: '', epochMs: 0 }
   // No task of such a job has run, so its only messages are those of rescans.
   if (again) records.takeNotes([job])
-  if (again && (await rescanDirectory(context, records, [again], !records.awaitsRescan(job))))
-    return
+  const isCurrent =
+    again && (await rescanDirectory(context, records, [again], !records.awaitsRescan(job)))
   const reported = again ? records.takeNotes([job]) : ''
+  if (isCurrent && reported === '') return
   await context.terminal.err.write(reported || `gridnode: job ${decimalOf(job)} ${staleText}\n`)
 }
 
@@ -101,10 +103,12 @@ async function rescanDirectory(
     context.terminal.nowEpochMs() < epochMs + startDelayMs / 2
   let now: { readonly tree: string; readonly bytes: number; readonly listing: Listing } | undefined
   let problem: string | undefined
+  let withheld: readonly string[] = []
   try {
     const selection = share && selectAgain(share, context.terminal)
     if (share && !selection) problem = 'the directory now exceeds the limits on what is sent'
     if (selection) {
+      withheld = credentialLines(selection.omitted.filter(({ path }) => !selection.files.has(path)))
       const listing = await listShare(share, selection, context.terminal)
       const { manifest, chunks } = listing
       const snapshot = packSnapshot(
@@ -129,6 +133,7 @@ async function rescanDirectory(
   async function begin({ job, tree, epochMs, beginEpochMs }: PendingRescan): Promise<void> {
     const hasChanged = now !== undefined && now.tree !== '' && now.tree !== tree
     let reason = problem
+    reportWithheld(records, job, withheld)
     if (keepsBegin && !hasChanged) return reportStale(context, records, job, reason)
     try {
       const change = {
@@ -150,6 +155,20 @@ async function rescanDirectory(
     await reportStale(context, records, job, reason)
     records.finishRescan(job)
   }
+}
+
+/** Reports the files with credentials that have appeared since the submission. */
+function reportWithheld(records: Records, job: string, lines: readonly string[]): void {
+  const record = lines.length > 0 && records.get(job)
+  if (!record || record.whole) return
+  const { omissions = [] } = record
+  const added = lines.filter((line) => !omissions.includes(line))
+  if (added.length === 0) return
+  records.addNotes(
+    job,
+    added.map((line) => `gridnode: job ${decimalOf(job)}: ${printable(line)}\n`).join(''),
+  )
+  records.put({ ...record, omissions: [...omissions, ...added] })
 }
 
 /** The next command prints the message, and a task that fails has it in its error file. */

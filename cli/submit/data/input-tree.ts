@@ -1,6 +1,7 @@
 // Builds the input tree of a job: its local files and, if it has data, the data list and the local
 // image below `.gridnode-data/` [DATA-2].
 
+import { resolve } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -18,8 +19,11 @@ import {
   type Snapshot,
   type Withholds,
 } from '../inputs.ts'
+import { resolveLinks } from '../local-paths.ts'
 import { printNote } from '../notes.ts'
+import { gitIgnored, gitIgnoredText } from '../secrets/git-ignored.ts'
 import { openPathRules } from '../share/path-rules.ts'
+import { credentialsNamedMax } from '../share/private-paths.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import { summarizeData, type ResolvedData } from './data-summary.ts'
 import type { JobInputs } from './job-inputs.ts'
@@ -28,37 +32,61 @@ export interface InputTree extends Snapshot {
   readonly data?: JobData
 }
 
-const namedMax = 5
-
 /** Reads and hashes all local inputs, without uploading them. */
 export async function readInputTree(
   context: Context,
-  { local, data }: JobInputs,
+  { local, data, options }: JobInputs,
   line: LiveLine,
 ): Promise<InputTree> {
   if (local.length === 0 && !data) {
     const manifest = { files: [], directories: [] }
     return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
   }
-  const { terminal } = context
-  const rules = openPathRules(terminal.cwd, terminal)
-  const withheld: string[] = []
-  const withholds: Withholds = (real, source) =>
-    rules.privacyOf(real) !== undefined && withheld.push(source) > 0
-  const found = await findInputs(local, withholds)
-  if (withheld.length > 0) await printNote(terminal, withheldText(withheld))
+  const found = await findPublicInputs(context, { local, options })
   await checkSpoolLimit(context, totalBytes(found.files) + (data?.localImage?.sizeBytes ?? 0))
   const chunks = new Map<Hash, ChunkLocation>()
   const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }
   return data ? packWithData(data, { manifest, chunks }, line) : packSnapshot(manifest, chunks)
 }
 
-function withheldText(paths: readonly string[]): string {
-  const more = paths.length > namedMax ? ` and ${paths.length - namedMax} more` : ''
-  return (
-    `note: not sent, because they may contain credentials: ${paths.slice(0, namedMax).join(', ')}` +
-    `${more}; to send such a file, name it with --in`
+/** Omits the credentials in directories, and reports what the user may not expect. */
+async function findPublicInputs({ terminal }: Context, { local, options }: JobInputs) {
+  const rules = openPathRules(terminal.cwd, terminal)
+  const given = local.map(({ from, path }) => resolve(from, path))
+  using inspection = rules.inspect(given.join('\0'))
+  const isPrivate = (real: string): boolean =>
+    !!(rules.privacyOf(real) ?? inspection.secretOf(real))
+  const withheld: string[] = []
+  const withholds: Withholds = (real, source) => isPrivate(real) && withheld.push(source) > 0
+  const found = await findInputs(local, withholds)
+  const sent = new Set(found.files.map(({ source }) => source))
+  const unsent = withheld.filter((path) => !sent.has(path))
+  if (unsent.length > 0) {
+    await printNote(
+      terminal,
+      `note: not sent, because they may contain credentials: ${listed(unsent)}; to send such a file, name it with --in`,
+    )
+  }
+  if (options.place === 'home') return found
+  // A pattern, also one that the shell has expanded, can name a file by accident.
+  const named = given.filter((path) => sent.has(path) && isPrivate(resolveLinks(path).real))
+  if (named.length > 0) {
+    await printNote(
+      terminal,
+      `note: sent as named inputs, but may contain credentials: ${listed(named)}`,
+    )
+  }
+  const ignored = gitIgnored(
+    given.filter((path) => !sent.has(path)),
+    sent,
   )
+  if (ignored.length > 0) await printNote(terminal, `note: ${gitIgnoredText(ignored)}`)
+  return found
+}
+
+function listed(paths: readonly string[]): string {
+  const more = paths.length - credentialsNamedMax
+  return `${paths.slice(0, credentialsNamedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
 /** Returns the sizes that the tree would have, without reading the files. */

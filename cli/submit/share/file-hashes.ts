@@ -3,8 +3,17 @@
 // Invariant: a hash is cached only if the file was not modified recently, so that no later change
 // is missed.
 
-import type { BigIntStats } from 'node:fs'
-import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  type BigIntStats,
+} from 'node:fs'
+import { mkdir, open, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -20,7 +29,7 @@ const quietMs = 2_000
 const lockWaitMs = 3_600_000
 /** Below these thresholds, rereading the files is as fast as using the cache. */
 const cacheBytesMin = 16 * 2 ** 20
-const cacheFilesMin = 200
+export const cacheFilesMin = 200
 const cachedRootsMax = 1_024
 
 /** Returns whether the error means that the file does not exist or was removed. */
@@ -99,17 +108,14 @@ export async function digestNow(path: string): Promise<string | undefined> {
 interface Hashes {
   get(path: string, stats: BigIntStats): readonly Hash[] | undefined
   set(path: string, stats: BigIntStats, hashes: readonly Hash[]): void
-  save(): Promise<void>
+  save(): void
 }
 
 /** Opens the hash cache of a directory. Entries are keyed by path and version. */
-export async function openHashes(
-  root: string,
-  terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
-): Promise<Hashes> {
+export function openHashes(root: string, terminal: Pick<Terminal, 'env' | 'nowEpochMs'>): Hashes {
   const nowEpochMs = terminal.nowEpochMs()
   const keyOf = (path: string, stats: BigIntStats): string => `${path}|${fileVersion(stats)}`
-  const stored = await readCacheFile<Record<string, readonly Hash[]>>(terminal, root)
+  const stored = readCacheFile<Record<string, readonly Hash[]>>(terminal, root)
   const cached = new Map(Object.entries(stored ?? {}))
   const fresh = new Map<string, readonly Hash[]>()
   let changed = false
@@ -127,9 +133,9 @@ export async function openHashes(
       bytes += Number(stats.size)
       changed = true
     },
-    async save() {
+    save() {
       if (!changed || (bytes < cacheBytesMin && fresh.size < cacheFilesMin)) return
-      await writeCacheFile(terminal, root, Object.fromEntries(fresh))
+      writeCacheFile(terminal, root, Object.fromEntries(fresh))
     },
   }
 }
@@ -152,43 +158,41 @@ export async function lockCacheFile(
 }
 
 /** Returns undefined if the cache is missing or corrupt. */
-export async function readCacheFile<Content>(
+export function readCacheFile<Content>(
   terminal: Pick<Terminal, 'env'>,
   key: string,
-): Promise<Content | undefined> {
+): Content | undefined {
   try {
-    return JSON.parse(await readFile(cachePath(terminal, key), 'utf8')) as Content
+    return JSON.parse(readFileSync(cachePath(terminal, key), 'utf8')) as Content
   } catch {
     return undefined
   }
 }
 
-export async function writeCacheFile(
+export function writeCacheFile(
   terminal: Pick<Terminal, 'env'>,
   key: string,
   content: object,
-): Promise<void> {
+): void {
   const file = cachePath(terminal, key)
   try {
-    await mkdir(dirname(file), { recursive: true, mode: 0o700 })
-    await pruneCache(dirname(file))
+    mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
+    pruneCache(dirname(file))
     const part = `${file}.${process.pid}`
-    await writeFile(part, JSON.stringify(content), { mode: 0o600 })
-    await rename(part, file)
+    writeFileSync(part, JSON.stringify(content), { mode: 0o600 })
+    renameSync(part, file)
   } catch {
     // A missing cache only slows down the next command.
   }
 }
 
 /** Removes the oldest half of the cache files when the limit is reached. */
-async function pruneCache(directory: string): Promise<void> {
-  const names = await readdir(directory)
+function pruneCache(directory: string): void {
+  const names = readdirSync(directory)
   if (names.length < cachedRootsMax) return
-  const aged = await Promise.all(
-    names.map(async (name) => ({ name, at: (await stat(join(directory, name))).mtimeMs })),
-  )
+  const aged = names.map((name) => ({ name, at: statSync(join(directory, name)).mtimeMs }))
   aged.sort((a, b) => a.at - b.at)
   for (const { name } of aged.slice(0, names.length / 2)) {
-    await rm(join(directory, name), { force: true })
+    rmSync(join(directory, name), { force: true })
   }
 }

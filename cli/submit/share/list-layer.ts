@@ -7,8 +7,10 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess } from '../local-paths.ts'
+import { roleOf } from '../secrets/secret-text.ts'
 import { changedEpochMsOf, fileVersion } from './file-hashes.ts'
 import type { PathRules } from './path-rules.ts'
+import { credentialReason } from './private-paths.ts'
 import { readableEntries, type OmittedPath } from './select-files.ts'
 
 export interface LayerRequest {
@@ -39,6 +41,8 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   /** The destinations of links that leave the layer. */
   readonly linked: readonly string[]
   readonly withheld: readonly OmittedPath[]
+  /** Files with credentials that are in the layer, because its activation needs them. */
+  readonly exposed: readonly string[]
   /** Whether it has files of other users that are not world-readable. */
   readonly isRestricted: boolean
 }
@@ -47,6 +51,9 @@ const entriesMax = 1_000_000
 const blockBytes = 4_096
 /** Python adds files here whenever it first imports a module, and checks them against their source. */
 const bytecodeCache = /\/__pycache__(\/[^/]+\.pyc)?$/
+/** Users add their variables to these. */
+const activationFiles = /\/(bin\/(post)?activate[^/]*|activate\.d\/[^/]+|conda-meta\/state)$/
+const packageDirectories = /\/(s?bin|lib\w*|include|share|site-packages|node_modules|conda-meta)\//
 
 /** Returns undefined if the layer exceeds its limits, or does not exist. */
 export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer | undefined {
@@ -59,6 +66,8 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     [top],
   ]
   const withheld: OmittedPath[] = []
+  const exposed: string[] = []
+  using inspection = rules.inspect(top)
   let [sizeBytes, changedEpochMs, isRestricted] = [0, 0, false]
   const mountPoints = new Set(nested.flatMap((one) => [...ancestorsOf(one), one]))
   // All environments of a conda base get mount points, so that its archive is the same for each.
@@ -86,7 +95,15 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
       return path.includes('\ufffd') ? withhold('its name is not valid UTF-8') : undefined
     // An environment is unusable without the files that a project's patterns happen to match.
     if (!isSoftware && path !== top && rules.isIgnored(path, status.isDirectory())) return
-    if (rules.privacyOf(path)) return withhold('it may contain credentials')
+    if (rules.privacyOf(path)) return withhold(credentialReason)
+    if (isSoftware && activationFiles.test(path)) {
+      if (inspection.secretOf(path, status)) exposed.push(path)
+    } else if (
+      (!isSoftware || mayBeLogin(path.slice(start - 1))) &&
+      inspection.secretOf(path, status)
+    ) {
+      return withhold(credentialReason)
+    }
     if (!status.isFile() && !status.isDirectory() && !status.isSymbolicLink()) {
       return withhold('it is neither a file nor a directory')
     }
@@ -120,6 +137,13 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     binaries,
     linked,
     withheld,
+    exposed,
     isRestricted,
   }
+}
+
+/** The code and the data of packages have sample tokens, and the software fails without them. */
+function mayBeLogin(path: string): boolean {
+  if (packageDirectories.test(path)) return /\.(pem|key)$|\/(\.env[^/]*|token)$/.test(path)
+  return roleOf(path) !== 'other' || /\/[^./]+$/.test(path)
 }

@@ -54,7 +54,7 @@ export async function listShare(
       ? undefined
       : treePathOf(layout, path) || undefined
   const listed = [...selection.files]
-  const cache = await openHashes(share.root, terminal)
+  const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
   await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
@@ -73,7 +73,7 @@ export async function listShare(
     const mode = fileModeOf(Number(stats.mode))
     files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode })
   })
-  await cache.save()
+  cache.save()
   for (const [path, text] of share.generated) {
     const content = Buffer.from(text)
     chunks.set(sha256Hex(content), { kind: 'memory', content })

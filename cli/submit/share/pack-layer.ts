@@ -63,7 +63,7 @@ export async function uploadLayer(
     const packedMeanwhile = await storedArchive(context, layer)
     if (packedMeanwhile) return packedMeanwhile
     const packed = { ...(await pack(context, layer, line)), ...binaryNeeds(layer.binaries) }
-    if (mayCache) await writeCacheFile(terminal, `layer ${layer.key}`, packed)
+    if (mayCache) writeCacheFile(terminal, `layer ${layer.key}`, packed)
     return packed
   } finally {
     release?.()
@@ -72,7 +72,7 @@ export async function uploadLayer(
 }
 
 async function storedArchive(context: Context, layer: ListedLayer) {
-  const known = await knownArchive(context, layer)
+  const known = knownArchive(context, layer)
   const isStored =
     known && (await missingChunks(known.chunks, context.client())).missing.length === 0
   return isStored ? known : undefined

@@ -7,7 +7,15 @@ import type { Installation } from '../software/found-software.ts'
 import { isEnvironment } from '../software/installation-above.ts'
 import { listLayer, type LayerRequest } from './list-layer.ts'
 import { usedPath, type UsedPath } from './path-uses.ts'
-import { isCovered, isListed, isUnder, lacksRoot, withhold, type Draft } from './share-draft.ts'
+import {
+  isCovered,
+  isListed,
+  isUnder,
+  keepAtHome,
+  lacksRoot,
+  withhold,
+  type Draft,
+} from './share-draft.ts'
 
 /** A layer is sent once and shared by all tasks, so it may be larger than the files that are copied. */
 const layerBytesMax = 32 * 2 ** 30
@@ -111,6 +119,12 @@ export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | unde
   const layer = isPossible ? listLayer(request, draft.rules) : undefined
   if (!layer) return undefined
   if (layer.isRestricted && !layer.isSoftware && !isListed(draft, layer.path)) return undefined
+  for (const path of layer.exposed) {
+    keepAtHome(draft, {
+      text: `${path} may contain credentials, and is part of the ${layer.label}`,
+      advice: 'remove them, or permit the file with --share FILE',
+    })
+  }
   draft.layers.push(layer)
   draft.covered.add(layer.path)
   return layer.linked.map((path) => usedPath(path, 'read', 'linked'))

@@ -13,6 +13,7 @@ import { readElf } from '../software/elf.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
 import { addLayer, addListedLayers, addSoftware, shareAdvice, tooLarge } from './plan-layers.ts'
+import { credentialReason } from './private-paths.ts'
 import type { Part } from './select-files.ts'
 import {
   add,
@@ -140,6 +141,7 @@ function decide(planner: Planner, used: UsedPath): void {
     } else if (status && privacy) draft.selection.omitted.push({ path, why: `it ${why}` })
     return
   }
+  if (status?.isFile() && withholdsSecret(draft, used)) return
   if (isUnder(path, planner.whole) && isSelected(draft, path, status)) return
   if (status && !status.isFile() && !status.isDirectory()) {
     if (isInput)
@@ -168,6 +170,25 @@ function decide(planner: Planner, used: UsedPath): void {
   else if (isOnly(used, 'search') || isOnly(used, 'run')) return
   else queueSiblings(planner, used)
   addWritable(draft, used, directory)
+}
+
+/** A job that probably reads a file with a token, such as a module that it imports, stays at its home. */
+function withholdsSecret(draft: Draft, used: UsedPath): boolean {
+  const { path, uses, certainty, origin } = used
+  if (draft.selection.files.has(path)) return false
+  using inspection = draft.rules.inspect(path)
+  const secret = inspection.secretOf(path)
+  if (!secret) return false
+  const isRead = (uses.has('read') || uses.has('run')) && certainty !== 'linked'
+  const text = `${path} may contain credentials, so it is not sent`
+  const obstacle = { text, advice: 'to send it, add --share FILE', origin }
+  // The settings of a project are copied within the site. A user's keys are never copied.
+  if (!isRead || (secret === 'private_key' && certainty !== 'named')) {
+    draft.selection.omitted.push({ path, why: credentialReason })
+  } else if (secret === 'private_key' || !copiesAtHome(draft, path, obstacle)) {
+    withhold(draft, path, 'other', obstacle)
+  }
+  return true
 }
 
 function isOnly({ uses }: UsedPath, use: PathUse): boolean {

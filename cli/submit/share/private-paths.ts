@@ -1,17 +1,22 @@
-// Recognizes the files that are never sent with a job: keys, credentials and shell start-up files.
+// Recognizes the files that are not sent with a job unless the user names them: keys, credentials
+// and shell start-up files. Their names decide here, and their content in ../secrets/.
 
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
 import { configDirectory } from '../../base/site-selection.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
-import { entriesOf, textOf } from '../software/file-lookup.ts'
+import { openInspection, type Inspection } from '../secrets/inspect-files.ts'
+import { entriesOf } from '../software/file-lookup.ts'
 
 /** `own_key`: gridnode's keys and tokens, with which any host could act as the user. */
 type Privacy = 'own_key' | 'credential' | 'startup'
+
+export const credentialReason = 'it may contain credentials'
+/** A job may fail without such a file, so more are named than of other omitted files. */
+export const credentialsNamedMax = 50
 
 const startupNames =
   /^\.(bashrc|bash_(profile|login|logout|aliases)|profile|z(shrc|shenv|profile|login|logout)|t?cshrc|kshrc|login)$/
@@ -32,30 +37,21 @@ const homeCredentials = new RegExp(
     'julia/servers|(apptainer|singularity)/(keys|sypgp|remote\\.yaml|docker-config\\.json))(/|$)',
 )
 
-/** Files that hold credentials only sometimes, so that their content decides. */
-const inspectedNames =
-  /\.(pem|key)$|\/(\.(env(\.\w+)?|Renviron)|\.git\/config|token|stored_tokens)$/
-const inspectedBytesMax = 64 * 1024
-
-/** Users give any name to a private key, but rarely the extension of another format. */
-const keyNames = /^[^.]*$|key|secret|credential|service.?account|\.ppk$/i
-const keyStart =
-  /^(-----BEGIN [A-Z ]*PRIVATE KEY|PuTTY-User-Key-File|\{[^]*"private_key": *"-----BEGIN)/
-const keyBytes = { min: 100, max: 16 * 1024 }
-
 /** Relative to the home directory. Users move these to other file systems, and leave links. */
 const linkedDirectories = ['.cache/huggingface', '.local/share', '.local/state']
 
 export interface PrivatePaths {
-  /** Classifies a real path. */
+  /** Classifies a real path by its name. */
   privacyOf(path: string): Privacy | undefined
+  /** Starts to classify the files at or below a real path by their content. */
+  inspect(root: string): Inspection
   /** Returns a real path, and its names through the hidden links of the home directory. */
   namesOf(path: string): readonly string[]
 }
 
 /**
  * @param home the real path of HOME
- * @param inputs the paths that `--in` names, which are sent even if they look like credentials
+ * @param inputs the paths that `--in` or `--share` names, which are sent even if they look like credentials
  */
 export function openPrivatePaths(
   home: string,
@@ -78,14 +74,15 @@ export function openPrivatePaths(
       isInside(path, link.real) ? link.path + path.slice(link.real.length) : [],
     ),
   ]
+  const permitted = inputs.map((path) => resolveLinks(path).real)
   const privacyOf = (path: string): Privacy | undefined => {
     if (ownKeys.some((one) => isInside(path, one))) return 'own_key'
     const names = namesOf(path)
     if (names.some((one) => startupNames.test(basename(one)))) return 'startup'
-    if (inputs.includes(path) && statusOf(path)?.isFile()) return undefined
+    if (permitted.includes(path) && statusOf(path)?.isFile()) return undefined
     return names.some((one) => isCredential(home, one)) ? 'credential' : undefined
   }
-  return { privacyOf, namesOf }
+  return { privacyOf, namesOf, inspect: (root) => openInspection(root, terminal, permitted) }
 }
 
 function isCredential(home: string, path: string): boolean {
@@ -95,23 +92,6 @@ function isCredential(home: string, path: string): boolean {
     credentialNames.test(name) ||
     credentialDirectories.test(path) ||
     (inHome !== undefined && homeCredentials.test(inHome)) ||
-    (inHome === name && (statusOf(path)?.isFile() ?? false)) ||
-    (inspectedNames.test(path) && containsSecret(path)) ||
-    (keyNames.test(name) && isPrivateKey(path))
+    (inHome === name && (statusOf(path)?.isFile() ?? false))
   )
-}
-
-function isPrivateKey(path: string): boolean {
-  const size = statusOf(path)?.size ?? 0
-  return size >= keyBytes.min && size <= keyBytes.max && keyStart.test(textOf(path, 512))
-}
-
-function containsSecret(path: string): boolean {
-  if ((statusOf(path)?.size ?? 0) > inspectedBytesMax) return false
-  return textOf(path)
-    .split('\n')
-    .some((line) => {
-      const [, name = '', value = line] = /^\s*(?:export\s+)?(\w+)\s*=\s*(.*)/.exec(line) ?? []
-      return looksSecret(name, value.trim().replace(/^(["'])(.*)\1$/, '$2'))
-    })
 }

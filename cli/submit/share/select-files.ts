@@ -8,14 +8,15 @@
 import { lstatSync, opendirSync, statSync, type BigIntStats, type Dirent } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
-import { linksMax } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { isLinked, linksMax } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf, pathErrorTexts, reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { readLink, type FoundLink } from '../links.ts'
-import { attempt } from '../local-paths.ts'
+import { attempt, resolveLinks } from '../local-paths.ts'
 import { isMissingFile } from './file-hashes.ts'
 import type { PathRules } from './path-rules.ts'
+import { credentialReason } from './private-paths.ts'
 import { withStepRecords } from './step-records.ts'
 
 /**
@@ -25,6 +26,8 @@ import { withStepRecords } from './step-records.ts'
 export interface Part {
   readonly path: string
   readonly extent: 'whole' | 'small' | 'empty'
+  /** The job stays at its home because of this file, so it is copied whatever it contains. */
+  readonly isKeptAtHome?: boolean
   /** See step-records.ts. */
   readonly recordsDirectory?: string
 }
@@ -92,7 +95,7 @@ export function emptySelection(): Selection {
  */
 export function addPart(
   selector: Selector,
-  { path, extent, recordsDirectory }: Part,
+  { path, extent, recordsDirectory, isKeptAtHome }: Part,
 ): Selection | undefined {
   const { selection, bytesMax } = selector
   const rules = withStepRecords(selector.rules, recordsDirectory)
@@ -111,8 +114,24 @@ export function addPart(
   else if (extent === 'small') addSmallEntries(walk)
   else walk.found.directories.add(path)
   if (isFull(walk)) return undefined
+  if (!isKeptAtHome) removeSecrets(walk)
   merge(selection, walk.found)
   return walk.found
+}
+
+/** This follows the walk, so that no file of a part that is too large is opened. */
+function removeSecrets({ found, rules, root }: Walk): void {
+  using inspection = rules.inspect(root)
+  const links = new Set(found.links.keys().map((path) => path.slice(root.length + 1)))
+  for (const [path, status] of found.files) {
+    const isCopy = links.size > 0 && isLinked(path.slice(root.length + 1), links)
+    if (!inspection.secretOf(isCopy ? resolveLinks(path).real : path, status)) continue
+    found.files.delete(path)
+    found.links.delete(path)
+    found.bytes -= Number(status.size)
+    found.omitted.push({ path, why: credentialReason })
+    if (path !== root) found.directories.add(dirname(path))
+  }
 }
 
 function isFull({ room }: Walk): boolean {
@@ -228,7 +247,7 @@ function addEntry(walk: Walk, directory: string, entry: Dirent, real?: string): 
 
 function isPrivate({ rules, found }: Walk, path: string, real: string): boolean {
   const privacy = rules.privacyOf(real)
-  if (privacy === 'credential') found.omitted.push({ path, why: 'it may contain credentials' })
+  if (privacy === 'credential') found.omitted.push({ path, why: credentialReason })
   if (privacy === 'startup') found.omitted.push({ path, why: 'it is a shell start-up file' })
   return privacy !== undefined
 }

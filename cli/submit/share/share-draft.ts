@@ -157,7 +157,8 @@ function isVisibleAtHome(draft: Draft, path: string, kind: ObstacleKind): boolea
 export function copiesAtHome(draft: Draft, path: string, obstacle: Obstacle): boolean {
   if (draft.homeAccess === 'none' || isVisibleAtHome(draft, path, 'other')) return false
   if (lacksRoot(draft, path) && !isInside(path, draft.top)) return false
-  if (!add(draft, { path, extent: 'whole' })) return false
+  if (!add(draft, { path, extent: 'whole', isKeptAtHome: statusOf(path)?.isFile() ?? false }))
+    return false
   draft.obstacles.push(obstacle)
   draft.foreign.add(statusOf(path)?.isDirectory() ? path : dirname(path))
   return true

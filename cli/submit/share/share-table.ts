@@ -4,7 +4,7 @@ import { formatBytes } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { printable, table } from '../../base/output.ts'
 import type { JobShare } from './job-share.ts'
-import { obstacleText, sharedPaths } from './share-text.ts'
+import { gitIgnoredPaths, obstacleText, sharedPaths } from './share-text.ts'
 
 const rowsShown = 100
 
@@ -17,13 +17,14 @@ export function shareJson(planned: JobShare) {
   return {
     paths: sharedPaths(planned),
     omitted: [...omitted, ...large, ...layers.flatMap((layer) => layer.withheld)],
+    gitIgnored: gitIgnoredPaths(planned),
     runsAtHome: draft.obstacles.map((one) => obstacleText(draft, one)),
     warnings: draft.warnings.map((one) => obstacleText(draft, one)),
   }
 }
 
 export function shareTable({ terminal, style }: Context, planned: JobShare): string {
-  const { paths, omitted, runsAtHome, warnings } = shareJson(planned)
+  const { paths, omitted, gitIgnored, runsAtHome, warnings } = shareJson(planned)
   const hasKind = paths.some(({ kind }) => kind !== '')
   const rows = paths
     .slice(0, rowsShown)
@@ -53,6 +54,7 @@ export function shareTable({ terminal, style }: Context, planned: JobShare): str
       'not sent',
       omitted.map(({ path, why }) => `${path}: ${why}`),
     ),
+    section('ignored by git, but sent', gitIgnored),
     section('the job runs at this site', runsAtHome),
     section('warnings', warnings),
   ].join('')

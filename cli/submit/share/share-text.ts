@@ -1,11 +1,14 @@
 // Describes what is sent with a job: in one line at submission, and as a list for `explain`.
 
-import { basename, relative } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { stepImageWarnings, submissionWarnings } from '../../../protocol/scripts/script-warnings.ts'
 import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
+import { gitIgnored, gitIgnoredText } from '../secrets/git-ignored.ts'
 import type { JobShare } from './job-share.ts'
+import { credentialReason, credentialsNamedMax } from './private-paths.ts'
+import type { OmittedPath } from './select-files.ts'
 import { isUnder, type Draft, type Obstacle } from './share-draft.ts'
 
 /** A path that a job's tasks see. */
@@ -83,6 +86,7 @@ export function shareLines(planned: JobShare): string[] {
     ...summaryLine(planned),
     ...(first ? [`the job runs at this site: ${obstacleText(draft, first)}${more}`] : []),
     ...omissionLines(planned),
+    ...gitIgnoredLine(planned),
     ...limited([...warnings, ...fromScripts].map((one) => `warning: ${obstacleText(draft, one)}`)),
   ]
 }
@@ -101,8 +105,45 @@ export function omissionLines({ draft, share, layers }: JobShare): string[] {
     ...(unsent.length > 0
       ? [`too large to send, except for the files that the job names: ${named}`]
       : []),
-    ...limited(omitted.map(({ path, why }) => `${path} is not sent: ${why}`)),
+    ...limited(omitted.filter(({ why }) => why !== credentialReason).map(omissionText)),
+    ...credentialLines(omitted),
   ]
+}
+
+export function credentialLines(omitted: readonly OmittedPath[]): string[] {
+  const lines = omitted.filter(({ why }) => why === credentialReason).map(omissionText)
+  if (lines.length === 0) return []
+  return [
+    ...limited(lines.toSorted(), credentialsNamedMax),
+    'to send such a file, name it with #GRID --share or in GRIDNODE_SHARE',
+  ]
+}
+
+function omissionText({ path, why }: OmittedPath): string {
+  return `${path} is not sent: ${why}`
+}
+
+/** Returns the paths that git ignores and that may leave the site. */
+export function gitIgnoredPaths({ draft, share, layers, isHomeChosen }: JobShare): string[] {
+  if (isHomeChosen || draft.obstacles.length > 0) return []
+  const data = layers.filter(({ isSoftware }) => !isSoftware)
+  const roots = [...share.parts.filter(({ extent }) => extent !== 'empty'), ...data]
+  return gitIgnored(
+    roots.map(({ path }) => path),
+    [
+      ...draft.selection.files.keys(),
+      ...data.flatMap(({ path, names }) => names.map((name) => join(dirname(path), name))),
+    ],
+  )
+}
+
+function gitIgnoredLine(planned: JobShare): string[] {
+  const names = gitIgnoredPaths(planned).map(
+    (path) => shown(planned.draft, path.replace(/\/$/, '')) + (path.endsWith('/') ? '/' : ''),
+  )
+  return names.length > 0
+    ? [`${gitIgnoredText(names)}; to exclude a path, list it in .gridnodeignore`]
+    : []
 }
 
 export function obstacleText({ top }: Draft, { text, advice, origin }: Obstacle): string {
@@ -155,8 +196,8 @@ function listed(names: readonly string[]): string {
   return `${names.slice(0, pathsNamedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
 
-function limited(lines: readonly string[]): string[] {
+function limited(lines: readonly string[], countMax = linesMax): string[] {
   const distinct = [...new Set(lines)]
-  const more = distinct.length - linesMax
-  return more > 0 ? [...distinct.slice(0, linesMax), `and ${more} more`] : distinct
+  const more = distinct.length - countMax
+  return more > 0 ? [...distinct.slice(0, countMax), `and ${more} more`] : distinct
 }

@@ -30,7 +30,7 @@ interface PlatformOption {
   readonly distribution?: true
   /** Programs that the job runs by name. Only `systemPrograms` are checked. */
   readonly programs?: readonly string[]
-  /** Modules that helper scripts load. */
+  /** Modules of the submitting shell whose programs the job uses. */
   readonly modules?: readonly string[]
 }
 

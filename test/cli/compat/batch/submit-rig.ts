@@ -210,7 +210,7 @@ export function put(rig: Rig, files: Readonly<Record<string, string>>): void {
   }
 }
 
-function sentManifest({ node: { chunks } }: Rig, tree: string): Manifest {
+export function sentManifest({ node: { chunks } }: Rig, tree: string): Manifest {
   const root = assert.accepted(unpackRoot(chunks.get(tree)!))
   const packed = Buffer.concat(root.chunks.map((hash) => chunks.get(hash)!))
   return assert.accepted(unpackManifest(root, packed))

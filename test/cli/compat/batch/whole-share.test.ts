@@ -40,6 +40,19 @@ async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Prom
   }
 }
 
+t('a rescan withholds and reports a file that has gained a password', async (ctx) => {
+  const rig = await openRig(ctx)
+  put(rig, { ...script, 'old.env': 'PASSWORD=a\n', 'new.env': 'DEBUG=1\n' })
+  const look = await helper(ctx, rig)
+  await rig.call('slurm/sbatch', 'job.sh')
+  put(rig, { 'new.env': 'PASSWORD=b\n' })
+  await look(rescanDelayMs)
+  const { inputs } = rig.requests[0]!['change'] as { inputs: string }
+  assert.equal(Object.keys(sent(rig, inputs)), ['job.sh'])
+  const { err } = await rig.call('slurm/squeue')
+  assert.equal(err.match(/\w+\.env is not sent/g), ['new.env is not sent'])
+})
+
 t("a file written just after submission is added to the job's inputs by a rescan", async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, script)

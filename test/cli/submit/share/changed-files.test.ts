@@ -2,11 +2,8 @@
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, statSync } from 'node:fs'
-import { zstdDecompressSync } from 'node:zlib'
-import { unpackManifest, unpackRoot } from '../../../../protocol/rules/jobs/manifest.ts'
-import { isArchivePath } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
-import { linksSent } from '../../compat/batch/submit-rig.ts'
+import { linksSent, sent, sentManifest } from '../../compat/batch/submit-rig.ts'
 import { shareBench } from './share-bench.ts'
 
 const t = suite('files that change between two jobs')
@@ -46,19 +43,15 @@ async function open(ctx: Context, route: keyof typeof routes) {
   }
 }
 
-function received(ctx: Context, { rig }: Awaited<ReturnType<typeof open>>): string {
-  const read = (hashes: readonly string[]) =>
-    Buffer.concat(hashes.map((one) => rig.node.chunks.get(one)!))
-  const root = assert.accepted(unpackRoot(read([String(rig.job().body['inputs'])])))
-  const { files } = assert.accepted(unpackManifest(root, read(root.chunks)))
-  const archive = files.find(({ path }) => isArchivePath(path))
-  if (archive) {
+function received(ctx: Context, { rig, archive }: Awaited<ReturnType<typeof open>>): string {
+  const { files } = sentManifest(rig, String(rig.job().body['inputs']))
+  const file = files.find(({ path }) => path === 'p')
+  if (!file) {
     const script =
       'cat >a; tar -xf a; cd ref; echo $(cat p) $([ -x p ] && echo program || echo data) $(readlink l)'
-    return shell(ctx.tmp(), script, zstdDecompressSync(read(archive.chunks)))
+    return shell(ctx.tmp(), script, archive())
   }
-  const { chunks, executable } = files.find(({ path }) => path === 'p')!
-  return `${read(chunks).toString()} ${executable ? 'program' : 'data'} ${linksSent(rig)?.[0]?.target}`
+  return `${sent(rig)['p']} ${file.executable ? 'program' : 'data'} ${linksSent(rig)?.[0]?.target}`
 }
 
 for (const route of Object.keys(routes) as (keyof typeof routes)[]) {

@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Context } from '../../../../cli/base/command.ts'
+import { openInspection } from '../../../../cli/submit/secrets/inspect-files.ts'
 import { listLayer } from '../../../../cli/submit/share/list-layer.ts'
 import { uploadLayer } from '../../../../cli/submit/share/pack-layer.ts'
 import type { PathRules } from '../../../../cli/submit/share/path-rules.ts'
@@ -16,6 +17,7 @@ const rules: PathRules = {
   isIgnored: () => false,
   isResult: () => false,
   privacyOf: () => undefined,
+  inspect: (root) => openInspection(root, { env: {}, nowEpochMs: () => 0 }, []),
   namesOf: (path) => [path],
 }
 

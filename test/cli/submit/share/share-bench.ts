@@ -5,6 +5,7 @@
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
+import { zstdDecompressSync } from 'node:zlib'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import {
   absolutePathOf,
@@ -13,7 +14,7 @@ import {
   type Roots,
 } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, type Context } from '../../../harness.ts'
-import { openRig, sent } from '../../compat/batch/submit-rig.ts'
+import { openRig, sent, sentManifest } from '../../compat/batch/submit-rig.ts'
 import { run } from '../../fixture-node.ts'
 import { writeFiles } from '../data-bench.ts'
 import type { Layout } from '../software/software-bench.ts'
@@ -95,6 +96,12 @@ export async function shareBench(
   return {
     rig,
     clock,
+    /** Returns the tar archive of the last job's first layer. */
+    archive(): Buffer {
+      const { files } = sentManifest(rig, String(rig.job().body['inputs']))
+      const { chunks } = files.find(({ path }) => isArchivePath(path))!
+      return zstdDecompressSync(Buffer.concat(chunks.map((hash) => rig.node.chunks.get(hash)!)))
+    },
     absolute,
     call,
     submit,

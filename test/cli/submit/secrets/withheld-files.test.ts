@@ -1,0 +1,154 @@
+// Tests that files with secrets stay at the home, and that the user learns what leaves.
+
+import { execFileSync } from 'node:child_process'
+import { statSync, utimesSync, writeFileSync } from 'node:fs'
+import { gitIgnored } from '../../../../cli/submit/secrets/git-ignored.ts'
+import { openInspection } from '../../../../cli/submit/secrets/inspect-files.ts'
+import { assert, suite } from '../../../harness.ts'
+import { writeFiles } from '../data-bench.ts'
+import { shareBench } from '../share/share-bench.ts'
+import { venv } from '../software/software-bench.ts'
+import { ordinaryFiles, secretFiles, tokenOf } from './secret-samples.ts'
+
+const t = suite('secrets in the files of a job')
+const token = tokenOf('ghp_', 36)
+
+const below = (directory: string, files: Readonly<Record<string, string>>) =>
+  Object.fromEntries(Object.entries(files).map(([name, text]) => [`${directory}/${name}`, text]))
+
+type Bench = Awaited<ReturnType<typeof shareBench>>
+
+function packedFiles({ archive }: Bench): string[] {
+  const names = execFileSync('tar', ['-ti'], { input: archive(), encoding: 'utf8' }).split('\n')
+  return names
+    .filter((name) => /[^/]$/.test(name))
+    .map((name) => `~/${name}`)
+    .toSorted()
+}
+
+for (const [route, directory, command, ...args] of [
+  ['the batch directory', '~/job', 'sbatch', '--wrap', 'true'],
+  ['an --in directory', '~/job/d', 'submit', '--in', 'd', '--', 'true'],
+  ['a root', '@/scratch/d', 'sbatch', '--wrap', 'tool @/scratch/d'],
+  ['a layer', '~/d', 'submit', '--share', '~/d,readonly', '--', 'true'],
+] as const) {
+  t(`exactly the files with a secret are withheld from ${route}, and are named`, async (ctx) => {
+    const bench = await shareBench(ctx, below(directory, { ...secretFiles, ...ordinaryFiles }))
+    const { files, layers, err, place } = await bench.submit(command, ...args)
+    const expected = Object.keys(below(directory, ordinaryFiles)).toSorted()
+    assert.equal([layers.length > 0 ? packedFiles(bench) : files, place], [expected, 'anywhere'])
+    const words = err.split(/[\s,;]+/)
+    assert.equal(
+      Object.keys(below(directory, secretFiles)).filter((one) => !words.includes(one)),
+      [],
+    )
+  })
+
+  t(`what git ignores in ${route} is named, unless the job runs at its home`, async (ctx) => {
+    const layout = { '.gitignore': 'private/\n*.pyc\n', 'private/a': '', 'a.pyc': '', b: '' }
+    const bench = await shareBench(ctx, below(directory, layout))
+    const { err } = await bench.submit(command, ...args)
+    assert.match(err, /ignored by git, but sent with the job: \S*private\/(;|$)/m)
+    if (command !== 'submit') return
+    assert.ok(!(await bench.submit(command, '--sites', 'home', ...args)).err.includes('git'))
+  })
+}
+
+t('neither a link nor UTF-16 hides a secret', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '~/job/.secrets/a': 'PASSWORD=winter',
+    '~/job/file': '-> .secrets/a',
+    '~/job/directory': '-> .secrets',
+    '~/job/outside': '-> ~/d/a',
+    '~/d/a': token,
+    '~/job/wide': Buffer.from(`\ufeff${token}`, 'utf16le'),
+  })
+  assert.equal((await bench.wrap('true')).files, [])
+})
+
+t('a job that imports a file with a token runs at its home, with all of its files', async (ctx) => {
+  const layout = {
+    '~/data/a': '',
+    '~/job/hub.py': `login("${token}")\nopen("~/data/a")\n`,
+    '~/job/train.py': 'import hub\n',
+  }
+  const bench = await shareBench(ctx, layout, { homeAccess: 'sandbox' })
+  const { files, place, err } = await bench.wrap('python3 train.py')
+  assert.equal([files, place], [Object.keys(layout), 'home'])
+  assert.match(err, '~/job/hub.py may contain credentials')
+  const remote = await bench.submit('submit', '--sites', 'b.example', '--', 'python3', 'hub.py')
+  assert.ok(!remote.files.includes('~/job/hub.py'))
+  assert.match(remote.err, /warning: .*hub.py may contain credentials/)
+})
+
+t('--in FILE sends a file with a token, and says so', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/job/d/a': token })
+  const { files, err } = await bench.submit('submit', '--in', 'd', '--in', 'd/a', '--', 'true')
+  assert.equal(files, ['~/job/d/a'])
+  assert.equal(err, 'note: sent as named inputs, but may contain credentials: ~/job/d/a\n')
+})
+
+t(
+  'an environment keeps its packages, loses its logins, and stays if its activation has a token',
+  async (ctx) => {
+    const [code, login] = ['~/env/lib/python3.11/site-packages/a.py', '~/env/pip.conf']
+    const bench = await shareBench(ctx, {
+      ...venv('~/env', '/usr/bin/python3'),
+      [code]: token,
+      [login]: token,
+    })
+    const { place } = await bench.wrap('. ~/env/bin/activate')
+    const packed = packedFiles(bench)
+    assert.equal([place, packed.includes(code), packed.includes(login)], ['anywhere', true, false])
+    writeFileSync(bench.absolute('~/env/bin/activate'), `export A=${token}\n`)
+    assert.equal((await bench.wrap('. ~/env/bin/activate')).place, 'home')
+  },
+)
+
+t('a file is read again only if its version or the kind of its name changes', (ctx) => {
+  const root = ctx.tmp()
+  const terminal = { env: { HOME: ctx.tmp() }, nowEpochMs: () => Date.now() + 60_000 }
+  const paths = Array.from({ length: 200 }, (_, at) => `${root}/${at}`)
+  const write = (path: string, text: string): void => {
+    writeFileSync(path, text.padEnd(token.length))
+    utimesSync(path, 1, 1)
+  }
+  for (const path of paths) write(path, '')
+  const before = statSync(`${root}/0`, { bigint: true })
+  {
+    using first = openInspection(root, terminal, [])
+    assert.ok(!paths.some((path) => first.secretOf(path)))
+  }
+  do write(`${root}/0`, token)
+  while (statSync(`${root}/0`, { bigint: true }).ctimeNs === before.ctimeNs)
+  write(`${root}/.env`, token)
+  using second = openInspection(root, terminal, [])
+  assert.equal(
+    [
+      second.secretOf(`${root}/0`, before),
+      second.secretOf(`${root}/0`),
+      second.secretOf(`${root}/.env`, before),
+    ],
+    [undefined, 'token', 'token'],
+  )
+})
+
+t('the ignored files are those that git reports', (ctx) => {
+  const root = ctx.tmp()
+  const git = (...args: string[]) => execFileSync('git', args, { cwd: root, encoding: 'utf8' })
+  git('init', '-q')
+  const names = ['a.csv', 'keep.csv', 'x.so', 'x.sh', 'top', 'raw/a', 'c++', '#a', 'own', 'm/n/z1']
+  const files = ['job', 'job/sub'].flatMap((one) => names.map((name) => `${root}/${one}/${name}`))
+  writeFiles('/', Object.fromEntries(files.map((path) => [path, ''])))
+  writeFiles(root, {
+    '.gitignore': '*.csv\r\n!keep.csv\n*.s[ao]\n/job/top\nraw/\nc++ \n**/m/**/z?\n',
+    'job/sub/.gitignore': '!a.csv\n\\#a\n',
+    '.git/info/exclude': 'own\n',
+  })
+  const expected = git('ls-files', '-oi', '--exclude-standard').trim().split('\n')
+  assert.equal(
+    gitIgnored([`${root}/job`], files),
+    expected.map((one) => `${root}/${one.replace('raw/a', 'raw/')}`),
+  )
+  assert.equal(gitIgnored([`${root}/job/raw`], files), [])
+})
