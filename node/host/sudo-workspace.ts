@@ -10,7 +10,7 @@ import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { outsideDirectory, outsideFiles } from '../../protocol/rules/jobs/data/outside-writes.ts'
 import {
-  directoryModeOf,
+  directoryModeAt,
   epochUsOf,
   fileModeOf,
 } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -229,10 +229,9 @@ async function readOriginals(
       const changedEpochUs = Math.max(epochUsOf(original.changedEpochMs), file.modifiedEpochUs ?? 0)
       return { ...file, mode: fileModeOf(original.mode), changedEpochUs }
     }),
-    directoryModes: (manifest.directoryModes ?? []).map((one) => ({
-      path: one.path,
-      mode: directoryModeOf((originalOf(one) ?? one).mode),
-    })),
+    directoryModes: (manifest.directoryModes ?? []).map((one) =>
+      directoryModeAt(one.path, originalOf(one)?.mode ?? one.actualMode ?? one.mode),
+    ),
   })
 }
 

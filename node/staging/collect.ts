@@ -147,7 +147,11 @@ export async function collectTree(
         if (content.includes('\ufffd')) return false
         // A link is sent as a copy of its target.
         if (external) return options.inputs?.links?.some((one) => one.path === path) ?? false
-        if (builder.link(link)) return true
+        const isRewritten =
+          link.target !== content &&
+          !isInside(content, top.path) &&
+          !exceedsBytes(content, limits.pathBytes)
+        if (builder.link(isRewritten ? { ...link, actualTarget: content } : link)) return true
         const leadsToRoot =
           shared && [seenAt!, ...rootPaths(shared)].some((one) => isInside(link.target, one))
         return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)

@@ -2,14 +2,14 @@
 
 import { chmod, type FileHandle } from 'node:fs/promises'
 import {
-  directoryModeOf,
+  directoryModeAt,
   directoryModesMax,
   type DirectoryMode,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { comparePaths, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
 import { openDirectories, openDirectory, pathOf } from './confined.ts'
-import { ancestorsOf } from './tree-builder.ts'
+import { ancestorsOf, pathsOf } from './tree-builder.ts'
 
 export async function setDirectoryModes(root: FileHandle, manifest: Manifest): Promise<void> {
   for (const { path, mode } of manifest.directoryModes ?? []) {
@@ -18,12 +18,11 @@ export async function setDirectoryModes(root: FileHandle, manifest: Manifest): P
 }
 
 export async function withDirectoryModes(root: FileHandle, manifest: Manifest): Promise<Manifest> {
-  const { files, directories } = manifest
-  const paths = [...ancestorsOf([...files.map(({ path }) => path), ...directories]), ...directories]
+  const paths = [...new Set([...ancestorsOf(pathsOf(manifest)), ...manifest.directories])]
   const directoryModes: DirectoryMode[] = []
   for (const path of paths.toSorted(comparePaths).slice(0, directoryModesMax)) {
     await ifDirectory(root, path, async (directory) => {
-      directoryModes.push({ path, mode: directoryModeOf((await directory.stat()).mode) })
+      directoryModes.push(directoryModeAt(path, (await directory.stat()).mode))
     })
   }
   return directoryModes.length > 0 ? { ...manifest, directoryModes } : manifest

@@ -56,7 +56,6 @@ export async function placeTree(options: PlaceOptions): Promise<void> {
   for (const path of manifest.directories) {
     await withDirectory(root, namesOf(path), where, async () => undefined)
   }
-  await setDirectoryModes(root, manifest)
   // Links are created last, so that nothing is written through them.
   for (const { path, target } of manifest.links ?? []) {
     const names = namesOf(path)
@@ -65,6 +64,7 @@ export async function placeTree(options: PlaceOptions): Promise<void> {
       await symlink(target, below(directory, names.at(-1)!))
     })
   }
+  await setDirectoryModes(root, manifest)
 }
 
 function namesOf(path: string): string[] {

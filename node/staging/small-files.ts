@@ -29,7 +29,7 @@ import {
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import {
-  directoryModeOf,
+  directoryModeAt,
   utimeOf,
   type ChangeSet,
   type DirectoryMode,
@@ -303,7 +303,7 @@ function gather(all: Gathering, directory: ScopedDescriptor, path: string): void
       const before = all.files.size + all.directories.size
       gather(all, inner, child)
       if (all.files.size + all.directories.size === before) continue
-      all.directoryModes.push({ path: child, mode: directoryModeOf(stats.mode) })
+      all.directoryModes.push(directoryModeAt(child, stats.mode))
     } else if (stats.isSymbolicLink() || all.filter.isShadowed(child)) throw new NotSmall()
     else if (all.filter.takes(child, 'file')) addFile(all, found, child)
   }

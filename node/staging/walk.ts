@@ -8,6 +8,7 @@
 import type { Dir, Stats } from 'node:fs'
 import { opendir, readlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
+import { isLinked } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
@@ -51,13 +52,15 @@ const fileConcurrency = 4
 
 /** @throws TREE_TOO_LARGE if there are more than walkEntriesMax entries, or the errors of `file` */
 export async function walkTree(walk: Walk): Promise<void> {
-  const state = { walk, entries: 0 }
+  const state = { walk, entries: 0, preserved: new Set<string>() }
   await walkDirectory(state, walk.root, walk.prefix, [])
 }
 
 interface State {
   readonly walk: Walk
   entries: number
+  /** The links that are returned as links, so that their copies may be incomplete. */
+  readonly preserved: Set<string>
 }
 
 /** The ancestors of the current directory, by device and inode. */
@@ -73,6 +76,7 @@ async function walkDirectory(
   const stats = await directory.stat()
   const identity = `${stats.dev}:${stats.ino}`
   if (ancestors.includes(identity)) {
+    if (isLinked(path, state.preserved)) return
     walk.problem({
       path,
       reason: 'link',
@@ -175,6 +179,8 @@ async function resolve(
     found = undefined
     isLink = true
     isPreserved = walk.link?.(path, await readlink(below(directory, name))) ?? false
+    if (isPreserved) state.preserved.add(path)
+    isPreserved ||= isLinked(path, state.preserved)
     await using target = await openFollowing(directory, name)
     found = await reopenWithin(walk.root, target)
     if (found) return { found, stats: await found.stat() }

@@ -125,6 +125,7 @@ function taskTrees(
           files: [...manifest.files, ...own.files],
           directories: [...manifest.directories, ...own.directories],
           links: [...manifest.links, ...own.links],
+          directoryModes: manifest.directoryModes,
         },
         input: each?.[task],
       }

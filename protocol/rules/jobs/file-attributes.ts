@@ -24,11 +24,16 @@ export interface ManifestLink {
   readonly path: string
   /** The content of the link, as readlink(2) returns it. */
   readonly target: string
+  /** The absolute target that a task wrote, if the host has made `target` relative. */
+  readonly actualTarget?: string
 }
 
 export interface DirectoryMode {
   readonly path: string
+  /** See `directoryModeOf`. Released clients create the directory with this mode. */
   readonly mode: number
+  /** The mode that a task left, if it restricts the owner. */
+  readonly actualMode?: number
 }
 
 /** [STAGE-11] What a host has verified about the results of a task. */
@@ -101,6 +106,8 @@ export const attributesShape = openRecord({
   /** Symbolic links. Files at or below a link's path are copies for sites that ignore links. */
   links: list(
     openRecord({
+      /** The absolute target that the task wrote, if `target` is its relative form. */
+      actual_target: optional(text({ bytesMax: limits.pathBytes, pattern: /^\/[^\u0000]*$/ })),
       path: text({ bytesMax: limits.pathBytes }),
       target: text({ bytesMax: limits.pathBytes, pattern: /^[^\u0000]+$/ }),
     }),
@@ -144,11 +151,18 @@ export function encodeAttributes(
       ...(changed && { changed_us: changed }),
       ...(changes && { changes: { complete: Number(changes.complete), deleted: changes.deleted } }),
       ...(directoryModes.length > 0 && {
-        directory_modes: directoryModes.map(({ path, mode }) => ({ mode, path })),
+        directory_modes: directoryModes.map(({ path, mode, actualMode = mode }) => ({
+          mode: actualMode,
+          path,
+        })),
       }),
       files: hashOfFiles(files),
       kind: attributesKind,
-      links: links.map(({ path, target }) => ({ path, target })),
+      links: links.map(({ path, target, actualTarget }) => ({
+        ...(actualTarget && { actual_target: actualTarget }),
+        path,
+        target,
+      })),
       ...(modes && { modes }),
       modified_us: modified ?? files.map(() => 0),
     }),
@@ -171,12 +185,15 @@ export function decodeAttributes(
       ...(changed?.[at] ? { changedEpochUs: changed[at] } : {}),
       ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
     })),
-    links,
-    ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
-    directoryModes: (read.value.directory_modes ?? []).map(({ path, mode }) => ({
+    links: links.map(({ path, target, actual_target: actualTarget }) => ({
       path,
-      mode: directoryModeOf(mode),
+      target,
+      ...(actualTarget && { actualTarget }),
     })),
+    ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
+    directoryModes: (read.value.directory_modes ?? []).map(({ path, mode }) =>
+      directoryModeAt(path, mode),
+    ),
   }
 }
 
@@ -191,6 +208,11 @@ export function fileModeOf(mode: number): number {
 /** Like `fileModeOf`. The owner keeps full access, so that results can be written and removed. */
 export function directoryModeOf(mode: number): number {
   return (mode & 0o777) | 0o700
+}
+
+export function directoryModeAt(path: string, statMode: number): DirectoryMode {
+  const [mode, actualMode] = [directoryModeOf(statMode), statMode & 0o777]
+  return { path, mode, ...(actualMode !== mode && { actualMode }) }
 }
 
 function hashOfFiles(files: readonly TimedFile[]): string {

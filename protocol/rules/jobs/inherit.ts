@@ -71,6 +71,8 @@ const absent = ''
  * Maximum conflict copies per file and job: all 100,000 tasks of an array may write `result.csv`.
  */
 const conflictCopiesMax = 16
+/** Copy-back may extend the name of a conflict copy, as with `-journal`. */
+const spareNameBytes = 12
 const streams: ReadonlySet<string> = new Set(['stdout', 'stderr'])
 
 export function openInheritance(): Inheritance {
@@ -302,7 +304,8 @@ export function conflictCopyNames(path: string, job: JobId | string): string[] {
   const name = path.slice(directory.length)
   const bytesMax =
     Math.min(nameBytesMax, limits.pathBytes - Buffer.byteLength(directory)) -
-    `${suffix}-${conflictCopiesMax}`.length
+    `${suffix}-${conflictCopiesMax}`.length -
+    spareNameBytes
   const mark = `~${sha256Hex(name).slice(0, 8)}`
   const fits = Buffer.byteLength(name) <= bytesMax
   if (!fits && bytesMax < mark.length) return conflictCopyNames(path.replaceAll('/', '_'), job)

@@ -93,6 +93,27 @@ t(
   },
 )
 
+t('a link to one of its parent directories is returned as a link', async (ctx) => {
+  const { run } = await openHost(ctx, `${inputs}; ln -s . raw/self`)
+  const { changes, unreturned } = await run('ln -s .. raw/up; ln -s raw other; mv top new')
+  assert.equal([changes, unreturned], [{ complete: true, deleted: ['top'] }, undefined])
+})
+
+t('results have the modes of read-only directories, and of those with only a link', async (ctx) => {
+  const { run } = await openHost(ctx, 'mkdir -m 750 d; touch f; ln -s ../nowhere d/l')
+  assert.equal((await run('mkdir -m 555 e')).manifest.directoryModes, [
+    { path: 'd', mode: 0o750 },
+    { path: 'e', mode: 0o755, actualMode: 0o555 },
+  ])
+})
+
+t("an absolute link into the job's directory returns in both forms", async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  assert.equal((await run('ln -s /home/ada/work/top raw/l')).manifest.links, [
+    { path: 'raw/l', target: '../top', actualTarget: '/home/ada/work/top' },
+  ])
+})
+
 t('files in directories without search permission are returned', async (ctx) => {
   const { run } = await openHost(ctx, inputs)
   const { changes, paths } = await run('mkdir new; touch new/b; chmod 644 raw new .')
