@@ -30,7 +30,8 @@ in --in, --each or --image is resolved against the script's directory; on the co
 the current one. Sites that run the job can read its script, so keep secret URLs out of directives.
 
 To disable a directive, start it with ##. A misplaced or misspelled one, such as '# GRID', is
-ignored with a note, or is an error if it is a #GRID line that limits the sites, files or cost.
+ignored with a note, or with a warning if it limits the sites, files or cost. An indented or
+lowercase #GRID line gives a warning, and applies if it is valid.
 
 Scripts for Slurm (#SBATCH), PBS and Torque (#PBS), LSF (#BSUB) and Grid Engine (#$) run
 unchanged. Each is parsed by its scheduler's rules and receives that scheduler's environment

@@ -32,7 +32,7 @@ export const init: Command = {
   about:
     'Creates the data directory of a site, with private keys, and founds or joins a federation. ' +
     'SITE is a name such as cluster.department.example. init detects the batch scheduler and ' +
-    'writes a short configuration file, unless you provide one with --config or as gridnode.toml ' +
+    'writes a configuration file, unless you provide one with --config or as gridnode.toml ' +
     'in the otherwise empty data directory.',
   options: {
     config: {

@@ -93,6 +93,7 @@ export const counterGroups: readonly CounterGroup[] = [
       clauses_called: 'claims for which this site invoked the clause',
       clauses_unwatched: 'claims whose clause is not monitored (limit: 10,000)',
       'accept_refused_…': 'acceptances rejected by the local ledger',
+      documents_not_kept: 'always 0: the documents of every final claim are stored',
       'usage_refused_…': 'claims rejected by the local ledger',
       'void_refused_…': 'releases of a credit hold rejected by the local ledger',
       'resolve_refused_…': 'claim reductions rejected by the local ledger',

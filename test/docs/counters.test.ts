@@ -13,7 +13,8 @@ const t = suite('documentation of daemon counters')
 const names = /(?:^['`](?=[a-z])|['`](?=[a-z]+_))([a-z_]+)(\$)?/g
 
 t('exactly the counters that the code uses are documented', () => {
-  const counted: string[] = []
+  // The metrics keep the series of released counters.
+  const counted = ['documents_not_kept']
   for (const source of filesBelow('protocol/machine', '.ts').map(read)) {
     for (const [, said = ''] of source.matchAll(/\bcount\(turn, ([^\n]*)/g)) {
       for (const [, name = '', open] of said.matchAll(names)) {
