@@ -80,13 +80,16 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const directories = new Set<string>()
   const links = new Map<string, ManifestLink>()
   const problems: Problem[] = []
+  /** Each path counts once. Invalid names may differ although their decoded paths are equal. */
+  const reported = new Set<string>()
   const [found, admitted] = [
     { files: 0, bytes: 0, streams: 0 },
     { files: 0, bytes: 0, streams: 0 },
   ]
   let [problemCount, hasOverflow] = [0, false]
   const problem = (one: Problem): void => {
-    if (one.reason === 'unreadable' && problems.some(({ path }) => path === one.path)) return
+    if (one.reason !== 'name' && reported.has(one.path)) return
+    reported.add(one.path)
     if (++problemCount <= problemsMax) problems.push(one)
   }
   const exceeds = (path: string): void =>
@@ -133,14 +136,12 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     }
     if (entriesOver() <= 0) return
     hasOverflow = true
-    const needed = new Set([
-      ...streamNames,
-      ...inputs.keys(),
-      ...(options.inputs?.directories ?? []),
-    ])
-    for (const path of [...files.keys(), ...directories].reverse()) {
+    const given = new Set([...inputs.keys(), ...(options.inputs?.directories ?? [])])
+    const paths = [...files.keys(), ...directories].filter((path) => !streams.has(path)).reverse()
+    // Inputs go last, and only if they alone leave no entries for the streams and the attributes.
+    for (const path of [...paths.filter((one) => !given.has(one)), ...paths]) {
       if (entriesOver() <= 0) break
-      if (!needed.has(path) && (files.delete(path) || directories.delete(path))) exceeds(path)
+      if (files.delete(path) || directories.delete(path)) exceeds(path)
     }
   }
   const keep = (kept: Manifest): void => {
