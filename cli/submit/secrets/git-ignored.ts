@@ -22,8 +22,8 @@ const routineNames =
   /^(\.git|__pycache__|\.(\w+_cache|ipynb_checkpoints|snakemake|nextflow.*|DS_Store)|slurm-[\d_]+\.out)$|\.(pyc|egg-info|[oe]\d+)$/
 
 /**
- * Returns the outermost ignored files, and directories with a final slash. A root that is itself
- * ignored is skipped, because the user has chosen it.
+ * Returns the outermost ignored files, and directories with a final slash. If a root is itself
+ * ignored, the user has chosen it, and only the pattern files inside it apply.
  *
  * @param files absolute paths, of which those below one of the directories `roots` are checked
  */
@@ -54,13 +54,13 @@ function ignoredBelow(root: string, filesByDirectory: ReadonlyMap<string, string
   }
   const report = (chain: readonly PatternFile[], path: string, slash = ''): boolean =>
     isIgnored(chain, path, slash) && found.push(path + slash) > 0
-  if (!chainOf(root)) return []
+  if (!chainOf(root)) chains.set(root, readPatterns(root))
   for (const [directory, files] of filesByDirectory) {
     const chain = chainOf(directory)
     if (!chain?.length) continue
     for (const path of files) if (found.length < filesMax) report(chain, path)
   }
-  return found.filter((path) => !chains.has(path)).toSorted()
+  return found.filter((path) => !chains.has(path) && path.length > root.length + 1).toSorted()
 }
 
 /** Directories come first, so that many matches of one pattern do not hide them. */
