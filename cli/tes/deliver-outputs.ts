@@ -3,16 +3,15 @@
 // Invariants: the host chooses the names in the results, so a file is written only if it matches a
 // declared output, and only below that output's URL. No link is created.
 
-import { mkdirSync, renameSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
-import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { resultMode, setMode } from '../base/file-modes.ts'
 import { openDownloads, type ResultFile } from '../results/download-results.ts'
-import { resolveLinks, statusOf } from '../submit/local-paths.ts'
+import { statusOf } from '../submit/local-paths.ts'
+import { placeFiles, type Delivery, type Placement } from './place-files.ts'
 import { locate, urlBelow } from './storage.ts'
 import type { OutputLog, TesOutput } from './task-document.ts'
 import { taskLayout, type OutputSelection } from './task-layout.ts'
@@ -80,7 +79,7 @@ function placeOf(
 }
 
 export async function deliverOutput(
-  results: JobResults,
+  results: JobResults & Delivery,
   { output, entries }: FoundOutput,
   directories: readonly string[],
 ): Promise<OutputLog[]> {
@@ -96,6 +95,11 @@ export async function deliverOutput(
   using downloads = openDownloads({ context, share: { root }, job, task: 0, isArray: false }, all)
   await downloads.add(all)
   if (location.kind === 'remote') {
+    if (!results.isComplete) {
+      await results.note(
+        `the task is not complete, but its output ${output.path} replaces any earlier one at its URL`,
+      )
+    }
     const { uploadOutputs } = await import('./upload-outputs.ts')
     const uploads = files.map(async ({ file, url }) => ({
       url,
@@ -104,18 +108,16 @@ export async function deliverOutput(
     }))
     await uploadOutputs(context.terminal, await Promise.all(uploads), signal)
   } else {
+    const placements: Placement[] = []
     for (const { below, file } of entries) {
-      const target = join(location.path, below)
-      const directory = file ? dirname(target) : target
-      if (below !== '' && !isInside(resolveLinks(directory).real, location.path)) {
-        throw failure('bad_path', `${directory} leads outside ${location.path} through a link`)
-      }
-      mkdirSync(directory, { recursive: true })
-      if (!file) continue
-      const part = await downloads.partOf(file)
-      setMode(part, resultMode({ executable: file.executable }))
-      renameSync(part, target)
+      const part = file && (await downloads.partOf(file))
+      if (part) setMode(part, resultMode({ executable: file.executable }))
+      placements.push({
+        target: join(location.path, below),
+        ...(part && { file: { part, digest: file.digest } }),
+      })
     }
+    await placeFiles(results, location.path, placements)
   }
   return files.map(({ file, path, url }) => ({ url, path, size_bytes: String(file.sizeBytes) }))
 }

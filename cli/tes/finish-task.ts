@@ -4,11 +4,12 @@
 
 import { buffer } from 'node:stream/consumers'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
-import { unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
+import { overflowText, unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, isUnreachable, messageOf } from '../base/failure.ts'
 import { resultBytes } from '../results/download-results.ts'
 import { deliverOutput, findOutputs, type JobResults } from './deliver-outputs.ts'
+import type { Delivery } from './place-files.ts'
 import {
   timeText,
   type ExecutorLog,
@@ -40,7 +41,7 @@ export async function finishTask(
   context: Context,
   request: TaskRequest,
   row: BatchRow,
-  signal: AbortSignal,
+  { signal, note }: Pick<JobResults & Delivery, 'signal' | 'note'>,
 ): Promise<FinishedTask> {
   const { task, directories } = request
   const { reason = '', detail = row.note } = row.taskRows[0] ?? {}
@@ -49,19 +50,23 @@ export async function finishTask(
   const logs = await executorLogs(results, task, limitExitCodes[reason])
   const found = findOutputs(request, tree)
   const errors = tree.unreturned ? [...unreturnedLines(tree.unreturned)] : []
+  if (tree.unreturned?.overflow) errors.push(overflowText(tree.unreturned.overflow))
   const notes: string[] = []
   const outputs: OutputLog[][] = []
   const isSaved = tree.files.some(({ path }) => path === savedName)
+  // `changes.complete` does not apply, because executors write files that are not outputs.
+  const isComplete = isSaved && row.state === 'done' && errors.length === 0
+  const delivery = { ...results, submittedEpochMs: row.submittedEpochMs, isComplete, note }
   for (const one of found) {
     try {
-      if (one.entries.length > 0) outputs.push(await deliverOutput(results, one, directories))
+      if (one.entries.length > 0) outputs.push(await deliverOutput(delivery, one, directories))
       else if (isSaved) notes.push(`output ${one.output.path} was not created`)
     } catch (error) {
       if (isTemporary(error) || signal.aborted) throw error
       errors.push(`cannot store output ${one.output.path}: ${messageOf(error)}`)
     }
   }
-  if (!isSaved && tree.files.length > 0) {
+  if (!isSaved && (tree.files.length > 0 || row.state === 'done')) {
     errors.push(
       `not all outputs were saved; see '${context.suggest('logs', row.job, '--stream', 'stderr')}'`,
     )

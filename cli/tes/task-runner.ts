@@ -139,7 +139,10 @@ async function finish(runner: Runner, id: string, row: BatchRow): Promise<void> 
   const { context, store, signal } = runner
   if (row.state === 'cancelled' || store.all.get(id)!.isCancelRequested)
     return end(runner, id, 'CANCELED')
-  const { state, log, task } = await finishTask(context, store.request(id), row, signal)
+  const { state, log, task } = await finishTask(context, store.request(id), row, {
+    signal,
+    note: (text) => note(runner, id, text),
+  })
   store.replaceTask(id, task)
   store.extendLog(id, { ...log, ...attemptOf(row) })
   for (const line of log.system_logs) await print(runner, id, line)

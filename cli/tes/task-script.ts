@@ -2,7 +2,8 @@
 //
 // The script leaves its results in one directory: `outputs/N` for each output that exists, and
 // `executors/N.{status,stdout,stderr}`. It selects the outputs itself, because their symbolic links
-// can be followed only inside the image, and because an output may be missing.
+// can be followed only inside the image, and because an output may be missing. A copy is in
+// `partial/` until it is complete, so that a truncated file is never delivered.
 
 import { singleQuoted } from '../../protocol/base/shell-word.ts'
 import { rootsDirectory, uncoveredImagePath } from '../../protocol/rules/jobs/roots.ts'
@@ -59,7 +60,11 @@ gn_save() {
   [ -d "\${2%/*}" ] || mkdir -p "\${2%/*}"
   [ "$gn_own" -ef "$1" ] && ! gn_has_link "$1" && cp -Rl "$gn_own" "$2" 2>/dev/null && return
   rm -rf "$2"
-  cp -RL "$1" "$2" || gn_saved=false
+  gn_copies=$((gn_copies + 1))
+  gn_part=${resultsName}/partial/$gn_copies
+  cp -RL "$1" "$gn_part" && mv "$gn_part" "$2" && return
+  echo "gridnode: cannot save the output $1; 'gridnode fetch' has what was copied in $gn_part" >&2
+  gn_saved=false
 }`
 
 const placeTemporaryInputs = `if [ -d tmp ]; then
@@ -74,14 +79,14 @@ export function taskScript({ executors }: TesTask, layout: TaskLayout): string {
     save,
     'set -e',
     `rm -rf ${resultsName}`,
-    `mkdir -p ${resultsName}/executors work`,
+    `mkdir -p ${resultsName}/executors ${resultsName}/partial work`,
     placeTemporaryInputs,
     ...directories.map((path) => `mkdir -p ${singleQuoted(path)}`),
     ...roots
       .filter((path) => !covered.includes(path))
       .map((path) => `gn_uncover ${singleQuoted(path)}`),
     'set +e',
-    'gn_code=0 gn_saved=true',
+    'gn_code=0 gn_copies=0 gn_saved=true',
     // At its time limit, the task still returns the logs of the workflow manager.
     "trap 'gn_code=143' TERM",
     ...executors.map(executorLines),
