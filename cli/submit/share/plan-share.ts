@@ -50,6 +50,8 @@ const sharedBytesMin = 2 ** 20
 const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
 /** Programs only read the files that users keep in such directories. */
 const referenceDirectories = /\/(refs?|references?|genomes?|db|databases?)\//i
+/** A user's environment needs these, and their licenses allow copies. */
+const packageManagers = /\/(micromamba|uv|pixi)$/
 /** The host provides `module` itself. */
 const moduleSetup = /\/(init\/(ba|z|k|t?c)?sh|(lmod|modules?)\.c?sh)$/
 
@@ -361,7 +363,7 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
     return
   if (moduleSetup.test(path) && !exitsOnError(draft)) return
   const mayLeave = isListed(draft, path) || isUnder(path, draft.exportedSoftware)
-  const isProgram = uses.has('search') || (uses.has('run') && isInstalledProgram(path))
+  const isProgram = uses.has('search') || (!isDirectory && isInstalledProgram(draft, path))
   if (!mayLeave && (isProgram || moduleSetup.test(path) || installationAbove(path) !== undefined)) {
     const obstacle = { text: `${path} is software of this site`, advice: shareAdvice, origin }
     if (isNeeded) withhold(draft, path, 'site_software', obstacle)
@@ -395,8 +397,10 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
   else withhold(draft, path, 'too_large', { ...tooLarge(path, draft.bytesMax), origin })
 }
 
-/** A colleague's script is neither a binary nor in a `bin` directory. */
-function isInstalledProgram(path: string): boolean {
+/** A colleague's script is not a binary, and is neither in a `bin` directory nor found through PATH. */
+function isInstalledProgram({ software }: Draft, path: string): boolean {
+  if (packageManagers.test(path)) return false
+  if (software.sitePrograms?.includes(path)) return true
   return /\/s?bin\/[^/]+$/.test(path) || readElf(path) !== undefined
 }
 

@@ -310,6 +310,8 @@ function resultOf(search: Search): FoundSoftware {
     needsShellSetup: search.needsShellSetup,
     needsDistribution: search.needsDistribution,
     systemPrograms: [...search.systemPrograms],
+    modules: [...search.modules],
+    sitePrograms: [...search.sitePrograms],
     obstacles: [...search.obstacles],
     variables: search.variables,
     programs: [...search.programs],

@@ -46,6 +46,10 @@ export interface FoundSoftware {
   readonly needsDistribution: boolean
   /** The programs of the home's distribution that the script runs by name, such as `Rscript`. */
   readonly systemPrograms: readonly string[]
+  /** The modules of the submitting shell whose programs or libraries the job uses. */
+  readonly modules?: readonly string[]
+  /** The real paths of other users' programs that the job finds through PATH, without a module. */
+  readonly sitePrograms?: readonly string[]
   /** Why the job cannot be expected to work at another site, such as an unknown environment name. */
   readonly obstacles: readonly string[]
   /** Variables to set in the job. They replace settings in files that are not sent. */

@@ -14,6 +14,7 @@ import {
 } from './file-lookup.ts'
 import { isEnvironment } from './installation-above.ts'
 import { addFile, addInstallation, installationOf } from './installations.ts'
+import { requireLoadedModule } from './loaded-modules.ts'
 import {
   addDirectory,
   addPath,
@@ -41,7 +42,7 @@ export function addProgram(search: Search, name: string): void {
   const isUnknown =
     found === undefined ||
     isCreated(search, found) ||
-    (isByName && isFromModule(search, found)) ||
+    (isByName && isProvided(search, found)) ||
     (isByName && systemDirectories.test(found) && shell.active.some((one) => !exists(one)))
   if (isUnknown) {
     addUserLibraries(search, { name: basename(name), path: undefined })
@@ -56,11 +57,18 @@ export function addProgram(search: Search, name: string): void {
   const real = realPathOf(path)
   const elf = systemDirectories.test(real) ? undefined : readElf(path)
   if (systemDirectories.test(path) && isByName) search.systemPrograms.add(name)
+  else if (isByName && !isOwn(search, real)) search.sitePrograms.add(real)
   if (elf) {
     search.programs.add(path)
     addOwnEntries(search, 'LD_LIBRARY_PATH')
     addLibraries(search, elf, [])
   } else if (!systemDirectories.test(real)) addInterpreter(search, textOf(path, 1024))
+}
+
+function isProvided(search: Search, path: string): boolean {
+  if (isFromModule(search, path)) return true
+  // An environment that the job activates is sent, even if it is in the directory of a module.
+  return !isFound(search, path) && requireLoadedModule(search, path)
 }
 
 /** Adds the interpreter in the `#!` line of a script. */
@@ -94,7 +102,7 @@ function addLibraries(search: Search, elf: Elf, inherited: readonly string[]): v
       // A library that is not in the usual directories is in the linker's cache or in a module.
       const isSystem = path !== undefined || !search.shell.hasModules || isInSystem(name, elf.arch)
       search.needsDistribution ||= isSystem
-    } else if (!isFromModule(search, path) && isFirstVisit(search, `library ${path}`)) {
+    } else if (!isProvided(search, path) && isFirstVisit(search, `library ${path}`)) {
       addLibrary(search, path)
       const library = readElf(path)
       if (library) addLibraries(search, library, searchPath)

@@ -19,6 +19,8 @@ export interface Search {
   readonly paths: Set<string>
   readonly programs: Set<string>
   readonly systemPrograms: Set<string>
+  readonly modules: Set<string>
+  readonly sitePrograms: Set<string>
   readonly obstacles: Set<string>
   readonly variables: Record<string, string>
   /** The lines of the generated `~/.bashrc`. */
@@ -71,6 +73,8 @@ export function startSearch(scan: Scan, request: SoftwareRequest): Search {
     paths: new Set(),
     programs: new Set(),
     systemPrograms: new Set(),
+    modules: new Set(),
+    sitePrograms: new Set(),
     obstacles: new Set(),
     variables: {},
     setup: new Set(),
