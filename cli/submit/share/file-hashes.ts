@@ -20,6 +20,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { failure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
+import { uniqueSuffix } from '../../base/shared-files.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { hashChunks } from '../hash-chunks.ts'
 
@@ -153,7 +154,9 @@ export async function lockCacheFile(
   const path = cachePath(terminal, key)
   const directory = join(dirname(path), '..', 'locks')
   return await mkdir(directory, { recursive: true, mode: 0o700 })
-    .then(() => lock(join(directory, basename(path, '.json')), terminal, lockWaitMs))
+    .then(() =>
+      lock(join(directory, basename(path, '.json')), terminal, lockWaitMs, { isAdvisory: true }),
+    )
     .catch(() => undefined)
 }
 
@@ -178,7 +181,7 @@ export function writeCacheFile(
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
     pruneCache(dirname(file))
-    const part = `${file}.${process.pid}`
+    const part = `${file}.${uniqueSuffix()}`
     writeFileSync(part, JSON.stringify(content), { mode: 0o600 })
     renameSync(part, file)
   } catch {
