@@ -64,7 +64,7 @@ export function roleOf(path: string): FileRole {
 export function secretIn(text: string, role: FileRole): Secret | undefined {
   if (privateKey.test(text)) return 'private_key'
   const has = (pattern: RegExp, isSecret: (match: string[]) => boolean): boolean =>
-    text.search(pattern) >= 0 && text.matchAll(pattern).some(isSecret)
+    text.search(pattern) >= 0 && [...text.matchAll(pattern)].some(isSecret)
   const isFound =
     has(knownTokens, ([token = '']) => role === 'login' || isVaried(token.slice(-20))) ||
     has(secretAssignments, ([, value = '']) => isRandom(value)) ||

@@ -122,7 +122,7 @@ export function addPart(
 /** This follows the walk, so that no file of a part that is too large is opened. */
 function removeSecrets({ found, rules, root }: Walk): void {
   using inspection = rules.inspect(root)
-  const links = new Set(found.links.keys().map((path) => path.slice(root.length + 1)))
+  const links = new Set([...found.links.keys()].map((path) => path.slice(root.length + 1)))
   for (const [path, status] of found.files) {
     const isCopy = links.size > 0 && isLinked(path.slice(root.length + 1), links)
     if (!inspection.secretOf(isCopy ? resolveLinks(path).real : path, status)) continue
