@@ -5,11 +5,8 @@ import { baseTargets } from './base-targets.ts'
 import { calendarTargets } from './calendar-targets.ts'
 import { elfTarget } from './cli/elf-target.ts'
 import { errorLineTarget } from './cli/error-line-target.ts'
-<<<<<<< HEAD
 import { keptListingTarget } from './cli/kept-listing-target.ts'
-=======
 import { secretTarget } from './cli/secret-target.ts'
->>>>>>> 80508b8d (Withhold files with secrets by their content)
 import { tesTarget } from './cli/tes-target.ts'
 import { consoleTargets } from './console-targets.ts'
 import { corpus } from './corpus.ts'
