@@ -223,3 +223,37 @@ t(
     assert.match(unapplied, /not applied, because the site's scheduler is grid-engine[^]*^hello$/m)
   },
 )
+
+t("the site's program in the inherited PATH is not sent, and its module is required", async () => {
+  const install = (id: 'slurm' | 'sge', top: string): void => {
+    const root = campus.site(id).user('root')
+    root.write(`${top}/licensed/6/run/licensed`, `#!/bin/sh\necho ${id} at $GRIDNODE_SITE\n`)
+    root.write(
+      `${top}/modulefiles/licensed/6`,
+      `#%Module\nprepend-path PATH ${top}/licensed/6/run\n`,
+    )
+  }
+  install('slurm', '/apps')
+  const ada = campus.site('slurm').user('ada')
+  ada.write('licensed/job.sh', '#!/bin/bash\nlicensed\n')
+  const [load, options] = ['module load licensed/6', { cwd: 'licensed', compat: 'slurm' } as const]
+  for (const [setup, reason] of [
+    [load, 'lacks the module licensed/6'],
+    ['PATH=$PATH:/apps/licensed/6/run', 'licensed is software of this site'],
+  ] as const) {
+    const { out, err } = await ada.attempt(
+      `${setup}; sbatch -W -t 1 -o log job.sh >&2; cat log`,
+      options,
+    )
+    assert.equal([out, /sending|copying/.test(err)], ['slurm at slurm.example\n', false], err)
+    assert.match(err, reason)
+  }
+  install('sge', '/sw')
+  await campus.site('sge').user('gridnode').run('gridnode admin reload')
+  await eventually(async () => {
+    const { out, err } = await ada.attempt(`${load}; gridnode explain job.sh`, options)
+    return !(out + err).includes('the job runs here')
+  })
+  const command = 'gridnode logs $(gridnode submit -qw -t 1m -m 64MiB --sites sge.example job.sh)'
+  assert.equal(await ada.run(`${load}; ${command}`, options), 'sge at sge.example\n')
+})

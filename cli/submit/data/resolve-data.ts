@@ -391,9 +391,9 @@ async function imageOf(
 function documentCache(terminal: Terminal): DocumentCache {
   return {
     async read(url) {
-      const text = (await readCacheFile<{ readonly text?: unknown }>(terminal, url))?.text
+      const text = readCacheFile<{ readonly text?: unknown }>(terminal, url)?.text
       return typeof text === 'string' ? text : undefined
     },
-    write: (url, text) => writeCacheFile(terminal, url, { text }),
+    write: async (url, text) => writeCacheFile(terminal, url, { text }),
   }
 }

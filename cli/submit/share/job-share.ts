@@ -25,7 +25,8 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { resolveLinks } from '../local-paths.ts'
+import { resolveLinks, statusOf } from '../local-paths.ts'
+import { secretIn } from '../secrets/secret-text.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { openPathRules } from './path-rules.ts'
@@ -68,6 +69,7 @@ const softwareVariables = new RegExp(
   '^(PATH|LD_LIBRARY_PATH|PYTHONPATH|PERL5LIB|CLASSPATH|R_LIBS(_USER)?|JULIA_\\w+|VIRTUAL_ENV|' +
     'CONDA_(PREFIX|EXE|PYTHON_EXE|DEFAULT_ENV|SHLVL)|MAMBA_(EXE|ROOT_PREFIX))$',
 )
+const moduleVariables = /^(LOADEDMODULES|_LMFILES_|LMOD_SYSTEM_DEFAULT_MODULES)$/
 
 const noSoftware: FoundSoftware = {
   installations: [],
@@ -84,9 +86,11 @@ const noSoftware: FoundSoftware = {
 /** @throws CommandFailure `usage`, `no_export`, `share_too_large`, `no_input` */
 export async function planJobShare(context: Context, request: ShareRequest): Promise<JobShare> {
   const { terminal } = context
-  const { options, directory, sends, script, inheritsEnvironment, declared = [] } = request
+  const { options, directory, sends, script, inheritsEnvironment } = request
   const { sites = [], noShare = false } = options
   const listed = listedPaths(options, terminal)
+  const sharedFiles = listed.map(({ path }) => path).filter((path) => statusOf(path)?.isFile())
+  const declared = [...(request.declared ?? []), ...sharedFiles]
   const top = sends === 'directory' ? topOf(directory, listed) : directory
   const rules = openPathRules(top, terminal, declared)
   const { env, scanned, startup } = scanWithStartup(request, terminal.env, rules)
@@ -161,6 +165,10 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const arranged = arrange(draft)
   const place = draft.obstacles.length > 0 ? 'home' : options.place
   checkRoots(arranged, place)
+  if (place !== 'home' && !isHomeChosen && secretIn([script, ...request.args].join(' '), 'other')) {
+    const text = 'the job script or its arguments may contain credentials, which the host can read'
+    draft.warnings.unshift({ text })
+  }
   const exported =
     startup.variables.length > 0
       ? { environment: [...(options.environment ?? []), ...startup.variables] }
@@ -268,6 +276,7 @@ function platformOf({ software }: Draft): Pick<JobOptions, 'platform'> {
   const platform = {
     ...(software.needsDistribution && { distribution: true as const }),
     ...(software.systemPrograms.length > 0 && { programs: software.systemPrograms }),
+    ...(!!software.modules?.length && { modules: software.modules }),
   }
   return Object.keys(platform).length > 0 ? { platform } : {}
 }
@@ -303,10 +312,15 @@ function variablesFor(
   const runsOwn =
     roots &&
     (layers.length > 0 || scan.paths.some(({ use, path }) => use === 'run' && !isInside(path, top)))
+  // Another site loads the modules that the variables list, and the home uses the search paths.
+  const usesModules = !!software.modules?.length
+  const inherited = Object.keys(env).filter(
+    (name) =>
+      ((runsOwn || usesModules) && softwareVariables.test(name)) ||
+      (usesModules && moduleVariables.test(name)),
+  )
   return {
     ...(added.length > 0 && { environment: [...(options.environment ?? []), ...added] }),
-    ...(runsOwn && {
-      inheritedVariables: Object.keys(env).filter((name) => softwareVariables.test(name)),
-    }),
+    ...(inherited.length > 0 && { inheritedVariables: inherited }),
   }
 }

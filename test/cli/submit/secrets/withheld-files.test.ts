@@ -50,7 +50,7 @@ for (const [route, directory, command, ...args] of [
     const { err } = await bench.submit(command, ...args)
     assert.match(err, /ignored by git, but sent with the job: \S*private\/(;|$)/m)
     if (command !== 'submit') return
-    assert.ok(!(await bench.submit(command, '--sites', 'home', ...args)).err.includes('git'))
+    assert.ok(!(await bench.submit(command, '--place', 'home', ...args)).err.includes('git'))
   })
 }
 
@@ -151,4 +151,16 @@ t('the ignored files are those that git reports', (ctx) => {
     expected.map((one) => `${root}/${one.replace('raw/a', 'raw/')}`),
   )
   assert.equal(gitIgnored([`${root}/job/raw`], files), [])
+})
+
+t('--share FILE sends a file with a token, also as part of a layer', async (ctx) => {
+  const bench = await shareBench(ctx, { '~/job/a': token, '~/job/b': token, '~/d/c': token })
+  bench.rig.env['GRIDNODE_SHARE'] = bench.absolute('a:~/d,readonly:~/d/c')
+  const { files, place } = await bench.wrap('cat a')
+  assert.equal([files, packedFiles(bench), place], [['~/job/a'], ['~/d/c'], 'anywhere'])
+})
+
+t('a token in the job script itself causes a warning', async (ctx) => {
+  const bench = await shareBench(ctx, {})
+  assert.match((await bench.wrap(`tool ${token}`)).err, /warning: the job script .* credentials/)
 })
