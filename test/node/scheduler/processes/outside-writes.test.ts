@@ -1,16 +1,18 @@
 // Tests with a real bubblewrap that a write outside a task's directory is found by the host or
-// fails, in the view of a batch scheduler and in the sandbox.
+// fails, in the view of a batch scheduler, in the sandbox and in an image.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
-import type { TaskMount } from '../../../../node/scheduler/driver.ts'
+import type { Submission, TaskMount } from '../../../../node/scheduler/driver.ts'
+import { imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
 import { sandboxArguments } from '../../../../node/scheduler/processes/sandbox.ts'
 import { hasOutsideWrites, walkOutside } from '../../../../node/staging/collect-outside.ts'
 import { openRoot } from '../../../../node/staging/confined.ts'
 import { rootsDirectory } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
+import { busyboxImage, usesProgram } from '../../../suites/image.ts'
 
 const t = suite('[ROOT-5] writes outside the directory of a task')
 
@@ -143,3 +145,34 @@ t('nodes share the writes, and a directory that differs between them is read-onl
   assert.equal(step(second, 'cat ../a; ls /mnt/local; ! touch /mnt/c'), '1\n2\nown\n')
   assert.equal(await written(directory, seenAt), ['/mnt/b', '/mnt/p/a'])
 })
+
+for (const runtime of ['bubblewrap', 'apptainer'] as const) {
+  t(
+    `in an image under ${runtime}, the parents are read-only unless they are in /tmp`,
+    async (ctx) => {
+      if (runtime === 'apptainer') usesProgram(ctx, 'apptainer')
+      const image = busyboxImage(ctx, runtime)
+      for (const [seenAt, found] of [
+        ['/home/ada/run', []],
+        ['/tmp/p/run', ['/tmp/p/a']],
+      ] as const) {
+        const directory = taskDirectory(ctx)
+        const submission: Submission = {
+          tag: 'feedfacefeedface',
+          jobName: 'image',
+          tasks: [{ taskIndex: 0, directory }],
+          command: [],
+          environment: {},
+          resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 },
+          image,
+          seenAt,
+        }
+        const { variables, prefix } = imageEntry(submission, {})
+        const env = ['env', ...Object.entries(variables).map((pair) => pair.join('='))]
+        const script = 'for path in ../a /a; do ! (echo 1 >$path) || echo written; done'
+        assert.equal(run(directory, [...env, ...prefix], script), 'written\n'.repeat(found.length))
+        assert.equal(await written(directory, seenAt), [...found])
+      }
+    },
+  )
+}
