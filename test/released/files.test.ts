@@ -22,7 +22,7 @@ import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { startFileServer } from '../real/data/file-server.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { predates, released } from './versions.ts'
+import { predates, released, since } from './versions.ts'
 
 const t = suite('file transfers with released gridnode versions')
 
@@ -179,3 +179,36 @@ t(
     assert.equal(await contentOf(today, earlier, many), 'b'.repeat(300))
   },
 )
+
+for (const version of since('3')) {
+  t(
+    `[ROOT-5] a home of version ${version.name} can fetch a file that a job moved to its parent`,
+    async (ctx) => {
+      const embedded = ['--scheduler', 'embedded', '--cores', '1']
+      const { folder, earlier, today } = await openPair(ctx, version, {
+        earlier: embedded,
+        today: embedded,
+      })
+      const cwd = join(folder, 'work')
+      mkdirSync(cwd)
+      writeFileSync(join(cwd, 'raw'), 'R\n')
+      const env = {
+        GRIDNODE_DIR: earlier.directory,
+        GRIDNODE_USER: 'ada',
+        GRIDNODE_USER_KEY: join(folder, 'ada'),
+        GRIDNODE_BATCH_OPTIONS: `--sites=${today.name}`,
+        GRIDNODE_BATCH_HELPER: 'off',
+        XDG_STATE_HOME: join(folder, 'state'),
+      }
+      const wrapped = 'mv raw "$(echo xx | tr x .)"'
+      for (const args of [
+        ['compat', '--as', 'slurm/sbatch', '--', '-W', '-t', '2', '-J', 'moved', '--wrap', wrapped],
+        ['fetch', 'moved', 'got'],
+      ]) {
+        const { code, err } = await run(earlier.program, args, { env, cwd })
+        assert.equal(code, 0, err)
+      }
+      assert.equal(readFileSync(join(cwd, 'got/.gridnode-roots', folder, 'raw'), 'utf8'), 'R\n')
+    },
+  )
+}
