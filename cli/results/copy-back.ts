@@ -14,7 +14,13 @@ import { printable } from '../base/output.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
-import { appendToErrorFile, outcomeText, reportToHome, totalsWith } from './report-outcome.ts'
+import {
+  appendToErrorFile,
+  outcomeText,
+  replacedNotes,
+  reportToHome,
+  totalsWith,
+} from './report-outcome.ts'
 import { copyTaskBack, type Task, type TaskOutcome } from './task-results.ts'
 import { writeStreams } from './write-streams.ts'
 
@@ -106,11 +112,10 @@ async function copyAndNote(
   const stored = lockedReceipt(records, key)
   const outcome = stored ? (JSON.parse(stored) as TaskOutcome) : await copy()
   const text = outcomeText(one, outcome)
-  if (text !== '') {
-    if (!stored) writeReceipt(records, key, JSON.stringify(outcome))
-    await appendToErrorFile(records, one, { key: 'notes', text })
-    records.addNotes(one.row.job, text)
-  }
+  if (text !== '' && !stored) writeReceipt(records, key, JSON.stringify(outcome))
+  const all = replacedNotes(records, one) + text
+  if (all !== '') await appendToErrorFile(records, one, { key: 'notes', text: all })
+  if (text !== '') records.addNotes(one.row.job, text)
   return totalsWith(one, outcome)
 }
 

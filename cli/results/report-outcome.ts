@@ -17,6 +17,7 @@ import { appendOutput } from './append-output.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
 import { streamFiles, type NamedRow } from './stream-files.ts'
 import type { TaskOutcome } from './task-results.ts'
+import { outputFilesOf, progressOf, type BatchTask } from './write-streams.ts'
 
 interface NotedTask {
   readonly record: JobRecord
@@ -94,6 +95,20 @@ export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): str
     ...(outcome.unapplied ? [expiry] : []),
   ]
     .map((note) => `gridnode: ${name}: ${printable(note)}\n`)
+    .join('')
+}
+
+/** Returns the notes of earlier tasks if this task's output has replaced them in a common error file. */
+export function replacedNotes(records: Records, one: BatchTask): string {
+  const { record, row, task } = one
+  const [earlier] = record.brought
+  if (earlier === undefined || !record.totals?.notes.length) return ''
+  const file = outputFilesOf(one).find(({ streams }) => streams.includes('stderr'))
+  const isCommon = streamFiles(record, row, earlier).error === streamFiles(record, row, task).error
+  if (!isCommon || !file || file.appends || !progressOf(records, file)?.isFinal) return ''
+  const { notes, omitted } = record.totals
+  return [...notes, ...(omitted > 0 ? [`and ${omitted} more such files`] : [])]
+    .map((note) => `gridnode: job ${decimalOf(row.job)}, ${note}\n`)
     .join('')
 }
 

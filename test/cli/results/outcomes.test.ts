@@ -1,0 +1,106 @@
+// Tests how the owner learns of a copy-back's outcome: after interruptions, cancellation and expiry.
+// The daemon is a fixture that stores no reports, like a released one.
+
+import { execFile } from 'node:child_process'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Terminal } from '../../../cli/base/terminal.ts'
+import { openRecords } from '../../../cli/results/records.ts'
+import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { openRig, put, type Rig } from '../compat/batch/submit-rig.ts'
+import { fixtureEpochMs, run } from '../fixture-node.ts'
+
+const t = suite('the outcome of a copy-back')
+const read = (rig: Rig, name: string): string => readFileSync(join(rig.cwd, name), 'utf8')
+const recordsOf = ({ env }: Rig) => openRecords({ env } as unknown as Terminal)
+
+/** Returns false if the command has ended before the fault. */
+async function survives(ctx: Context, fault: string, at: number): Promise<boolean> {
+  const rig = await openRig(ctx)
+  put(rig, { o: 'earlier\n', both: 'sent' })
+  await rig.call('lsf/bsub', '-o', 'o', '-eo', 'e', 'true')
+  put(rig, { both: 'local' })
+  rig.left = { o: 'earlier\n', both: 'task', stdout: 'out\n', stderr: 'err\n' }
+  const preload = ['--import', join(import.meta.dirname, 'interrupt-writes.ts')]
+  const main = join(import.meta.dirname, '../../../cli/main.ts')
+  const args = [...preload, main, 'compat', '--dir', rig.node.directory, '--as', 'slurm/squeue']
+  const env = { ...rig.env, NODE_COMPILE_CACHE: compileCache, FAULT: fault, FAULT_AT: String(at) }
+  const isInterrupted = await new Promise<boolean>((resolve) => {
+    execFile(process.execPath, args, { env }, (error, _, err) =>
+      resolve(error?.signal === 'SIGKILL' || err.includes('no space left')),
+    )
+  })
+  await rig.call('slurm/squeue')
+  const { whole, totals } = recordsOf(rig).get(rig.job().id)!
+  const files = readdirSync(rig.cwd).toSorted()
+  const texts = files.map((name) =>
+    read(rig, name).replace(/gridnode: job \d+: \S*both .*/, 'NOTE'),
+  )
+  assert.equal(
+    [at, whole, totals?.conflicts, texts],
+    [at, true, 1, ['local', 'task', 'err\nNOTE\n', 'earlier\nout\n']],
+  )
+  return isInterrupted
+}
+
+let compileCache = ''
+t.before((ctx) => void (compileCache = ctx.tmp()))
+
+for (const [fault, name] of Object.entries({ kill: 'kill -9', full: 'a full disk' })) {
+  t.slow(`output and conflicts are written once after ${name} at any point`, async (ctx) => {
+    let at = 0
+    while (await survives(ctx, fault, at)) at++
+    assert.ok(at > 10, `only ${at} points`)
+  })
+}
+
+t('a conflict in the results stays in an error file that later tasks replace', async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '-o', 'o', '--wrap', 'true')
+  rig.left = [{ both: 'a' }, { both: 'b' }, { stdout: 'third\n' }, { stdout: 'last\n' }]
+  await rig.call('slurm/squeue')
+  assert.match(read(rig, 'o'), /^last\ngridnode: job \d+, \S*both .*\n$/)
+})
+
+t('the results of a cancelled job are in place when the command returns', async (ctx) => {
+  for (const command of ['slurm/scancel', 'posix/qdel', 'grid_engine/qdel', 'lsf/bkill']) {
+    const rig = await openRig(ctx)
+    await rig.call('slurm/sbatch', '--wrap', 'true')
+    rig.left = { 't.csv': 'old\n' }
+    const { err } = await rig.call(command, decimalOf(rig.job().id))
+    assert.equal([command, err, read(rig, 't.csv')], [command, '', 'old\n'])
+    rmSync(join(rig.cwd, 't.csv'))
+    await rig.call('slurm/squeue')
+    assert.ok(!existsSync(join(rig.cwd, 't.csv')))
+  }
+})
+
+t('late results of a cancelled job are merged unless another job has followed', async (ctx) => {
+  for (const isFollowed of [false, true]) {
+    const rig = await openRig(ctx)
+    await rig.call('slurm/sbatch', '-o', 'o', '--wrap', 'true')
+    const { code, err } = await rig.call('slurm/scancel', decimalOf(rig.job().id))
+    assert.equal([code, err.includes('not been copied back yet')], [0, true])
+    const next = await openRig(ctx, isFollowed ? { cwd: rig.cwd } : {})
+    Object.assign(next.env, rig.env)
+    await next.call('slurm/sbatch', '--wrap', 'true')
+    rig.left = { 't.csv': 'old\n', stdout: 'out\n' }
+    await rig.call('slurm/squeue')
+    assert.equal(existsSync(join(rig.cwd, 't.csv')), !isFollowed)
+    assert.match(read(rig, 'o'), isFollowed ? /^out\n.*after it was cancelled.*fetch/ : /^out\n$/)
+    assert.equal(recordsOf(rig).get(rig.job().id)?.totals?.unapplied, Number(isFollowed))
+  }
+})
+
+t('expired results are reported once in the error file and by the next command', async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '-a', '3-4', '-o', 'o.%a', '--wrap', 'true')
+  // The fixture keeps only its last job.
+  await rig.call('slurm/sbatch', '--wrap', 'true')
+  const args = ['compat', '--dir', rig.node.directory, '--as', 'slurm/squeue']
+  const later = () => run(ctx, args, { env: rig.env, nowEpochMs: fixtureEpochMs + 86_400_000 })
+  const { err } = await later()
+  assert.match(err, /^gridnode: job \d+: its results were not copied back.*expired.*\n$/)
+  assert.equal([(await later()).err, read(rig, 'o.3')], ['', err])
+})
