@@ -14,6 +14,28 @@ export interface NfsServer extends VirtualMachine {
   run(script: string): Promise<string>
 }
 
+export const versions = (process.env['GRIDNODE_TEST_NFS_VERSIONS'] ?? '3,4.2').split(',')
+export const gridnode =
+  'env NODE_COMPILE_CACHE=/var/tmp/compiled /admin/shared/program/cli/gridnode'
+
+/** Creates the namespaces of an NFS client, and `/run/NAME`, which runs a command in them. */
+export const startClient = (name: string, subnet: string, version: string): string => `
+unshare --net --mount --uts sleep infinity >/dev/null 2>&1 &
+pid=$!
+until [ "$(cat /proc/$pid/comm)" = sleep ]; do sleep 0.1; done
+printf '#!/bin/sh\\nexec nsenter -t %s -n -m -u "$@"\\n' $pid >/run/${name}
+chmod +x /run/${name}
+ip link add ${name} type veth peer name eth0 netns $pid
+ip address add ${subnet}.1/24 dev ${name} && ip link set ${name} up
+/run/${name} bash -e <<'END'
+hostname ${name}
+ip link set lo up && ip address add ${subnet}.2/24 dev eth0 && ip link set eth0 up
+mount -t tmpfs none /run && mount -t tmpfs none /var/lib/nfs
+mkdir /run/rpcbind /var/lib/nfs/{sm,sm.bak}
+${version === '3' ? 'rpcbind && rpc.statd --no-notify' : ''}
+mount -t nfs -o hard,vers=${version} ${subnet}.1:${version === '3' ? '/srv/export' : '/'} /srv/nfs
+END`
+
 /** The program is in /admin/shared/program. The server has the upstream defaults, not Debian's. */
 export async function bootNfsServer(ctx: Context, clients: string): Promise<NfsServer> {
   if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')

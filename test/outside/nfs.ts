@@ -7,12 +7,17 @@ import { join } from 'node:path'
 import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { prepare } from '../e2e/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { bootNfsServer, type NfsServer } from '../manual/nfs-server.ts'
+import {
+  bootNfsServer,
+  gridnode,
+  startClient,
+  versions,
+  type NfsServer,
+} from '../manual/nfs-server.ts'
 
 const t = suite('failover on NFS')
 let machine: NfsServer
 
-const versions = (process.env['GRIDNODE_TEST_NFS_VERSIONS'] ?? '3,4.2').split(',')
 const settings = [
   'failover.after=10s',
   'scheduler.sandbox=none',
@@ -20,25 +25,6 @@ const settings = [
   'scheduler.draining=true',
   'accounts.shared=true',
 ]
-const gridnode = 'env NODE_COMPILE_CACHE=/var/tmp/compiled /admin/shared/program/cli/gridnode'
-
-/** Creates the namespaces of a head node, and `/run/NAME`, which runs a command in them. */
-const startHead = (name: string, subnet: string, version: string): string => `
-unshare --net --mount --uts sleep infinity >/dev/null 2>&1 &
-pid=$!
-until [ "$(cat /proc/$pid/comm)" = sleep ]; do sleep 0.1; done
-printf '#!/bin/sh\\nexec nsenter -t %s -n -m -u "$@"\\n' $pid >/run/${name}
-chmod +x /run/${name}
-ip link add ${name} type veth peer name eth0 netns $pid
-ip address add ${subnet}.1/24 dev ${name} && ip link set ${name} up
-/run/${name} bash -e <<'END'
-hostname ${name}
-ip link set lo up && ip address add ${subnet}.2/24 dev eth0 && ip link set eth0 up
-mount -t tmpfs none /run && mount -t tmpfs none /var/lib/nfs
-mkdir /run/rpcbind /var/lib/nfs/{sm,sm.bak}
-${version === '3' ? 'rpcbind && rpc.statd --no-notify' : ''}
-mount -t nfs -o hard,vers=${version} ${subnet}.1:${version === '3' ? '/srv/export' : '/'} /srv/nfs
-END`
 
 /** Connects to the daemon, runs a command, submits a job, and prints the response, if any. */
 const lateRequest = `
@@ -112,7 +98,7 @@ for (const [index, version] of versions.entries()) {
 /** A head node, with the daemon that it runs on `directory`. */
 async function openHead(number: number, version: string, directory: string) {
   const name = `head${number}`
-  await run(startHead(name, `10.0.${number}`, version))
+  await run(startClient(name, `10.0.${number}`, version))
   const within = (command: string): Promise<string> => run(`/run/${name} ${command}`)
   const log = (): string => readShared(`${name}.log`)
   const request = async <Result>(path: string, options = ''): Promise<Result> => {
