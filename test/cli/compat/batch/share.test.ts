@@ -373,9 +373,10 @@ t('the hash of an input file is cached until the file changes', async (ctx) => {
   const first = await list()
   assert.equal([first['f7'], Object.keys(first).length], [sha256Hex('text 7'), 250])
   const folder = join(home, '.cache', 'gridnode', 'hashes')
-  const [name = ''] = readdirSync(folder)
-  const kept = readFileSync(join(folder, name), 'utf8')
-  writeFileSync(join(folder, name), kept.replace(sha256Hex('text 7'), sha256Hex('remembered')))
+  for (const name of readdirSync(folder)) {
+    const kept = readFileSync(join(folder, name), 'utf8')
+    writeFileSync(join(folder, name), kept.replace(sha256Hex('text 7'), sha256Hex('remembered')))
+  }
   assert.equal((await list())['f7'], sha256Hex('remembered'))
   writeFileSync(join(root, 'f7'), 'next 7')
   assert.equal((await list())['f7'], sha256Hex('next 7'))
