@@ -1,7 +1,6 @@
 // Determines the modes of results.
 
 import { chmodSync, lstatSync, readFileSync } from 'node:fs'
-import { directoryModeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 
 let umask: number | undefined
 
@@ -35,10 +34,7 @@ export function resultMode({
 export function setDirectoryMode(path: string, mode: number): void {
   const status = lstatSync(path, { throwIfNoEntry: false })
   if (!status?.isDirectory()) return
-  setMode(
-    path,
-    (status.mode & 0o7000) | resultMode({ mode: directoryModeOf(mode), executable: true }),
-  )
+  setMode(path, (status.mode & 0o7000) | resultMode({ mode, executable: true }))
 }
 
 /** Does nothing for a file of another user, or on a file system without modes. */

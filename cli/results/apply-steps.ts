@@ -16,7 +16,7 @@ import {
   type Stats,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { directoryModeOf, isNewer, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { isNewer, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
 import { attempt, isOwn } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
@@ -101,7 +101,7 @@ function createDirectories(merge: Merge, { path, origin = path, after }: Step): 
     const mode = entry?.kind === 'directory' ? entry.mode : undefined
     mkdirSync(location, {
       recursive: true,
-      mode: directoryModeOf(resultMode({ mode, executable: true })),
+      mode: resultMode({ mode, executable: true }),
     })
     if (mode !== undefined) setDirectoryMode(location, mode)
   }
@@ -157,7 +157,7 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
 /** Applies the times and modes of the entries whose content the task has not changed. */
 export async function applyAttributes(merge: Merge): Promise<void> {
   const { share, rules, sent, tree } = merge
-  noteRestrictedDirectories(merge)
+  noteRestrictedModes(merge)
   for (const [path, after] of merge.returned) {
     const before = sent.get(path)
     if (after.kind === 'file' && before?.kind === 'file') {
@@ -172,8 +172,7 @@ export async function applyAttributes(merge: Merge): Promise<void> {
       })
     } else if (after.kind === 'directory' && before?.kind === 'directory') {
       const { mode } = after
-      if (mode === undefined || directoryModeOf(before.mode ?? mode) === directoryModeOf(mode))
-        continue
+      if (mode === undefined || (before.mode ?? mode) === mode) continue
       if (mode === defaultDirectoryMode && !tree.changes) continue
       if (protectionAt(merge, path) || rules.isIgnored(localPath(share, path), true)) continue
       await tryPath(merge.unapplied, path, () => {
@@ -184,15 +183,18 @@ export async function applyAttributes(merge: Merge): Promise<void> {
   }
 }
 
-/** The owner keeps full access, so that later results can be written and earlier files restored. */
-function noteRestrictedDirectories(merge: Merge): void {
-  const paths = [...merge.returned].flatMap(([path, entry]) => {
-    const mode = entry.kind === 'directory' ? entry.mode : undefined
-    const isRestricted = mode !== undefined && mode !== directoryModeOf(mode)
-    return isRestricted && !protectionAt(merge, path) ? path : []
+/** The owner keeps access, so that later results can be merged and earlier files restored. */
+function noteRestrictedModes(merge: Merge): void {
+  const { files, directoryModes = [] } = merge.tree
+  const restricted = [
+    ...directoryModes.filter(({ actualMode }) => actualMode !== undefined),
+    ...files.filter(({ isReadDenied }) => isReadDenied),
+  ].filter(({ path }) => {
+    const kind = merge.returned.get(path)?.kind ?? 'link'
+    return kind !== 'link' && !protectionAt(merge, path)
   })
-  const text = "the owner's permissions were not removed from the directory"
-  merge.notes.push(...reasonLines(merge, new Map(paths.map((path) => [path, text]))))
+  const text = 'the owner keeps permissions that the task removed'
+  merge.notes.push(...reasonLines(merge, new Map(restricted.map(({ path }) => [path, text]))))
 }
 
 function hasNewMode(file: ResultFile, before: SentFile): boolean {

@@ -1,6 +1,6 @@
 // Copies back one finished task: first its output streams, then its changes to files.
 
-import { basename } from 'node:path'
+import { basename, normalize } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
@@ -60,7 +60,11 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const files = tree.files.filter(
     ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
   )
-  const results = returnedResults(record, { ...tree, files })
+  const links = tree.links?.map(({ path, target, actualTarget: actual }) => ({
+    path,
+    target: actual && normalize(actual) === actual ? actual : target,
+  }))
+  const results = returnedResults(record, { ...tree, files, ...(links && { links }) })
   const sent = tree.given ?? one.sent
   const { unreturned, uploads } = tree
   const hasFailed = row.taskRows.some((other) => other.task === task && other.state === 'failed')

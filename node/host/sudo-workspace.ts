@@ -12,7 +12,7 @@ import { outsideDirectory, outsideFiles } from '../../protocol/rules/jobs/data/o
 import {
   directoryModeAt,
   epochUsOf,
-  fileModeOf,
+  resultModeOf,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { isInside, rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
@@ -227,7 +227,7 @@ async function readOriginals(
       const original = file.mode === undefined ? undefined : originalOf(file)
       if (!original) return file
       const changedEpochUs = Math.max(epochUsOf(original.changedEpochMs), file.modifiedEpochUs ?? 0)
-      return { ...file, mode: fileModeOf(original.mode), changedEpochUs }
+      return { ...file, ...resultModeOf(original.mode), changedEpochUs }
     }),
     directoryModes: (manifest.directoryModes ?? []).map((one) =>
       directoryModeAt(one.path, originalOf(one)?.mode ?? one.actualMode ?? one.mode),

@@ -8,7 +8,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import {
   epochUsOf,
-  fileModeOf,
+  resultModeOf,
   isBelowLink,
   linksMax,
   type ChangeSet,
@@ -217,7 +217,7 @@ export function withAttributes(file: ManifestFile, stats: Stats): ManifestFile {
     ...file,
     modifiedEpochUs: epochUsOf(stats.mtimeMs),
     changedEpochUs: epochUsOf(stats.ctimeMs),
-    mode: fileModeOf(stats.mode),
+    ...resultModeOf(stats.mode),
   }
 }
 

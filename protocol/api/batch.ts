@@ -69,6 +69,7 @@ export interface ResultTree {
     /** Status change time by the host's clock, and permission bits. Absent likewise. */
     readonly changedEpochUs?: number
     readonly mode?: number
+    readonly isReadDenied?: true
     /** How the job script writes to the file, if it names it. */
     readonly redirection?: Redirection
     /** For a changed file that the task inherited: `linesDigestOf` the version in `given`. */

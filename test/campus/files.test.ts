@@ -93,7 +93,10 @@ t(
     assert.equal(code, 0, err)
     assert.match(err, /^gridnode: sending .*: .*virtual environment \.venv \(.*\)\n$/)
     assert.equal(work.read('out'), `${work.ada.home}/links/.venv\n1\n`)
-    assert.equal([work.read('run1/a'), readlinkSync(work.path('latest'))], ['1\n', 'run1/a'])
+    assert.equal(
+      [work.read('run1/a'), readlinkSync(work.path('latest'))],
+      ['1\n', `${work.ada.home}/links/run1/a`],
+    )
     assert.ok(lstatSync(work.path('current')).isSymbolicLink())
   },
 )

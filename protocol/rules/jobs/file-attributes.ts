@@ -51,6 +51,8 @@ export interface FileAttributes {
   readonly changedEpochUs?: number
   /** See `fileModeOf`. */
   readonly mode?: number
+  /** The task has removed the owner's read permission, which `mode` includes. */
+  readonly isReadDenied?: true
 }
 
 interface TimedFile extends FileAttributes {
@@ -117,6 +119,10 @@ export const attributesShape = openRecord({
   modes: optional(list(modeShape, { max: limits.filesPerManifest })),
   /** For each other file in order: microseconds since 1970, or 0 if the time is unknown. */
   modified_us: timesShape,
+  /** The indexes of the files that the task made unreadable for their owner. */
+  read_denied: optional(
+    list(integer({ min: 0, max: limits.filesPerManifest }), { max: limits.filesPerManifest }),
+  ),
 })
 
 /** Sorts the deleted paths. A list that exceeds the limits is truncated, and so incomplete. */
@@ -137,7 +143,7 @@ export function encodeAttributes(
   directoryModes: readonly DirectoryMode[] = [],
   changes?: ChangeSet,
 ): Uint8Array | undefined {
-  const column = (name: keyof FileAttributes): number[] | undefined =>
+  const column = (name: Exclude<keyof FileAttributes, 'isReadDenied'>): number[] | undefined =>
     files.some((file) => file[name]) ? files.map((file) => file[name] ?? 0) : undefined
   const [modified, changed, modes] = [
     column('modifiedEpochUs'),
@@ -146,6 +152,7 @@ export function encodeAttributes(
   ]
   if (links.length + directoryModes.length === 0 && !modified && !modes && !changes)
     return undefined
+  const denied = files.flatMap((file, at) => (file.isReadDenied ? at : []))
   return new TextEncoder().encode(
     encode({
       ...(changed && { changed_us: changed }),
@@ -165,6 +172,7 @@ export function encodeAttributes(
       })),
       ...(modes && { modes }),
       modified_us: modified ?? files.map(() => 0),
+      ...(denied.length > 0 && { read_denied: denied }),
     }),
   )
 }
@@ -179,11 +187,13 @@ export function decodeAttributes(
   if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
   const { modified_us: times, changed_us: changed, modes, links, changes } = read.value
   if ([times, changed, modes].some((one) => one && one.length !== files.length)) return undefined
+  const denied = new Set(read.value.read_denied)
   return {
     files: times.map((time, at) => ({
       ...(time > 0 && { modifiedEpochUs: time }),
       ...(changed?.[at] ? { changedEpochUs: changed[at] } : {}),
       ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
+      ...(denied.has(at) && { isReadDenied: true }),
     })),
     links: links.map(({ path, target, actual_target: actualTarget }) => ({
       path,
@@ -203,6 +213,10 @@ export function decodeAttributes(
  */
 export function fileModeOf(mode: number): number {
   return (mode & 0o777) | 0o400
+}
+
+export function resultModeOf(statMode: number): Pick<FileAttributes, 'mode' | 'isReadDenied'> {
+  return { mode: fileModeOf(statMode), ...((statMode & 0o400) === 0 && { isReadDenied: true }) }
 }
 
 /** Like `fileModeOf`. The owner keeps full access, so that results can be written and removed. */
