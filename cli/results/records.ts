@@ -67,6 +67,8 @@ export interface JobRecord extends Destination {
   readonly naming?: { readonly user: string; readonly array: boolean; readonly tasks: string }
   /** The outcome of the tasks in `brought`. */
   readonly totals?: Totals
+  /** Differences that were known at submission. They are reported with each task's results. */
+  readonly notes?: readonly string[]
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */

@@ -72,6 +72,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
     ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
+    ...(record.notes ?? []),
     ...(hasFailed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),

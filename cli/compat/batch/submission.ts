@@ -47,6 +47,7 @@ import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
 import { readBatchInputs } from './batch-inputs.ts'
 import { defaultOptions } from './defaults.ts'
+import { rootModeNotes, truncatedOutputs } from './directory-effects.ts'
 import { readId } from './job-ids.ts'
 import { variableOptions } from './variables.ts'
 
@@ -149,14 +150,19 @@ async function submitOnce(
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
-  const { share } = planned
+  const name = planned.options.name ?? batch.fallbackName
+  const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   const line = liveLine(terminal)
   const { roots, archives, options: shared } = await sendLayers(context, planned, line)
-  const { snapshot, manifest } = await readBatchInputs(context, planned, {
-    directory,
-    inputs,
-    archives,
-  })
+  const { snapshot, manifest } = await readBatchInputs(
+    context,
+    { ...planned, share },
+    {
+      directory,
+      inputs,
+      archives,
+    },
+  )
   const client = context.client()
   await uploadSnapshot(snapshot, client, noLine)
   const user = openUser(terminal)
@@ -216,6 +222,7 @@ async function submitOnce(
     dialect: batch.dialect,
     name: document.name,
     ...destinationOf(share),
+    notes: rootModeNotes(planned),
     ...(omissions.length > 0 && { omissions }),
     directory,
     submittedEpochMs: terminal.nowEpochMs(),

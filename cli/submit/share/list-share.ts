@@ -53,7 +53,8 @@ export async function listShare(
     covered.has(path) || isBelowLink(path, covered)
       ? undefined
       : treePathOf(layout, path) || undefined
-  const listed = [...selection.files]
+  const truncated = share.truncated?.filter((path) => selection.files.has(path)) ?? []
+  const listed = [...selection.files].filter(([path]) => !truncated.includes(path))
   const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
@@ -88,7 +89,9 @@ export async function listShare(
     const name = nameOf(path)
     return name === undefined ? [] : { path: name, target }
   })
-  const named = [...selection.directories].flatMap((path) => nameOf(path) ?? [])
+  const named = [...new Set([...selection.directories, ...truncated.map(dirname)])].flatMap(
+    (path) => nameOf(path) ?? [],
+  )
   const parents = withDirectoriesAbove([...files.map(({ path }) => path), ...named].map(dirname))
   const directoryModes = [...new Set([...parents, ...named])].flatMap((path) => {
     const absolute = absolutePathOf(share.root, path)

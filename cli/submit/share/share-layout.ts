@@ -12,7 +12,7 @@ import {
   isMountPoint,
   type Roots,
 } from '../../../protocol/rules/jobs/roots.ts'
-import type { PassedLink } from '../local-paths.ts'
+import { mayAccess, resolveLinks, type PassedLink } from '../local-paths.ts'
 import type { ListedLayer } from './list-layer.ts'
 import { commonDirectory } from './plan-share.ts'
 import { isUnder, type Draft } from './share-draft.ts'
@@ -57,7 +57,9 @@ export function arrange(draft: Draft): Arrangement {
     links.every(({ path }) => isInside(path, common))
   const root = isSingle || isConfined ? (common ?? top) : top
   const hasRoots = !isSingle && !isConfined
-  const directories = hasRoots ? mountedDirectories([home, ...copied], root) : []
+  const directories = hasRoots
+    ? mountedDirectories([home, ...copied, ...parentsOfRemoved(draft, copied)], root)
+    : []
   const mounted = [root, ...directories]
   const placeholders = draft.placeholders
     .slice(0, placeholdersMax)
@@ -101,6 +103,18 @@ export function arrange(draft: Draft): Arrangement {
 function commonRoot(draft: Draft, paths: readonly string[]): string | undefined {
   const above = paths.map((path) => commonDirectory(draft, path))
   return above.includes(undefined) ? undefined : above.toSorted((a, b) => a!.length - b!.length)[0]
+}
+
+/** A task cannot remove or rename a mount point. The parent does not become writable. */
+function parentsOfRemoved({ scan, rules, top }: Draft, paths: readonly string[]): string[] {
+  const removed = new Set(
+    scan.writes.flatMap(({ path, mode }) => (mode === 'replace' ? resolveLinks(path).real : [])),
+  )
+  return paths
+    .filter((path) => removed.has(path) && !isInside(top, path) && !isInside(rules.home, path))
+    .filter((path) => mayAccess(dirname(path), 'write'))
+    .map((path) => dirname(path))
+    .filter(isMountPoint)
 }
 
 function mountedDirectories(paths: readonly string[], root: string): string[] {

@@ -29,6 +29,8 @@ export interface Share extends Destination {
   readonly links: readonly ManifestLink[]
   /** The content of files that replace the user's own, by path. */
   readonly generated: readonly (readonly [path: string, text: string])[]
+  /** Output files that the scheduler would truncate. They are not sent. */
+  readonly truncated?: readonly string[]
   /** Paths that a rescan must not add, because the job may leave the site. */
   readonly excluded: readonly string[]
   /** The paths that `#GRID --in` names, which a rescan keeps even if they look like credentials. */

@@ -23,6 +23,7 @@ export function logProgram(
   const files = parsed.operands.flat()
   if (program === 'exit') logExit(shell)
   else if (program === 'touch') logWrite(shell, files, 'append', 0)
+  else if (program === 'rmdir') logWrite(shell, files, 'replace')
   else if (program === 'mkdir') {
     for (const path of targetsOf(shell, files)) shell.scanner.writes.directories.add(path)
   } else if (program === 'tee' || program === 'sponge') {

@@ -424,3 +424,24 @@ t('results do not recreate a directory that was renamed', async (ctx) => {
   assert.match((await rig.call('slurm/squeue')).err, `${rig.cwd} no longer exists`)
   assert.equal(existsSync(rig.cwd), false)
 })
+
+t(
+  'a job does not receive the earlier content of an output file that Slurm truncates',
+  async (ctx) => {
+    const rig = await openRig(ctx)
+    put(rig, { 'log/a.out': 'old', err: 'old' })
+    const options = ['-J', 'a', '-o', 'log/%x.out', '-e', 'err', '--wrap', 'true']
+    await rig.call('slurm/sbatch', ...options)
+    assert.equal(sent(rig), {})
+    await rig.call('slurm/sbatch', '--open-mode=append', ...options)
+    assert.equal(Object.keys(sent(rig)), ['err', 'log/a.out'])
+  },
+)
+
+t("a chmod of the job's own directory is reported in the output file", async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '-o', 'out', '--wrap', 'chmod -R go-rwx .')
+  rig.left = {}
+  await rig.call('slurm/squeue')
+  assert.match(readFileSync(join(rig.cwd, 'out'), 'utf8'), `not apply to the directory ${rig.cwd}`)
+})

@@ -1,6 +1,6 @@
 // Tests that a host can change only the paths to which a job's results return.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { rootsDirectory } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, suite } from '../../../harness.ts'
 import { venv } from '../software/software-bench.ts'
@@ -94,5 +94,18 @@ t(
     await call('squeue', '-h')
     const contents = ['~/job/state', '~/out/r'].map((path) => readFileSync(absolute(path), 'utf8'))
     assert.equal(contents, ['own', 'host'])
+  },
+)
+
+t(
+  'a directory that the job removes is not a mount point, and its parent stays protected',
+  async (ctx) => {
+    const { rig, absolute, wrap, call } = await shareBench(ctx, { '@/scratch/data/f': 'own' })
+    await wrap('tar cf a.tar @/scratch/data; rm -r @/scratch/data')
+    const { directories } = rig.job().body['roots'] as { directories: string[] }
+    assert.ok(directories.includes(absolute('@/scratch')), directories.join())
+    rig.left = [{}, { [rootsDirectory + absolute('@/scratch/new')]: 'host' }]
+    await call('squeue', '-h')
+    assert.equal(readdirSync(absolute('@/scratch')), [])
   },
 )
