@@ -4,7 +4,7 @@
 
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
-import { dirname, join, relative } from 'node:path'
+import { dirname, join, normalize, relative } from 'node:path'
 import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -149,6 +149,7 @@ export async function collectTree(
         if (external) return options.inputs?.links?.some((one) => one.path === path) ?? false
         const isRewritten =
           link.target !== content &&
+          normalize(content) === content &&
           !isInside(content, top.path) &&
           !exceedsBytes(content, limits.pathBytes)
         if (builder.link(isRewritten ? { ...link, actualTarget: content } : link)) return true
