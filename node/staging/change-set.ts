@@ -15,7 +15,7 @@ import { matchingPaths } from '../../protocol/rules/jobs/results.ts'
 import { ancestorsOf, isDiscarded } from '../../protocol/rules/jobs/roots.ts'
 import { codeOf } from '../system/failure.ts'
 import type { Baseline, CollectOptions, Comparison } from './collect.ts'
-import { below, openDirectory, pathOf, restoreAccess } from './confined.ts'
+import { below, openDirectory, pathOf, restoreAccess, type OriginalModes } from './confined.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { ancestorsOf as allAncestorsOf, pathsOf } from './tree-builder.ts'
 import { walkEntriesMax, type Problem } from './walk.ts'
@@ -36,10 +36,11 @@ export async function compareWithBaseline(
   const isUnmatched = unmatchedTest(patterns, options)
   const unexamined = new Set<string>()
   const problems: Problem[] = []
+  const originalModes: OriginalModes = new Map()
   let entries = 0
   const isSearching = (): boolean => isUnmatched !== undefined && problems.length < unmatchedMax
   const visit = async (directory: FileHandle, prefix: string): Promise<void> => {
-    await restoreAccess(directory)
+    await restoreAccess(directory, originalModes)
     const inner: string[] = []
     for await (const entry of await opendir(pathOf(directory), { bufferSize: 256 })) {
       signal?.throwIfAborted()
@@ -84,7 +85,7 @@ export async function compareWithBaseline(
     deleted: matchingPaths(patterns, gone),
   })
   // Files outside the patterns are normal. They matter only if they keep a deletion from applying.
-  return { changes, problems: changes.deleted.length > 0 ? problems : [] }
+  return { changes, originalModes, problems: changes.deleted.length > 0 ? problems : [] }
 }
 
 /** Returns a test for a new or changed entry that is not collected, unless there can be none. */

@@ -27,7 +27,13 @@ import {
 import { ignoring } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { walkOutside } from './collect-outside.ts'
-import { openAny, openDirectory, realPathOf, restoreAccess } from './confined.ts'
+import {
+  openAny,
+  openDirectory,
+  realPathOf,
+  restoreAccess,
+  type OriginalModes,
+} from './confined.ts'
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
@@ -84,6 +90,7 @@ export interface Baseline {
 /** How a directory differs from its baseline, before any file has been read. */
 export interface Comparison {
   readonly changes: ChangeSet
+  readonly originalModes: OriginalModes
   readonly problems: readonly Problem[]
 }
 
@@ -122,7 +129,7 @@ export async function collectTree(
     const walk: Walk = {
       root,
       prefix: '',
-      prepare: restoreAccess,
+      prepare: (directory) => restoreAccess(directory, options.comparison?.originalModes),
       enters: (path) => filter.enters(path) && !isDiscardedPath(path),
       takes: (path, kind) =>
         filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
@@ -190,7 +197,7 @@ export async function storeCollected(
   )
   const manifest =
     attributes === true
-      ? restore(await withDirectoryModes(root, built.manifest))
+      ? restore(await withDirectoryModes(root, built.manifest, comparison?.originalModes))
       : withoutAttributes(built.manifest)
   return { ...built, manifest, missing, treeHash: await storeTree(store, manifest, owner) }
 }

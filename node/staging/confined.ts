@@ -88,10 +88,17 @@ export function openDirectory(directory: FileHandle, name: string | Buffer): Pro
   return open(below(directory, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
 }
 
+/** The modes that directories had before `restoreAccess`, by inode number. */
+export type OriginalModes = Map<bigint, number>
+
 /** Lets the daemon list and search a directory that it owns, after a command like `chmod -R 644`. */
-export async function restoreAccess(directory: FileHandle): Promise<void> {
+export async function restoreAccess(
+  directory: FileHandle,
+  originals?: OriginalModes,
+): Promise<void> {
   const { uid, mode } = await directory.stat()
   if (uid !== process.getuid?.() || (mode & 0o500) === 0o500) return
+  originals?.set((await directory.stat({ bigint: true })).ino, mode)
   await chmod(pathOf(directory), (mode & 0o7777) | 0o500)
 }
 

@@ -8,7 +8,7 @@ import {
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { comparePaths, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
-import { openDirectories, openDirectory, pathOf } from './confined.ts'
+import { openDirectories, openDirectory, pathOf, type OriginalModes } from './confined.ts'
 import { ancestorsOf, pathsOf } from './tree-builder.ts'
 
 export async function setDirectoryModes(root: FileHandle, manifest: Manifest): Promise<void> {
@@ -17,12 +17,17 @@ export async function setDirectoryModes(root: FileHandle, manifest: Manifest): P
   }
 }
 
-export async function withDirectoryModes(root: FileHandle, manifest: Manifest): Promise<Manifest> {
+export async function withDirectoryModes(
+  root: FileHandle,
+  manifest: Manifest,
+  originals?: OriginalModes,
+): Promise<Manifest> {
   const paths = [...new Set([...ancestorsOf(pathsOf(manifest)), ...manifest.directories])]
   const directoryModes: DirectoryMode[] = []
   for (const path of paths.toSorted(comparePaths).slice(0, directoryModesMax)) {
     await ifDirectory(root, path, async (directory) => {
-      directoryModes.push(directoryModeAt(path, (await directory.stat()).mode))
+      const { ino, mode } = await directory.stat({ bigint: true })
+      directoryModes.push(directoryModeAt(path, originals?.get(ino) ?? Number(mode)))
     })
   }
   return directoryModes.length > 0 ? { ...manifest, directoryModes } : manifest

@@ -272,7 +272,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const hasProblems =
         changes?.complete === false && (baseline?.keepsInputs || changes.deleted.length > 0)
       const tree =
-        mayBeSmall && !hasProblems && !collectOptions.restore
+        mayBeSmall && !hasProblems && !comparison?.originalModes.size && !collectOptions.restore
           ? await small.collect({ ...request, bytesMax, attributes, changes })
           : undefined
       if (tree) {

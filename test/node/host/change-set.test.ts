@@ -116,7 +116,12 @@ t("an absolute link into the job's directory returns in both forms", async (ctx)
 
 t('files in directories without search permission are returned', async (ctx) => {
   const { run } = await openHost(ctx, inputs)
-  const { changes, paths } = await run('mkdir new; touch new/b; chmod 644 raw new .')
+  const { changes, paths, manifest } = await run('mkdir new; touch new/b; chmod 644 raw new .')
+  const restricted = manifest.directoryModes?.filter(({ actualMode }) => actualMode === 0o644)
+  assert.equal(
+    restricted?.map(({ path }) => path),
+    ['new', 'raw'],
+  )
   assert.equal([changes, paths], [{ complete: true, deleted: [] }, ['new/b', 'raw/a', 'top']])
 })
 
