@@ -60,7 +60,8 @@ function merged(cost: Cost = {}, size: Size, measured: Measurement): Cost {
   const { outcome, digest } = measured
   // A run that ended early or waited for a deadline does not show what the file costs.
   const isComplete = outcome === 'passed' || outcome === 'flaky'
-  const { cpu, elapsed } = isComplete ? measured : (cost[size] ?? measured)
+  const assumed = cost[size] ?? { ...measured, cpu: Math.max(measured.cpu, cost.estimate ?? 0) }
+  const { cpu, elapsed } = isComplete ? measured : assumed
   const next = { cpu: Math.ceil(cpu * 10) / 10, elapsed: Math.ceil(elapsed), outcome, digest }
   if (!isComplete || size === 'sampled') return { ...cost, [size]: next }
   // One measurement is precise enough for both sizes of a small file.

@@ -51,13 +51,14 @@ export function testFileOf(path: string, text: string, cost: Cost = {}): TestFil
   }
 }
 
-/** Uses the other size, the estimate or a default if `size` has not been measured. */
+/** Uses the other size, the estimate, the time limit or a default if `size` has not been measured. */
 export function secondsOf(file: TestFile, size: Size, kind: 'cpu' | 'elapsed' = 'cpu'): number {
   const { cost, tier } = file
   return (
     (cost[size] ?? cost.full)?.[kind] ??
     cost.estimate ??
     cost.sampled?.[kind] ??
+    file.limitSeconds ??
     unmeasuredSeconds[tier === undefined ? 'small' : 'large']
   )
 }

@@ -16,6 +16,8 @@ const neverRepeated = [
   /released\/check|ledger|verify|differential/,
   // Each task runs once.
   /recovery|e2e\/(failures|restore)|failover|drills|recall|campus\/queue/,
+  // Runs dozens of files, which takes too long to repeat.
+  /released\/behavior/,
   // Access control.
   /access|revocation|accounts?\.|users|tokens|logins|sign-on|private|hostile|secret|sandbox|isolat/,
 ]

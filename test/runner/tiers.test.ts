@@ -40,7 +40,8 @@ tree('the gate includes the quick tier and the essential files', () => {
     'node/api/access',
     'e2e/remote/access',
     'released/check',
-    ...files.map(nameOf).filter((name) => name.startsWith('differential/')),
+    'differential/files',
+    'differential/daemons',
     ...namesOf(quickTier(files)).flat(),
   ]
   assert.equal(
