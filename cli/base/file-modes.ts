@@ -1,6 +1,6 @@
 // Determines the modes of results.
 
-import { chmodSync, lstatSync, readFileSync } from 'node:fs'
+import { chmodSync, lchownSync, lstatSync, readFileSync } from 'node:fs'
 
 let umask: number | undefined
 
@@ -43,5 +43,13 @@ export function setMode(path: string, mode: number): void {
     chmodSync(path, mode)
   } catch (error) {
     if (!['EPERM', 'ENOTSUP'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+  }
+}
+
+export function setGroup(path: string, gid: number): void {
+  try {
+    lchownSync(path, -1, gid)
+  } catch {
+    // The user is not a member of the group, or the file system has no groups.
   }
 }

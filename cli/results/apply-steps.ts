@@ -4,7 +4,6 @@
 // Files appear last, in the order in which the task wrote them.
 
 import {
-  chownSync,
   constants,
   copyFileSync,
   mkdirSync,
@@ -17,11 +16,12 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isNewer, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
-import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
-import { attempt, isOwn } from '../submit/local-paths.ts'
+import { resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
+import { isOwn } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
 import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
+import { movedEntries } from './moved-entries.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, parentsOf, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 import { fileOf, isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
@@ -35,6 +35,8 @@ export async function applySteps(
   steps: readonly Step[],
   downloads: Downloads,
 ): Promise<void> {
+  if (steps.length === 0) return
+  const moved = movedEntries(merge)
   const ordered = steps.toSorted(inWrittenOrder)
   const displaced = displacedBy(merge, ordered)
   merge.undo.add(displaced.map((path) => displacedEntry(merge, path)))
@@ -44,12 +46,14 @@ export async function applySteps(
   const nowEpochUs = merge.context.terminal.nowEpochMs() * 1_000
   for (const step of ordered) {
     await tryPath(merge.unapplied, step.origin ?? step.path, async () => {
-      createDirectories(merge, step)
+      createDirectories(merge, step, moved)
       const file = fileOf(step.after)
       let part = file && step.action !== 'keep' ? await downloads.partOf(file) : ''
       // A file of a directory that is kept whole has two destinations.
       if (part && parts.has(part)) copyFileSync(part, (part += '+'), constants.COPYFILE_FICLONE)
       parts.add(part)
+      const original = merge.local(step.origin ?? step.path)?.status ?? moved.get(step.path)
+      if (part && original?.isFile()) setGroup(part, original.gid)
       publishers.push([step.origin ?? step.path, publisherOf(merge, step, { part, nowEpochUs })])
     })
   }
@@ -81,7 +85,11 @@ function displacedBy({ share, sent, local, outputFiles }: Merge, steps: readonly
   })
 }
 
-function createDirectories(merge: Merge, { path, origin = path, after }: Step): void {
+function createDirectories(
+  merge: Merge,
+  { path, origin = path, after }: Step,
+  moved: ReadonlyMap<string, Stats>,
+): void {
   const { share } = merge
   const needed = (one: string): string[] => [
     ...treeParentsOf(share, one),
@@ -103,6 +111,11 @@ function createDirectories(merge: Merge, { path, origin = path, after }: Step): 
       recursive: true,
       mode: resultMode({ mode, executable: true }),
     })
+    const original = moved.get(directory)
+    if (original?.isDirectory()) {
+      setGroup(location, original.gid)
+      setMode(location, (original.mode & 0o7777) | 0o700)
+    }
     if (mode !== undefined) setDirectoryMode(location, mode)
   }
 }
@@ -135,8 +148,6 @@ function publisherOf(
   if (step.action === 'append') return () => step.append(mode)
   const time = utimeOf(file.modifiedEpochUs ?? nowEpochUs)
   utimesSync(part, time, time)
-  // This fails if the user is not a member of the group.
-  if (status?.isFile()) attempt(() => chownSync(part, -1, status.gid))
   setMode(part, mode)
   return () => replaceWith(part)
 }

@@ -13,7 +13,7 @@ import { planAppend, type AppendResult } from './append-results.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
-import { localPath, safePath, treeParentsOf } from './result-paths.ts'
+import { localPath, safePath, seriesName, treeParentsOf } from './result-paths.ts'
 import { fileOf, isAsSent, isSame, type Change, type LocalEntry } from './tree-entries.ts'
 
 /**
@@ -152,10 +152,10 @@ async function withWholeDirectories(merge: Merge, all: readonly Verdict[]): Prom
   return verdicts
 }
 
-/** Recognizes a name such as `version_0`, or `run8` beside `run7`. */
-function isFirstFreeName({ sent }: Merge, directory: string): boolean {
-  const [, stem, digits = ''] = /^(.*?)(\d{1,9})$/.exec(directory) ?? []
-  if (stem === undefined) return false
+/** Recognizes `version_0`, or `run8` beside `run7`, unless the job itself states the name. */
+function isFirstFreeName({ sent, record }: Merge, directory: string): boolean {
+  const [, stem, digits = ''] = seriesName.exec(directory) ?? []
+  if (stem === undefined || record.seriesNames?.includes(basename(directory))) return false
   const previous = String(Number(digits) - 1)
   const names = [previous, previous.padStart(digits.length, '0')]
   return Number(digits) <= 1 || names.some((one) => sent.has(stem + one))

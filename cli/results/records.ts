@@ -69,6 +69,8 @@ export interface JobRecord extends Destination {
   readonly totals?: Totals
   /** Differences that were known at submission. They are reported with each task's results. */
   readonly notes?: readonly string[]
+  /** Names such as `run1` that the script states, so that its tasks share those directories. */
+  readonly seriesNames?: readonly string[]
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */

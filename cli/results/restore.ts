@@ -3,17 +3,16 @@
 // Invariants: nothing is lost. Only an entry that is exactly the job's result is overwritten, and
 // `fetch` still has it; anything else in the way is renamed. Nothing is written through a link.
 
-import { lchownSync, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
+import { mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../base/command.ts'
 import { failure, hasCode, messageOf } from '../base/failure.ts'
-import { setMode } from '../base/file-modes.ts'
+import { setGroup, setMode } from '../base/file-modes.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { revalidate } from '../base/shared-files.ts'
-import { attempt } from '../submit/local-paths.ts'
 import { digestNow } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { writeSparse } from './download-results.ts'
@@ -129,8 +128,7 @@ async function createPart(
     const time = utimeOf(before.file.modifiedEpochUs!)
     utimesSync(location, time, time)
   }
-  // This fails if the user is not a member of the group.
-  attempt(() => lchownSync(location, -1, gid))
+  setGroup(location, gid)
   setMode(location, before.kind === 'file' ? before.file.mode! : before.mode! | 0o700)
 }
 

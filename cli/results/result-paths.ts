@@ -13,6 +13,10 @@ import {
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { Destination } from '../submit/share/share.ts'
 
+/** Programs number such directories by taking the first free name. Captures the stem and the number. */
+export const seriesName =
+  /^((?:.*[/_-])?(?:version|run|exp|experiment|train|trial|attempt)[_-]?)(\d{1,9})$/i
+
 /** Returns the local directory that receives a path of the tree, and the path below it. */
 function locate(
   share: Destination,

@@ -5,6 +5,7 @@ import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
 import { dirname, isAbsolute, normalize } from 'node:path'
 import {
   isBelowLink,
+  isNewer,
   linkDestination,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -13,7 +14,7 @@ import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { existingParents, localPath, safePath, statusOf } from './result-paths.ts'
-import { entriesOf, isSame, versionOf, type Change } from './tree-entries.ts'
+import { entriesOf, fileOf, isAsSent, isSame, versionOf, type Change } from './tree-entries.ts'
 
 const protectionTexts = {
   ignored: 'because of .gridnodeignore',
@@ -28,7 +29,9 @@ export async function selectChanges(merge: Merge): Promise<Change[]> {
   const changes: Change[] = []
   for (const [path, after] of entries) {
     const before = sent.get(path)
-    if (parents.has(path) || versionOf(before) === versionOf(after)) continue
+    if (parents.has(path)) continue
+    const isEqual = versionOf(before) === versionOf(after)
+    if (isEqual && !(await isRewrittenOverChange(merge, { path, before, after }))) continue
     const isNewDirectory = after.kind === 'directory' && !before
     if (isNewDirectory && existsSync(`${localPath(share, path)}/`)) continue
     const protection = protectionAt(merge, path)
@@ -44,6 +47,20 @@ export async function selectChanges(merge: Merge): Promise<Change[]> {
     })
   }
   return changes
+}
+
+/** A task that writes the sent content again conflicts with a local edit or deletion all the same. */
+async function isRewrittenOverChange(merge: Merge, { path, before, after }: Change) {
+  const file = fileOf(after)
+  if (!file || !merge.tree.changes || !isNewer(file, fileOf(before))) return false
+  if (file.redirection === 'append' || file.redirection === 'header') return false
+  if (protectionAt(merge, path)) return false
+  return tryPath(merge.unapplied, path, async () => {
+    const local = merge.local(path)
+    return (
+      !local || !(merge.outputFiles.includes(local.location) || (await isAsSent(local, before)))
+    )
+  })
 }
 
 function isIgnoredOnly(merge: Merge, path: string): boolean {

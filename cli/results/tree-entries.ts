@@ -52,12 +52,8 @@ export type LocalTree = (path: string) => LocalEntry | undefined
 export function entriesOf<File extends SentFile>(
   tree: Omit<TreeListing, 'files'> & { readonly files: readonly File[] },
 ): Entries<File> {
-  const links = new Map(
-    tree.links?.map(({ path, target, actualTarget = target }) => [path, actualTarget]),
-  )
-  const modes = new Map(
-    tree.directoryModes?.map(({ path, mode, actualMode = mode }) => [path, actualMode]),
-  )
+  const links = new Map(tree.links?.map(({ path, target }) => [path, target]))
+  const modes = new Map(tree.directoryModes?.map(({ path, mode }) => [path, mode]))
   const entries = new Map<string, Entry<File>>()
   const add = (path: string, entry: Entry<File>): void => {
     if (path !== '.' && path !== attributesName && !isBelowLink(path, links))

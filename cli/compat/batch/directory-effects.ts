@@ -2,8 +2,11 @@
 
 import { resolve } from 'node:path'
 import type { JobRecord } from '../../results/records.ts'
+import { seriesName } from '../../results/result-paths.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
+
+const seriesNamesMax = 256
 
 /**
  * Returns the output files that Slurm truncates before the script starts. If they were sent, the
@@ -29,4 +32,17 @@ export function rootModeNotes({ share: { root }, draft }: JobShare): string[] {
       program === 'chmod' && args.some((one) => one !== '' && resolve(directory, one) === root),
   )
   return isChanged ? [`the job's chmod does not apply to the directory ${root} itself`] : []
+}
+
+/** Only literal names count: the value of a counter may be the start of a search for a free name. */
+export function statedSeriesNames(
+  { draft: { scan } }: JobShare,
+  args: readonly string[],
+): string[] {
+  const names = [
+    ...args,
+    ...scan.scripts.flatMap(({ lines }) => lines.map(({ text }) => text)),
+    ...scan.paths.flatMap(({ path, file, isGuess }) => (isGuess && file !== '' ? path : [])),
+  ].flatMap((text) => text.split(/[^\w.-]+/))
+  return [...new Set(names)].filter((name) => seriesName.test(name)).slice(0, seriesNamesMax)
 }

@@ -47,7 +47,7 @@ import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
 import { readBatchInputs } from './batch-inputs.ts'
 import { defaultOptions } from './defaults.ts'
-import { rootModeNotes, truncatedOutputs } from './directory-effects.ts'
+import { rootModeNotes, statedSeriesNames, truncatedOutputs } from './directory-effects.ts'
 import { readId } from './job-ids.ts'
 import { variableOptions } from './variables.ts'
 
@@ -222,6 +222,7 @@ async function submitOnce(
     dialect: batch.dialect,
     name: document.name,
     ...destinationOf(share),
+    seriesNames: statedSeriesNames(planned, batch.args),
     notes: rootModeNotes(planned),
     ...(omissions.length > 0 && { omissions }),
     directory,

@@ -8,6 +8,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 import { openMergeRig, sh, snapshot } from './merge-rig.ts'
 
 const t = suite('merging results')
+const group = process.getuid!() === 0 ? 100 : process.getgroups!().at(-1)!
 
 function open(ctx: Context, setup: string) {
   const rig = openMergeRig(ctx.tmp())
@@ -124,7 +125,6 @@ t('an open SQLite database gets a conflict copy', async (ctx) => {
 })
 
 t('a rewritten file keeps its group and holes, and a broken hard link is reported', async (ctx) => {
-  const group = process.getuid!() === 0 ? 100 : process.getgroups!().at(-1)!
   const rig = open(ctx, `echo 1 >f; chgrp ${group} f; ln f ../other`)
   const expected = await rig.run('truncate -s 4M f; echo 2 >>f; truncate -s 8M f')
   assert.equal((await rig.merge()).notes, [
@@ -164,4 +164,19 @@ t('restore keeps later edits, and can select paths or write elsewhere', async (c
     'a:old\nb:old\nb.gridnode-7:later\nd/c:old\n1000000000\n',
   )
   assert.equal(new Set((await rig.restore()).map(({ outcome }) => outcome)), new Set(['unchanged']))
+})
+
+t('moved files and directories keep their group', async (ctx) => {
+  const rig = open(ctx, `mkdir -p d/s; echo 1 >d/s/f; echo 2 >g; chgrp -R ${group} *; chmod 2770 d`)
+  const expected = await rig.run('mv d e; mv g h')
+  await rig.merge()
+  assert.equal([snapshot(rig.work), sh(rig.work, `find * ! -gid ${group}`)], [expected, ''])
+})
+
+t('a file that is written again with the sent content conflicts with its deletion', async (ctx) => {
+  const rig = open(ctx, 'echo A >x; touch -d @1000000000 x')
+  await rig.run('echo A >x')
+  sh(rig.work, 'rm x')
+  assert.match((await rig.merge()).conflicts.join(), 'x was deleted by another task or program')
+  assert.equal(sh(rig.work, 'cat x.gridnode-7'), 'A\n')
 })

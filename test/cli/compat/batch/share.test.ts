@@ -445,3 +445,19 @@ t("a chmod of the job's own directory is reported in the output file", async (ct
   await rig.call('slurm/squeue')
   assert.match(readFileSync(join(rig.cwd, 'out'), 'utf8'), `not apply to the directory ${rig.cwd}`)
 })
+
+t('tasks share a numbered directory unless each would have chosen its own name', async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '--wrap', 'mkdir -p exp1; ./fit')
+  const names = ['exp1', 'lr0.001', 'chr1', 'version_0']
+  rig.left = ['a', 'b'].map((task) =>
+    Object.fromEntries(
+      names.flatMap((name) => [task, 'args'].map((one) => [`${name}/${one}`, task])),
+    ),
+  )
+  await rig.call('slurm/squeue')
+  assert.equal(
+    names.filter((name) => !existsSync(join(rig.cwd, name, 'b'))),
+    ['version_0'],
+  )
+})
