@@ -1,4 +1,4 @@
-// Tests on the campus that what a job writes outside its directory, or above a limit, reaches its owner.
+// Tests on the campus that writes outside the directory of a job, or above a limit, reach its owner.
 //
 // full suite only
 

@@ -72,7 +72,7 @@ for (const host of ['slurm', 'embedded'] as const) {
       mkdir -p ~/runs/${host}; echo "$(whoami) $SETTING" >~/runs/${host}/who
       ln -s $SCRATCH/${host}/res/copy link
       python -c 'import os; print(os.access(os.environ["VIRTUAL_ENV"], os.W_OK))'
-      python -c 'import os; os.chdir(os.environ["HOME"]); print(set(os.listdir()) & {".ssh", ".condarc"}); os.mkdir("." + "state")'`)
+      python -c 'import os; os.chdir(os.environ["HOME"]); print(set(os.listdir()) & {".ssh", ".condarc"}); os.mkdir("." + "nv")'`)
       assert.equal(out, 'ada 1\nACGT\n4\nFalse\nset()\n')
       assert.match(
         err,
