@@ -51,7 +51,7 @@ export function ancestorRedirections(tables: Tables, job: JobId, child: JobDocum
       const document = get(tables, 'jobNotes', id)?.document
       if (document && id !== job) found.push(parentRedirections(document, child))
       for (const parent of document?.after ?? []) {
-        if (parent.kind !== 'singleton' && jobs.size <= ancestorsMax) jobs.add(parent.job)
+        if (parent.kind !== 'singleton' && jobs.size <= ancestorsMax) jobs.add(parent.job as JobId)
       }
     }
     return found
