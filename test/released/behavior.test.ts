@@ -4,7 +4,15 @@
 // time limit: 7200 s
 
 import { execFileSync, spawn } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { bundleProgram } from '../../cli/build/bundle.ts'
@@ -54,7 +62,9 @@ t.before(async (ctx) => {
   const current = join(folder, 'current')
   mkdirSync(current)
   await bundleProgram(checkout, current)
-  linkPackages(checkout, current)
+  // The campus expects a link, and tests that change user can read only the release's tree.
+  linkPackages(checkout, join(root, 'current'))
+  symlinkSync(join(root, 'current', 'node_modules'), join(current, 'node_modules'))
   program = join(current, 'cli', 'gridnode')
 })
 
@@ -82,7 +92,7 @@ function packageCurrentVersion(builder: string): void {
 function linkPackages(from: string, to: string): void {
   const packages = join(to, 'node_modules')
   rmSync(packages, { recursive: true, force: true })
-  mkdirSync(packages)
+  mkdirSync(packages, { recursive: true })
   // Other tests write to the compile cache meanwhile.
   const script = 'cp -al "$1"/* "$1"/.bin "$1"/.package-lock.json "$2"'
   execFileSync('sh', ['-c', script, 'sh', realpathSync(join(from, 'node_modules')), packages])
