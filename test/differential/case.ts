@@ -60,7 +60,7 @@ export interface Case {
   readonly interruptions: readonly Interruption[]
 }
 
-export const resultLimits = { bytes: 128 * 2 ** 20, files: 150 }
+export const resultLimits = { bytes: 128 * 2 ** 20, files: 64 }
 export const editedLine = 'edited locally\n'
 export const editedMode = 0o604
 

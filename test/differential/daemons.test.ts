@@ -1,6 +1,5 @@
 // Runs a few cases of the differential test with real commands and daemons, at a host with Slurm.
-// takes 40 s
-// full suite only
+// tier: gate
 
 import { follow } from '../e2e/batch-place.ts'
 import { openFederation } from '../e2e/federation.ts'

@@ -1,6 +1,5 @@
 // Tests that generated jobs leave the same files as a direct run, or that their owner is notified.
-// takes 70 s
-// full suite only
+// tier: gate
 
 import { assert, suite } from '../harness.ts'
 import { seed } from '../seed.ts'

@@ -56,7 +56,10 @@ function restartInNamespace(): number {
     ['--die-with-parent', '--unshare-net', '--unshare-user', '--uid', '65534', '--gid', '65534'],
     ['--cap-drop', 'ALL', '--ro-bind', '/', '/', '--bind', '/proc', '/proc', '--dev', '/dev'],
     ['--bind', cache, cache, '--tmpfs', directory],
-    [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--inside', directory],
+    // Most CPU time otherwise goes to switching between the main thread and the thread pool.
+    ['--setenv', 'UV_THREADPOOL_SIZE', '1', 'chrt', '--batch', '0'],
+    [process.execPath, '--min-semi-space-size=32', '--single-threaded-gc'],
+    [...process.execArgv, ...process.argv.slice(1), '--inside', directory],
   ]
   process.umask(0o022)
   const { status, error } = spawnSync('bwrap', args.flat(), {

@@ -12,7 +12,8 @@ export function unreported(
   differing: readonly string[],
 ): string[] {
   const notes = output.split('\n').filter((line) => line.startsWith('gridnode: '))
-  const named = differing.filter((path) => notes.some((note) => names(note, { home, path })))
+  const created = [...expected.keys()].filter((path) => !before.has(path) && differing.some((one) => isAtOrBelow(one, path)))
+  const named = [...differing, ...created].filter((path) => notes.some((note) => names(note, { home, path })))
   const isOnlyParent = (path: string): boolean => !after.has(path) || !expected.has(path)
   const rest = differing.filter(
     (path) =>

@@ -203,6 +203,8 @@ async function checkRestore(one: Case, observed: Observed): Promise<Violation[]>
     ...lostEdits(written, observed, tree).map((path) => violation('lost edit', path)),
     ...replaced
       .filter(([path, entry]) => {
+        // An earlier job may have appended to the entry or changed its mode.
+        if (one.jobs.length > 1) return !isPreserved(entry, tree.get(path))
         // The spool has the mode with which the file was sent.
         const sent =
           entry.kind === 'file' && entry.mode === editedMode ? one.files.get(path) : entry

@@ -1,11 +1,9 @@
 // Tests that the differential test finds the known faults of version 0.4.0.
-// takes 50 s
-// full suite only
 
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'
-import { programOf } from '../released/versions.ts'
-import { runProgram } from './program.ts'
+import { programOf } from './versions.ts'
+import { runProgram } from '../differential/program.ts'
 
 const t = suite('the differential test at version 0.4.0')
 const version = { name: '4', commit: 'e4c2da05e298837761fd6c13367471cf83918801' }
