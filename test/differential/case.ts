@@ -17,7 +17,7 @@ export interface Operation {
   /** The only array task that runs it. */
   readonly task?: number
   /** Why its result may be reported instead of applied. An `outside` operation may also fail. */
-  readonly obstacle?: 'outside' | 'ignored' | 'name' | 'limit' | 'unreadable' | 'shared'
+  readonly obstacle?: 'outside' | 'ignored' | 'name' | 'limit' | 'mode' | 'shared'
   readonly known?: { readonly kind: KnownDifference; readonly path: string }
 }
 
@@ -60,7 +60,8 @@ export interface Case {
   readonly interruptions: readonly Interruption[]
 }
 
-export const resultLimits = { bytes: 128 * 2 ** 20, files: 64 }
+/** The limit of files must exceed `smallEntries`, because worker threads keep the real limit. */
+export const resultLimits = { bytes: 128 * 2 ** 20, files: 150 }
 export const editedLine = 'edited locally\n'
 export const editedMode = 0o604
 

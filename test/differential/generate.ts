@@ -133,8 +133,8 @@ const lastDrafts: readonly ((zone: Zone) => Draft)[] = [
   (zone) => {
     const path = existing(zone, 'file', 'directory')
     return {
-      obstacle: 'unreadable',
-      command: sh`chmod ${zone.random.pick([0, 200, 644])} -- ${path}`,
+      obstacle: 'mode',
+      command: sh`chmod ${zone.random.pick([0, 200, 555, 644])} -- ${path}`,
     }
   },
   (zone) => {
@@ -154,7 +154,6 @@ const lastDrafts: readonly ((zone: Zone) => Draft)[] = [
     command: zone.random.pick([
       sh`ln -- ${existing(zone, 'file')} ${newPath(zone)}`,
       sh`ln -sT -- "$PWD"/${existing(zone, 'file', 'directory')} ${newPath(zone)}`,
-      sh`chmod 555 -- ${existing(zone, 'directory')}`,
     ]),
   }),
 ]

@@ -1,17 +1,16 @@
 // Decides which differences the owner has been notified of. A message counts only for the paths that
 // it names, so that an unrelated message excuses nothing.
 
-import { dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import type { Observed } from './through-gridnode.ts'
 import { isAtOrBelow, isSame, jobDirectory, type Tree } from './tree.ts'
 
-/** Returns those of the differing paths that the jobs' output files do not report. */
+/** Returns those of the differing paths that none of these lines reports. */
 export function unreported(
-  { home, output, before, after }: Pick<Observed, 'home' | 'output' | 'before' | 'after'>,
-  expected: Tree,
+  notes: readonly string[],
+  { home, before, after, expected }: Pick<Observed, 'home' | 'before' | 'after'> & { readonly expected: Tree },
   differing: readonly string[],
 ): string[] {
-  const notes = output.split('\n').filter((line) => line.startsWith('gridnode: '))
   const created = [...expected.keys()].filter((path) => !before.has(path) && differing.some((one) => isAtOrBelow(one, path)))
   const named = [...differing, ...created].filter((path) => notes.some((note) => names(note, { home, path })))
   const isOnlyParent = (path: string): boolean => !after.has(path) || !expected.has(path)
@@ -21,16 +20,16 @@ export function unreported(
         (one) => isAtOrBelow(path, one) || (isOnlyParent(path) && isAtOrBelow(one, path)),
       ),
   )
-  // A shortened list accounts for as many unapplied changes as it counts.
-  const counted = notes.reduce((sum, note) => sum + Number(/ (\d+) more\b/.exec(note)?.[1] ?? 0), 0)
+  const counted = notes.reduce((sum, note) => sum + unnamedCount(note), 0)
   const unapplied = rest.filter((path) => isSame(before.get(path), after.get(path)))
   const topmost = unapplied.filter((path) => !unapplied.includes(dirname(path)))
   return topmost.length > counted ? rest : rest.filter((path) => !unapplied.includes(path))
 }
 
-/** Returns whether the output of `gridnode status` shows that results differ. */
-export function statusWarns(status: string): boolean {
-  return /conflict|not (returned|applied|copied)|exceed/.test(status)
+/** Returns the number of unapplied changes that a message reports without their names. */
+function unnamedCount(note: string): number {
+  if (note.includes('the list of result files is too large')) return Infinity
+  return Number(/ (\d+) more\b/.exec(note)?.[1] ?? 0)
 }
 
 /** A message may replace or escape the characters that cannot be printed. */
@@ -39,7 +38,9 @@ function names(
   { home, path }: { readonly home: string; readonly path: string },
 ): boolean {
   const absolute = join(jobDirectory(home), path)
-  const spellings = [path, absolute, absolute.replace(home, '~')].map((one) =>
+  // The root of a job's tree may be a parent of its directory.
+  const inTree = [home, dirname(jobDirectory(home))].map((root) => relative(root, absolute) || path)
+  const spellings = [path, ...inTree, absolute, absolute.replace(home, '~')].map((one) =>
     one.replaceAll(/[^\w/]/g, (character) =>
       /[ -[\]-~]/.test(character) ? `\\${character}` : '.{1,6}',
     ),

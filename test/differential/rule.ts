@@ -13,7 +13,7 @@ import {
   type KnownDifference,
 } from './case.ts'
 import { openOracle, type Oracle } from './direct.ts'
-import { statusWarns, unreported } from './reports.ts'
+import { unreported } from './reports.ts'
 import { runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
 import {
   contentsOf,
@@ -84,7 +84,9 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
     operationsOf(one).find(({ known }) => known && isAtOrBelow(path, known.path))?.known?.kind
   const all = await differences(one, observed, oracle)
   const differing = all.filter((path) => !knownAt(path))
-  const silent = unreported(observed, expected, all).filter((path) => !knownAt(path))
+  const missingFrom = (lines: readonly string[]): string[] =>
+    unreported(lines, { ...observed, expected }, all).filter((path) => !knownAt(path))
+  const silent = missingFrom(output.split('\n').filter((line) => line.startsWith('gridnode: ')))
   const hasVanished = (path: string): boolean =>
     expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
   if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
@@ -106,7 +108,8 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   if (silent.length === 0 && differing.length > 0) {
     if (mustBeEqual(one)) add('needless difference', differing)
     const status = await observed.status()
-    if (!statusWarns(status)) violations.push({ kind: 'silent status', detail: status })
+    const [path] = status.includes('see the error files') ? [] : missingFrom(status.split('\n'))
+    if (path) violations.push({ kind: 'silent status', detail: `${path} is not in:\n${status}` })
   }
   violations.push(...(await checkRestore(one, observed)))
   const verdict = { violations, output, wasInterrupted }
