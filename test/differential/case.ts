@@ -60,8 +60,7 @@ export interface Case {
   readonly interruptions: readonly Interruption[]
 }
 
-/** The limit of files must exceed `smallEntries`, because worker threads keep the real limit. */
-export const resultLimits = { bytes: 128 * 2 ** 20, files: 150 }
+export const resultLimits = { bytes: 128 * 2 ** 20, files: 80 }
 export const editedLine = 'edited locally\n'
 export const editedMode = 0o604
 

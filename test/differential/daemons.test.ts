@@ -7,21 +7,15 @@ import { program } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { commandWith, seed } from '../seed.ts'
-import { operationsOf, type Case } from './case.ts'
 import { openShell } from './direct.ts'
-import { failureText } from './failure-text.ts'
-import { generateCase } from './generate.ts'
+import { circumstancesOf, failureText } from './failure-text.ts'
+import { generateCase, seedsWhere } from './generate.ts'
 import { checkCase } from './rule.ts'
 import type { Site } from './through-gridnode.ts'
 
 const t = suite('the differential test with daemons')
-const selections: Readonly<Record<string, (one: Case) => boolean>> = {
-  'a single job': ({ jobs }) => jobs.length === 1 && jobs[0]!.tasks === 1,
-  'an array': ({ jobs }) => jobs.length === 1 && jobs[0]!.tasks > 1,
-  'a chain': ({ jobs }) => jobs.length > 1,
-  'a local edit': ({ jobs, edits }) => jobs.length === 1 && edits.length > 0,
-  'a name that cannot return': (one) => one.jobs.length === 1 && meets(one, 'name'),
-}
+/** Cleaners, interruptions and low limits need a site inside the test's process. */
+const selections = ['single', 'array, shared', 'chain', 'single, edit', 'single, name']
 let site: Site
 
 t.before(async (ctx) => {
@@ -46,23 +40,16 @@ t.before(async (ctx) => {
   }
 })
 
-for (const [name, isSelected] of Object.entries(selections)) {
-  t(`${name} keeps the rule`, async (ctx) => {
-    const found = firstCase(isSelected)
+for (const selection of selections) {
+  t(`a case keeps the rule: ${selection}`, async (ctx) => {
+    const first = seedsWhere(seed, (one) => circumstancesOf(one) === selection).next().value
+    const one = generateCase(first)
     await using shell = openShell()
-    const verdict = await checkCase({ site, shell, directory: ctx.tmp() }, found.one)
-    assert.equal(verdict.violations, [], failureText({ ...found, verdict }, commandWith(seed)))
+    const verdict = await checkCase({ site, shell, directory: ctx.tmp() }, one)
+    assert.equal(
+      verdict.violations,
+      [],
+      failureText({ seed: first, one, verdict }, commandWith(seed)),
+    )
   })
-}
-
-/** Cleaners, interruptions and low limits need a site inside the test's process. */
-function firstCase(isSelected: (one: Case) => boolean): { seed: number; one: Case } {
-  for (let at = seed; ; at++) {
-    const one = { ...generateCase(at), cleaner: undefined, interruptions: [] }
-    if (isSelected(one) && !meets(one, 'limit')) return { seed: at, one }
-  }
-}
-
-function meets(one: Case, wanted: string): boolean {
-  return operationsOf(one).some(({ obstacle }) => obstacle === wanted)
 }

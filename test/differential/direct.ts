@@ -22,6 +22,8 @@ export interface Oracle {
   reordered(): Promise<Tree[]>
   /** The results for each order of tasks, with the local edits before one of them. */
   editedEarlier(): Promise<Tree[]>
+  /** The results for each order of tasks, without the local edits. */
+  unedited(): Promise<Tree[]>
   /** The results of all subsets of the tasks and edits, which have every legitimate content. */
   partial(): AsyncIterable<Tree>
 }
@@ -76,6 +78,7 @@ export async function openOracle(
     expected: await run([...orders[0]!, ...edits]),
     reordered: () => Promise.all(orders.slice(1).map((order) => run([...order, ...edits]))),
     editedEarlier: () => Promise.all(earlier.map(run)),
+    unedited: () => Promise.all(orders.map(run)),
     async *partial() {
       const all = [...orders, ...earlier].flatMap(subsets).filter(({ length }) => length > 0)
       const distinct = new Map(all.map((scripts) => [scripts.join('\n'), scripts]))

@@ -1,6 +1,6 @@
 // Formats the failures of the differential test.
 
-import { caseText, operationsOf } from './case.ts'
+import { caseText, operationsOf, type Case } from './case.ts'
 import type { Failure } from './shrink.ts'
 
 const violationsShownMax = 4
@@ -27,13 +27,17 @@ export function failureText({ seed, one, verdict }: Failure, command: string): s
 
 /** Returns the most serious violation and its circumstances. */
 export function groupOf({ one, verdict }: Failure): string {
+  return `${verdict.violations[0]!.kind} (${circumstancesOf(one)})`
+}
+
+export function circumstancesOf(one: Case): string {
   const circumstances = new Set([
     one.jobs.length > 1 ? 'chain' : one.jobs[0]!.tasks > 1 ? 'array' : 'single',
     ...operationsOf(one).flatMap(({ obstacle }) => obstacle ?? []),
     ...(one.edits.length > 0 ? ['edit'] : []),
     ...(one.hasBatchView ? ['batch view'] : []),
     ...(one.cleaner ? ['cleaner'] : []),
-    ...(verdict.wasInterrupted ? ['interrupted'] : []),
+    ...(one.interruptions.length > 0 ? ['interrupted'] : []),
   ])
-  return `${verdict.violations[0]!.kind} (${[...circumstances].join(', ')})`
+  return [...circumstances].join(', ')
 }

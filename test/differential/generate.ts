@@ -71,6 +71,14 @@ export function generateCase(seed: number): Case {
   }
 }
 
+/** Yields the seeds from `first` on whose cases are selected. */
+export function* seedsWhere(
+  first: number,
+  isSelected: (one: Case) => boolean,
+): Generator<number, never> {
+  for (let seed = first; ; seed++) if (isSelected(generateCase(seed))) yield seed
+}
+
 function addInputs(files: Map<string, Entry>, needs: Readonly<Record<string, string>>): void {
   for (const [path, content] of Object.entries(needs)) {
     if (path.includes('/')) files.set(dirname(path), { kind: 'directory', mode: 0o755 })

@@ -16,7 +16,6 @@ interface Modules {
   'node/scheduler/embedded/driver.ts': typeof import('../../node/scheduler/embedded/driver.ts')
   'node/site/enroll.ts': typeof import('../../node/site/enroll.ts')
   'node/start.ts': typeof import('../../node/start.ts')
-  'protocol/base/limits.ts': typeof import('../../protocol/base/limits.ts')
 }
 
 /** Only one site can be open at a time. */
@@ -29,10 +28,6 @@ export async function openLocalSite({
 }): Promise<Site & AsyncDisposable> {
   const load = <Path extends keyof Modules>(path: Path) =>
     import(join(checkout, path)) as Promise<Modules[Path]>
-  // No setting lowers this limit, and other modules read it when they are loaded.
-  Object.assign((await load('protocol/base/limits.ts')).limits, {
-    filesPerManifest: resultLimits.files,
-  })
   const { init } = await load('node/site/enroll.ts')
   const { start } = await load('node/start.ts')
   const { runGridnode } = await load('cli/main.ts')

@@ -2,7 +2,7 @@
 // by kind. See README.md.
 //
 // The program restarts itself in a user namespace: file modes then apply even if root started it,
-// its files are in memory, and a generated script cannot write anywhere else.
+// its files are in memory, a generated script cannot write anywhere else, and no task outlives it.
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
@@ -53,24 +53,27 @@ function restartInNamespace(): number {
     (one) => existsSync(one) && ![own, checkout, cache].some((path) => path.startsWith(one)),
   )!
   const args = [
-    ['--die-with-parent', '--unshare-net', '--unshare-user', '--uid', '65534', '--gid', '65534'],
+    ['--pdeathsig', 'KILL', 'unshare', '--map-root-user', '--pid', '--kill-child', '--mount-proc'],
+    ['bwrap', '--unshare-net', '--unshare-user', '--uid', '65534', '--gid', '65534'],
     ['--cap-drop', 'ALL', '--ro-bind', '/', '/', '--bind', '/proc', '/proc', '--dev', '/dev'],
     ['--bind', cache, cache, '--tmpfs', directory],
-    // Most CPU time otherwise goes to switching between the main thread and the thread pool.
+    // These save switches between the main thread and the thread pool.
     ['--setenv', 'UV_THREADPOOL_SIZE', '1', 'chrt', '--batch', '0'],
-    [process.execPath, '--min-semi-space-size=32', '--single-threaded-gc'],
+    [process.execPath, '--min-semi-space-size=32', '--stack-trace-limit=2'],
+    ['--import', join(import.meta.dirname, 'lower-limit.ts')],
     [...process.execArgv, ...process.argv.slice(1), '--inside', directory],
   ]
   process.umask(0o022)
-  const { status, error } = spawnSync('bwrap', args.flat(), {
+  const { status, error } = spawnSync('setpriv', args.flat(), {
     stdio: 'inherit',
     env: {
       PATH: process.env['PATH'],
       HOME: directory,
+      GRIDNODE_TEST_CHECKOUT: checkout,
       TMPDIR: directory,
       NODE_COMPILE_CACHE: cache,
     },
   })
-  if (error) throw new Error('the differential test needs bubblewrap', { cause: error })
+  if (error) throw new Error('the differential test needs util-linux', { cause: error })
   return status ?? 1
 }

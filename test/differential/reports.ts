@@ -8,11 +8,20 @@ import { isAtOrBelow, isSame, jobDirectory, type Tree } from './tree.ts'
 /** Returns those of the differing paths that none of these lines reports. */
 export function unreported(
   notes: readonly string[],
-  { home, before, after, expected }: Pick<Observed, 'home' | 'before' | 'after'> & { readonly expected: Tree },
+  {
+    home,
+    before,
+    after,
+    expected,
+  }: Pick<Observed, 'home' | 'before' | 'after'> & { readonly expected: Tree },
   differing: readonly string[],
 ): string[] {
-  const created = [...expected.keys()].filter((path) => !before.has(path) && differing.some((one) => isAtOrBelow(one, path)))
-  const named = [...differing, ...created].filter((path) => notes.some((note) => names(note, { home, path })))
+  const created = [...expected.keys()].filter(
+    (path) => !before.has(path) && differing.some((one) => isAtOrBelow(one, path)),
+  )
+  const named = [...differing, ...created].filter((path) =>
+    notes.some((note) => names(note, { home, path })),
+  )
   const isOnlyParent = (path: string): boolean => !after.has(path) || !expected.has(path)
   const rest = differing.filter(
     (path) =>
@@ -24,6 +33,15 @@ export function unreported(
   const unapplied = rest.filter((path) => isSame(before.get(path), after.get(path)))
   const topmost = unapplied.filter((path) => !unapplied.includes(dirname(path)))
   return topmost.length > counted ? rest : rest.filter((path) => !unapplied.includes(path))
+}
+
+/** Returns the lines of `gridnode status`, and the notes that it shortens or refers to. */
+export function statusLines(status: string, notes: readonly string[]): readonly string[] {
+  const text = status.replaceAll(/\s+/g, ' ')
+  if (text.includes('see the error files')) return notes
+  const isShown = (note: string): boolean =>
+    text.includes(note.replace(/^gridnode: .*?: /, '').slice(0, 200))
+  return [...status.split('\n'), ...notes.filter(isShown)]
 }
 
 /** Returns the number of unapplied changes that a message reports without their names. */

@@ -13,7 +13,7 @@ import {
   type KnownDifference,
 } from './case.ts'
 import { openOracle, type Oracle } from './direct.ts'
-import { unreported } from './reports.ts'
+import { statusLines, unreported } from './reports.ts'
 import { runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
 import {
   contentsOf,
@@ -86,7 +86,8 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   const differing = all.filter((path) => !knownAt(path))
   const missingFrom = (lines: readonly string[]): string[] =>
     unreported(lines, { ...observed, expected }, all).filter((path) => !knownAt(path))
-  const silent = missingFrom(output.split('\n').filter((line) => line.startsWith('gridnode: ')))
+  const notes = output.split('\n').filter((line) => line.startsWith('gridnode: '))
+  const silent = missingFrom(notes)
   const hasVanished = (path: string): boolean =>
     expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
   if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
@@ -108,7 +109,7 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   if (silent.length === 0 && differing.length > 0) {
     if (mustBeEqual(one)) add('needless difference', differing)
     const status = await observed.status()
-    const [path] = status.includes('see the error files') ? [] : missingFrom(status.split('\n'))
+    const [path] = missingFrom(statusLines(status, notes))
     if (path) violations.push({ kind: 'silent status', detail: `${path} is not in:\n${status}` })
   }
   violations.push(...(await checkRestore(one, observed)))
@@ -137,8 +138,11 @@ async function differences(
   const first = differingPaths(oracle.expected, after)
   const reordered = first.length > 0 ? await oracle.reordered() : []
   const paths = first.filter((path) => !isIn(reordered, path))
-  const earlier = paths.length > 0 && edits.length > 0 ? await oracle.editedEarlier() : []
-  return paths.filter((path) => !isIn(earlier, path))
+  if (paths.length === 0 || edits.length === 0) return paths
+  // An edit need not follow a file that the job has moved.
+  const [earlier, unedited] = [await oracle.editedEarlier(), await oracle.unedited()]
+  const isEdited = (path: string): boolean => edits.some((edit) => edit.path === path)
+  return paths.filter((path) => !isIn(earlier, path) && (isEdited(path) || !isIn(unedited, path)))
 }
 
 /** Returns the entries that are gone, although the job kept them or moved them to a missing file. */

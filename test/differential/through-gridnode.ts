@@ -48,7 +48,7 @@ export interface Observed {
 
 const outputName = /^\.output-[\d-]+$/
 const waitSeconds = 20
-const waitsMax = 15
+const waitsMax = 9
 
 export async function runThroughGridnode(
   { site, shell, directory }: Bench,

@@ -1,22 +1,33 @@
-// Tests that the differential test finds the known faults of version 0.4.0.
+// Tests that the differential test of files finds the known faults of version 0.4.0.
 
 import { join } from 'node:path'
-import { assert, suite } from '../harness.ts'
-import { programOf } from './versions.ts'
+import { circumstancesOf } from '../differential/failure-text.ts'
+import { seedsWhere } from '../differential/generate.ts'
 import { runProgram } from '../differential/program.ts'
+import { assert, suite } from '../harness.ts'
+import { allReleased, programOf } from './versions.ts'
 
 const t = suite('the differential test at version 0.4.0')
-const version = { name: '4', commit: 'e4c2da05e298837761fd6c13367471cf83918801' }
+const version = allReleased.find(({ name }) => name === '4')!
+const casesEach = 12
+const faults = {
+  'single, limit': ['deletion'],
+  'single, cleaner': ['deletion'],
+  'single, outside': ['deletion', 'vanished write'],
+  'single, outside, batch view': ['deletion', 'vanished write'],
+  'array, shared': ['invented content'],
+}
 
 t('it finds deleted inputs, vanished writes and invented rows', async (ctx) => {
   const checkout = join(programOf(ctx, version), '..', '..')
-  const args = ['--checkout', checkout, '--seeds', '1-200', '--show', '0']
+  const seeds = Object.keys(faults).flatMap((circumstances) => {
+    const all = seedsWhere(1, (one) => circumstancesOf(one) === circumstances)
+    return Array.from({ length: casesEach }, () => all.next().value)
+  })
+  const args = ['--checkout', checkout, '--seeds', seeds.join(','), '--show', '0']
   const { code, out, err } = await runProgram(ctx, args)
-  assert.equal(code, 1, out + err)
-  assert.match(out, / deletion \(single, limit\)/)
-  assert.match(out, / deletion \(single, outside\)/)
-  assert.match(out, / deletion \(single, cleaner\)/)
-  assert.match(out, / vanished write \(single, outside\)/)
-  assert.match(out, / vanished write \(single, outside, batch view\)/)
-  assert.match(out, / invented content \(array, shared\)/)
+  const missed = Object.entries(faults)
+    .flatMap(([circumstances, kinds]) => kinds.map((kind) => `${kind} (${circumstances})`))
+    .filter((group) => !out.includes(group))
+  assert.equal([code, missed], [1, []], out + err)
 })
