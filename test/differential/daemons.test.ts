@@ -26,7 +26,8 @@ t.before(async (ctx) => {
   const set = { 'scheduler.conf': JSON.stringify(cluster.confPath), 'tariff.core_hour': '"1 cr"' }
   const federation = await openFederation(ctx, {
     sites: [
-      { name: 'home.example', scheduler: 'none' },
+      // No job fits at the home.
+      { name: 'home.example', memoryMib: 128 },
       { name: 'host.example', scheduler: 'slurm', set },
     ],
   })

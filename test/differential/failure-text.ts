@@ -4,7 +4,7 @@ import { caseText, operationsOf, type Case } from './case.ts'
 import type { Failure } from './shrink.ts'
 
 const violationsShownMax = 4
-const outputLinesMax = 8
+const outputLinesMax = 30
 
 export function failureText({ seed, one, verdict }: Failure, command: string): string {
   const { violations, output } = verdict

@@ -3,7 +3,7 @@
 
 import { dirname, join, relative } from 'node:path'
 import type { Observed } from './through-gridnode.ts'
-import { isAtOrBelow, isSame, jobDirectory, type Tree } from './tree.ts'
+import { isAtOrBelow, isSame, jobDirectory, type Entry, type Tree } from './tree.ts'
 
 /** Returns those of the differing paths that none of these lines reports. */
 export function unreported(
@@ -30,7 +30,11 @@ export function unreported(
       ),
   )
   const counted = notes.reduce((sum, note) => sum + unnamedCount(note), 0)
-  const unapplied = rest.filter((path) => isSame(before.get(path), after.get(path)))
+  const isPartlyAppended = (path: string): boolean => {
+    const [got, wanted] = [after, expected].map((tree) => linesOf(tree.get(path)))
+    return got!.length > 0 && got!.length < wanted!.length && got!.every((one) => wanted!.includes(one))
+  }
+  const unapplied = rest.filter((path) => isSame(before.get(path), after.get(path)) || isPartlyAppended(path))
   const topmost = unapplied.filter((path) => !unapplied.includes(dirname(path)))
   return topmost.length > counted ? rest : rest.filter((path) => !unapplied.includes(path))
 }
@@ -42,6 +46,10 @@ export function statusLines(status: string, notes: readonly string[]): readonly 
   const isShown = (note: string): boolean =>
     text.includes(note.replace(/^gridnode: .*?: /, '').slice(0, 200))
   return [...status.split('\n'), ...notes.filter(isShown)]
+}
+
+function linesOf(entry: Entry | undefined): string[] {
+  return entry?.kind === 'file' ? entry.content.split('\n') : []
 }
 
 /** Returns the number of unapplied changes that a message reports without their names. */
