@@ -23,11 +23,15 @@ t.before(async (ctx) => {
   if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)
   const cluster = await startSlurmCluster(ctx.tmp(), {})
   ctx.after(() => cluster.stop())
-  const set = { 'scheduler.conf': JSON.stringify(cluster.confPath), 'tariff.core_hour': '"1 cr"' }
+  const set = {
+    'scheduler.conf': JSON.stringify(cluster.confPath),
+    'scheduler.bubblewrap': 'true',
+    'tariff.core_hour': '"1 cr"',
+  }
   const federation = await openFederation(ctx, {
     sites: [
-      // No job fits at the home.
-      { name: 'home.example', memoryMib: 128 },
+      // Without a sandbox, the home cannot run batch jobs.
+      { name: 'home.example' },
       { name: 'host.example', scheduler: 'slurm', set },
     ],
   })

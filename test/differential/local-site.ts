@@ -5,17 +5,22 @@ import { mkdirSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Terminal } from '../../cli/base/terminal.ts'
+import type * as Main from '../../cli/main.ts'
+import type * as View from '../../node/scheduler/batch/view.ts'
 import type { Submission } from '../../node/scheduler/driver.ts'
+import type * as Embedded from '../../node/scheduler/embedded/driver.ts'
+import type * as Enroll from '../../node/site/enroll.ts'
+import type * as Start from '../../node/start.ts'
 import { resultLimits } from './case.ts'
 import type { Site } from './through-gridnode.ts'
 import { removeTree } from './tree.ts'
 
 interface Modules {
-  'cli/main.ts': typeof import('../../cli/main.ts')
-  'node/scheduler/batch/view.ts': typeof import('../../node/scheduler/batch/view.ts')
-  'node/scheduler/embedded/driver.ts': typeof import('../../node/scheduler/embedded/driver.ts')
-  'node/site/enroll.ts': typeof import('../../node/site/enroll.ts')
-  'node/start.ts': typeof import('../../node/start.ts')
+  'cli/main.ts': typeof Main
+  'node/scheduler/batch/view.ts': typeof View
+  'node/scheduler/embedded/driver.ts': typeof Embedded
+  'node/site/enroll.ts': typeof Enroll
+  'node/start.ts': typeof Start
 }
 
 /** Only one site can be open at a time. */

@@ -5,5 +5,5 @@ import { join } from 'node:path'
 import { resultLimits } from './case.ts'
 
 const path = join(process.env['GRIDNODE_TEST_CHECKOUT']!, 'protocol/base/limits.ts')
-const { limits } = (await import(path)) as typeof import('../../protocol/base/limits.ts')
+const { limits } = (await import(path)) as { limits: object }
 Object.assign(limits, { filesPerManifest: resultLimits.files })

@@ -32,9 +32,13 @@ export function unreported(
   const counted = notes.reduce((sum, note) => sum + unnamedCount(note), 0)
   const isPartlyAppended = (path: string): boolean => {
     const [got, wanted] = [after, expected].map((tree) => linesOf(tree.get(path)))
-    return got!.length > 0 && got!.length < wanted!.length && got!.every((one) => wanted!.includes(one))
+    return (
+      got!.length > 0 && got!.length < wanted!.length && got!.every((one) => wanted!.includes(one))
+    )
   }
-  const unapplied = rest.filter((path) => isSame(before.get(path), after.get(path)) || isPartlyAppended(path))
+  const unapplied = rest.filter(
+    (path) => isSame(before.get(path), after.get(path)) || isPartlyAppended(path),
+  )
   const topmost = unapplied.filter((path) => !unapplied.includes(dirname(path)))
   return topmost.length > counted ? rest : rest.filter((path) => !unapplied.includes(path))
 }

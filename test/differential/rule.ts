@@ -202,12 +202,22 @@ async function checkRestore(one: Case, observed: Observed): Promise<Violation[]>
       `${JSON.stringify(path)}: was ${entryText(before.get(path))}, ` +
       `after restore ${entryText(tree.get(path))}\n${text}`,
   })
+  // Restore renames a later version that is in its way, and prints the new name.
+  const isSetAside = [...tree].some(
+    ([path, entry]) =>
+      !after.has(path) &&
+      text.includes(path) &&
+      entry.kind === 'file' &&
+      entry.content.includes(editedLine),
+  )
   const written = {
     ...one,
     edits: one.edits.filter(({ kind }) => kind !== 'delete' && kind !== 'chmod'),
   }
   return [
-    ...lostEdits(written, observed, tree).map((path) => violation('lost edit', path)),
+    ...(isSetAside ? [] : lostEdits(written, observed, tree)).map((path) =>
+      violation('lost edit', path),
+    ),
     ...replaced
       .filter(([path, entry]) => {
         // An earlier job may have appended to the entry or changed its mode.
