@@ -1,6 +1,5 @@
 // Tests the harness from outside. It writes test files, runs each as a separate program, and checks
 // the exit code, the result line and the printed output.
-// takes 20 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Checks that the tree follows the project rules, type-checks and lints. Also tests each rule on a
 // violating snippet, so that no rule is ineffective.
-// takes 50 s
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync, statSync } from 'node:fs'

@@ -1,7 +1,5 @@
 // Follows a guest's job on Slurm from its scheduler account to its invoice, usage record and
 // refund.
-// full suite only
-// takes 25 s
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { ReportResponse } from '../../protocol/api/report.ts'

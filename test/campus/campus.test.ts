@@ -1,7 +1,5 @@
 // Tests the campus itself: its sites are isolated, their schedulers and modules work for ordinary
 // users, and jobs run across sites.
-// full suite only
-// takes 70 s
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'

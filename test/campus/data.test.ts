@@ -1,7 +1,5 @@
 // Runs a job with an image, a URL, a data set, one S3 object per task and outputs to S3, on a real
 // Slurm under job accounts. The home has none of the software or data.
-// takes 60 s
-// full suite only
 
 import { createHash } from 'node:crypto'
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'

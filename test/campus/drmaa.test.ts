@@ -1,7 +1,5 @@
 // Tests DRMAA clients in C and Python whose jobs run at other sites. The C program is linked with
 // Grid Engine's own library, which provides the expected results.
-// full suite only
-// takes 60 s
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

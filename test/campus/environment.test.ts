@@ -1,6 +1,4 @@
 // Tests the variables and the modules of a task at each kind of host.
-// takes 60 s
-// full suite only
 
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'

@@ -1,6 +1,4 @@
 // Tests that the real commands report why a job failed, and warn at submission if it can never run.
-// full suite only
-// takes 40 s
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'

@@ -1,7 +1,5 @@
 // Tests GPUs of real schedulers: offers include their number, usage and models, and jobs are
 // matched to them.
-// full suite only
-// takes 40 s
 
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'

@@ -1,6 +1,4 @@
 // With `guests.cores`, an array runs on the cores that a long task leaves free, and never on more.
-// full suite only
-// takes 30 s
 
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'

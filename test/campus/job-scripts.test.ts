@@ -1,8 +1,7 @@
 // Job scripts as researchers write them. Each runs under a plain scheduler for reference, and is
 // then submitted through gridnode to each of the two other sites. It either changes the same files
 // in the same way, or the submission prints a warning. The table of outcomes is printed at the end.
-// full suite only
-// takes 150 s
+// tier: gate
 
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'

@@ -1,8 +1,6 @@
 // Runs the commands of docs/OPERATING.md verbatim on three machines. b.example has Slurm and the
 // current DEB. a.example runs the archive of release 0.3.0, and is upgraded to the DEB. c.example
 // uses the current archive. test/manual/systemctl applies the shipped unit.
-// full suite only
-// takes 80 s
 
 import { realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'

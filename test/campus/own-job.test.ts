@@ -1,7 +1,5 @@
 // A task queries, requeues and cancels its own job at a foreign site, finds its checkpoint in its
 // next run, and cannot submit jobs to the host's scheduler.
-// full suite only
-// takes 70 s
 
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type UserRunOptions } from './campus.ts'

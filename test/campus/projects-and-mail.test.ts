@@ -1,6 +1,4 @@
 // Projects and mail at a site with real accounts. The mail program only writes to a file.
-// full suite only
-// takes 40 s
 
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'

@@ -1,7 +1,5 @@
 // Tests the order of the home's queue, and recalls of tasks that a real Slurm does not start. The
 // users submit at `embedded`, which runs none of their tasks; `sge` is the idle site.
-// full suite only
-// takes 210 s
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'

@@ -1,7 +1,5 @@
 // Runs the example of docs/RENTALS.md: one Dask cluster on rented machines at two sites, which find
 // each other through GRIDNODE_PEERS.
-// full suite only
-// takes 60 s
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,4 @@
 // Measures the calls to the Slurm controller for one long task, as counted by sdiag.
-// full suite only
-// takes 45 s
 
 import { clock } from '../../node/system/clock.ts'
 import { assert, eventually, suite } from '../harness.ts'

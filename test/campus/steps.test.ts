@@ -1,7 +1,5 @@
 // Tests that steps of srun and mpirun run in the job's directory at a foreign site with Slurm, on
 // two nodes and with the tools of RHEL 8.
-// takes 90 s
-// full suite only
 
 import { assert, suite } from '../harness.ts'
 import { openCampus, type Campus } from './campus.ts'

@@ -1,7 +1,6 @@
 // Tests the documented installations with npm: from the package file and from git, into folders
 // with a space in their names. test/outside/installations.ts tests the other commands of a clone.
-// takes 170 s
-// full suite only
+// tier: full
 
 import { chmodSync, chownSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Runs the commands against a real daemon in its own process: a site is created, started, given a
 // job, queried, audited and stopped.
-// takes 30 s
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,4 @@
 // Runs the commands of docs/START.md verbatim in one shell, starting in an empty folder.
-// takes 10 s
 
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

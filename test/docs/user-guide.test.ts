@@ -1,7 +1,6 @@
 // Runs the examples of docs/USING.md at a site that shares no files with the home. The conda
 // example is in test/outside/environments.ts.
-// full suite only
-// takes 40 s
+// tier: full
 
 import { read } from './pages.ts'
 import { guideExample } from './user-guide.ts'

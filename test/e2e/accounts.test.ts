@@ -1,7 +1,5 @@
 // Tests jobs of other sites' users under local accounts, with real accounts that the test creates,
 // a root daemon, the host's account map and the home's export list. Requires root and bubblewrap.
-// full suite only
-// takes 30 s
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'

@@ -1,8 +1,6 @@
 // Tests an allocation among real sites that grant credit only to its authority. It is spent under a
 // quorum of witnesses, at a host that replays the payer's log, and cannot be spent while the quorum
 // is unreachable.
-// full suite only
-// takes 150 s
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'

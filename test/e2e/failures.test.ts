@@ -1,6 +1,5 @@
 // Tests failures among real sites: peers that stop responding, refuse, run out of space or fail
 // permanently; missing outputs; and malformed requests and frames.
-// takes 300 s
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,5 @@
 // Tests a federation of real daemons in which each links to only four of the seven others, as in a
 // large federation. A job runs at a site without a link, and users find it from a third site.
-// full suite only
-// takes 160 s
 
 import type { PeerRow } from '../../protocol/api/jobs.ts'
 import { bundled } from '../bundled.ts'

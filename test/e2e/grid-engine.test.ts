@@ -1,8 +1,6 @@
 // Tests a federation whose second site submits its jobs to a real Grid Engine. A job runs there and
 // returns its results, jobs are held and cancelled there, and the daemon restarts while Grid Engine
 // keeps running.
-// full suite only
-// takes 50 s
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

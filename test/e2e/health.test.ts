@@ -1,6 +1,4 @@
 // Tests `gridnode health` and the test mail at running sites.
-//
-// full suite only
 
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

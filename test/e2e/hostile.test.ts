@@ -1,6 +1,5 @@
 // Tests a member that violates the protocol: a process with the keys of a real site sends messages
 // that the test crafts. They change only counters, and the other sites keep working.
-// takes 18 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

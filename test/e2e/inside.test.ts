@@ -1,7 +1,5 @@
 // Tests access to a running task: its files, a command, and a shell on a terminal. Only the owner
 // has access, also from a third site, with and without the host's sandbox.
-// full suite only
-// takes 20 s
 
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Tests the control of submitted jobs through the command line and real daemons: from the home and
 // from a third site, with concurrent commands, and with a host that is killed during a command.
-// takes 40 s
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

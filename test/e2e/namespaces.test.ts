@@ -6,8 +6,6 @@
 // Time is scaled: leases last 10 s instead of 10 min, so a cut of 35 s represents half an hour.
 //
 //   GRIDNODE_E2E_KILLS=N    the number of kills (default 20; a soak test uses 200)
-// full suite only
-// takes 100 s
 
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // Tests gridnode as the scheduler of gridnode: a Slurm site that uses the commands of `gridnode
 // compat`.
-// full suite only
-// takes 20 s
 
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'

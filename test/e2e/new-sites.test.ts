@@ -1,7 +1,5 @@
 // Tests jobs of a realistic size between two sites with the default prices, credit and limits of
 // init.
-// full suite only
-// takes 20 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'

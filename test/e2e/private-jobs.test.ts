@@ -1,7 +1,5 @@
 // Requests another user's job on every route of the endpoint table: at the shared socket with and
 // without a signature, and as a browser. A route that the test cannot call makes it fail.
-// full suite only
-// takes 25 s
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

@@ -1,7 +1,5 @@
 // A project of a.example is spent from b.example at c.example, with the real commands: refused,
 // accepted, invoiced and paid; then a guest is blocked, and d.example leaves before a restore.
-// full suite only
-// takes 80 s
 
 import { execFile } from 'node:child_process'
 import { appendFileSync } from 'node:fs'

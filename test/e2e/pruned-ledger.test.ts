@@ -1,7 +1,5 @@
 // Tests what running sites retain about their logs: receipts that a third party verifies, the
 // private documents that ledgers commit to, snapshots, a light audit, and pruning.
-// full suite only
-// takes 80 s
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Tests two sites on public addresses without IPv4, as `gridnode init` sets them up. Each announces
 // its address, and they reconnect after both were down and one clock is two hours behind.
-// takes 14 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,4 @@
 // Tests a home's queues, config reloads and draining, with real processes.
-// full suite only
-// takes 20 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

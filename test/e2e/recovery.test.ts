@@ -3,7 +3,7 @@
 // open, and no files remain.
 //
 //   GRIDNODE_E2E_ROUNDS=N   the number of rounds of random kills (default 1)
-// takes 270 s
+// tier: gate
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -2,8 +2,6 @@
 // recovered by the command and synchronized with the peer, and the site is then paid for new work.
 // The same is tested for a lost database that is rebuilt from the peer's export, and for a copy of
 // a running site that starts in another location. Every ledger verifies.
-// full suite only
-// takes 50 s
 
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

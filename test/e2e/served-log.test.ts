@@ -1,7 +1,5 @@
 // Tests how others read the log of a running site: over HTTP, with `gridnode audit` through another
 // daemon, and as an incremental export, before and after a restart.
-// full suite only
-// takes 30 s
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

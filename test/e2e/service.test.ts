@@ -1,6 +1,5 @@
 // Tests a site as a service: scripts and systemd are notified when it is up, SIGHUP reloads the
 // config, and a port that is in use aborts the start before anything else is opened.
-// takes 25 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import {

@@ -1,5 +1,4 @@
 // Tests that a site runs a large array even if its Slurm allows only four queued jobs per user.
-// takes 20 s
 
 import { userInfo } from 'node:os'
 import { assert, suite } from '../harness.ts'

@@ -1,8 +1,6 @@
 // Tests a federation whose second site submits its jobs to a real Slurm. A job runs there and
 // returns its results, the daemon restarts while Slurm keeps running, and the controller stops
 // while the daemon keeps running.
-// full suite only
-// takes 40 s
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

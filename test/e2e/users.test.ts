@@ -1,7 +1,5 @@
 // Tests how users prove ownership of a key at a site whose socket is open to a group. Real accounts
 // of this machine prove it by their login, or by an SSH key from another machine. Requires root.
-// full suite only
-// takes 20 s
 
 import { spawnSync } from 'node:child_process'
 import {

@@ -1,8 +1,6 @@
 // Runs real workflows over a federation with Debian's unmodified workflow managers, through the
 // batch commands that they already call. Every task works in its own copy of the directory, at the
 // original path. Tasks run at several sites, one of which has a real Slurm.
-// full suite only
-// takes 100 s
 
 import { spawnSync } from 'node:child_process'
 import {

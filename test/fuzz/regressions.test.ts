@@ -1,5 +1,4 @@
 // Regression tests for bugs that fuzzing found, each with the smallest input that reproduces it.
-// takes 10 s
 
 import { endpoints } from '../../node/api/endpoints/table.ts'
 import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'

@@ -1,7 +1,6 @@
 // Runs the playbook of docs/deploy/ansible with real Ansible, apt, sudo and Slurm. Machines of the
 // campus have a substitute for systemctl, so a slower virtual machine repeats the steps that depend
 // on systemd. Ansible runs inside each machine, with a local connection.
-// takes 1000 s
 // time limit: 3600 s
 
 import { spawnSync } from 'node:child_process'

@@ -1,7 +1,6 @@
 // Follows "Upgrade" and "Downgrade" of docs/OPERATING.md with the package and the archive of 0.3.0,
 // while own and guest jobs are running, queued and held. a.example has the embedded executor, and
 // b.example has Slurm and job accounts.
-// takes 180 s
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'

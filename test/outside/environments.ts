@@ -1,6 +1,5 @@
 // Runs unmodified job scripts that need a user's conda environments, venv and R library at sites
 // that have none of them. It downloads packages from conda-forge and from Debian.
-// takes 600 s
 // time limit: 3600 s
 
 import { openCampus, type Campus } from '../campus/campus.ts'

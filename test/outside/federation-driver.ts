@@ -1,5 +1,4 @@
 // Runs the driver conformance suite on the driver of a gateway site, against a real daemon.
-// takes 200 s
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Runs the installation commands of the manual that test/cli/package.test.ts omits, each in a fresh
 // clone with the machine's own Node and npm.
-// takes 500 s
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'

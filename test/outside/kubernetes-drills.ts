@@ -1,6 +1,5 @@
 // Runs the crash drills on a real Kubernetes cluster, and the failures that only Kubernetes has: a
 // kubelet that restarts, an eviction, the OOM killer and an image that cannot be pulled.
-// takes 120 s
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

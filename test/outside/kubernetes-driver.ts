@@ -1,5 +1,4 @@
 // Runs the driver suite on a real Kubernetes cluster.
-// takes 180 s
 
 import { startKubernetes, type KubernetesCluster } from '../real/kubernetes/cluster.ts'
 import { prepare } from '../real/kubernetes/rig.ts'

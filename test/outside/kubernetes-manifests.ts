@@ -1,6 +1,5 @@
 // Checks on a real cluster what docs/deploy/kubernetes permits: to the daemon's service account, and
 // to a job.
-// takes 60 s
 
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,6 @@
 // Runs complete jobs in a federation of three real schedulers: Slurm, Grid Engine and Kubernetes.
 // The user is at the Slurm site. GRIDNODE_TEST_TRANSCRIPT names a file for the transcript of the
 // first test.
-// takes 180 s
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Drops the maximum number of files for a job into a real Chromium, and checks that all of them
 // reach the job.
-// takes 300 s
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

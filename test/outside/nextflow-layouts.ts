@@ -2,7 +2,6 @@
 // Slurm. Neither Debian nor conda-forge has Nextflow, so the test writes wrappers of the same
 // structure: each task has a directory below `work`, in which `.command.run` links the inputs by
 // their absolute paths, runs `.command.sh` and writes `.exitcode` last.
-// takes 150 s
 
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { openCampus, type Campus, type SiteId, type User } from '../campus/campus.ts'

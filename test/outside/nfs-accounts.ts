@@ -1,6 +1,5 @@
 // Job accounts on Slurm with `staging.jobs` on the Linux NFS server: the limit of 16 groups, and
 // root_squash. The tests run in order, on one site that starts without job accounts.
-// takes 500 s
 
 import { sudoersText } from '../../node/scheduler/processes/switch-account.ts'
 import { assert, eventually, suite } from '../harness.ts'

@@ -1,6 +1,5 @@
 // Runs Parsl and dask-jobqueue from conda-forge, which submit their own workers with gridnode's
 // sbatch. The workers run at another site, and reach their client through `gridnode job forward -R`.
-// takes 300 s
 
 import { join } from 'node:path'
 import { openCampus, type Campus, type SiteId } from '../campus/campus.ts'

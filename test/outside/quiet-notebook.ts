@@ -1,6 +1,5 @@
 // A notebook's connection survives two minutes without traffic behind nginx, whose default timeout
 // is one minute [STREAM-2].
-// takes 140 s
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openFederation } from '../e2e/federation.ts'

@@ -1,6 +1,5 @@
 // Tests the DEB, its unit and the steps of docs/OPERATING.md under a real systemd, which is
 // the first process of a virtual machine (User Mode Linux, a kernel that runs as a process).
-// takes 900 s
 // time limit: 3600 s
 
 import { spawnSync } from 'node:child_process'

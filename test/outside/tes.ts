@@ -1,6 +1,5 @@
 // Runs Cromwell from conda-forge through `gridnode tes`, with every task in an image at another site
 // of the campus.
-// takes 400 s
 // time limit: 3600 s
 
 import { cpSync, realpathSync, rmSync } from 'node:fs'

@@ -2,7 +2,6 @@
 // results with those of plain Slurm. All but Debian's Snakemake come from conda-forge, and are
 // installed only in the user's home directory. The commands and settings are the recipes of
 // docs/WORKFLOWS.md.
-// takes 900 s
 // time limit: 3600 s
 
 import { openCampus, type Campus } from '../campus/campus.ts'

@@ -1,7 +1,5 @@
 // Runs the failure drills on a real Grid Engine, and tests how it terminates a task that cannot
 // enforce its own walltime.
-// takes 110 s
-// full suite only
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

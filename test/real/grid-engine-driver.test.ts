@@ -1,7 +1,5 @@
 // Runs the common driver suite on a real Grid Engine, and tests behavior that only a real cluster
 // shows.
-// full suite only
-// takes 250 s
 
 import { spawnSync } from 'node:child_process'
 import { chownSync, existsSync, readFileSync, writeFileSync } from 'node:fs'

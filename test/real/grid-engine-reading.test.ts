@@ -1,7 +1,5 @@
 // Compares the parsing of Grid Engine scripts with a real qsub. Each script is rejected by both or
 // means the same to both. Options that only Grid Engine supports are tested separately.
-// full suite only
-// takes 20 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,4 @@
 // Tests tasks under other accounts on an HTCondor that root has started, as in production.
-// full suite only
-// takes 20 s
 
 import { chownSync } from 'node:fs'
 import type { LocalAccount, Submission } from '../../node/scheduler/driver.ts'

@@ -1,6 +1,4 @@
 // Runs the failure drills on a real HTCondor. As root, the file runs again as another user.
-// full suite only
-// takes 100 s
 
 import { htcondorDriver } from '../../node/scheduler/htcondor/driver.ts'
 import { suite, type Context } from '../harness.ts'

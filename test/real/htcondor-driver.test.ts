@@ -1,7 +1,5 @@
 // Runs the common driver suite on a real HTCondor pool, and tests behavior that only a real pool
 // shows. HTCondor rejects jobs of root, so as root the file runs again as another user.
-// full suite only
-// takes 200 s
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

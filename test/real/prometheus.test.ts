@@ -1,7 +1,5 @@
 // Tests that a real Prometheus scrapes a real site, and that the alert rules and the dashboard use
 // only existing metrics.
-// full suite only
-// takes 25 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

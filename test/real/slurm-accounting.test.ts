@@ -1,7 +1,5 @@
 // Tests the Slurm driver with accounting in slurmdbd and MariaDB, the usual setup: the outcome of
 // tasks that squeue no longer lists, enforced associations, and a database that hangs.
-// full suite only
-// takes 80 s
 
 import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // Runs the failure drills on a real Slurm, and tests how it handles a task that uses too much
 // memory.
-// takes 80 s
-// full suite only
 
 import { join } from 'node:path'
 import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'

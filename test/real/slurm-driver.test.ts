@@ -1,7 +1,6 @@
 // Runs the common driver suite on a real Slurm cluster, and tests behavior that only a real cluster
 // shows.
-// full suite only
-// takes 110 s
+// tier: gate
 
 import { chownSync } from 'node:fs'
 import type { Submission, TaskStatus } from '../../node/scheduler/driver.ts'

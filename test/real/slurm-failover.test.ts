@@ -1,6 +1,4 @@
 // Takeovers at a site with a real Slurm. Leader and standby are two processes on one directory.
-// full suite only
-// takes 30 s
 
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

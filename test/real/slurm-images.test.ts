@@ -1,6 +1,4 @@
 // Runs tasks in an image on a real Slurm cluster, and cancels them with scancel.
-// full suite only
-// takes 20 s
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'

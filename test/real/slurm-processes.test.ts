@@ -1,6 +1,5 @@
 // Tests Slurm scripts that start several processes at a Slurm site. srun and mpirun start as many
 // processes, with as many cores, as under plain sbatch, on one node and on several.
-// takes 15 s
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Compares the parsing of Slurm scripts with a real sbatch. Each script is rejected by both or
 // means the same to both. Options that only Slurm supports are tested separately.
-// full suite only
 
 import { writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'

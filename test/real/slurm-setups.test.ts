@@ -1,7 +1,5 @@
 // Tests the Slurm driver with common site configurations: hidden partitions, failing prologs,
 // preempted or suspended jobs, partitions that are down, and a full queue.
-// full suite only
-// takes 50 s
 
 import { chmodSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

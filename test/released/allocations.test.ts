@@ -1,6 +1,4 @@
 // A released version as the second home of a project with a dated allocation.
-// full suite only
-// takes 30 s
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // A site of the previous release is upgraded, downgraded and upgraded again while it has own and guest
 // jobs in every state. test/outside/downgrade.ts follows the manual on Slurm.
-// full suite only
-// takes 50 s
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

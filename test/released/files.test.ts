@@ -1,8 +1,6 @@
 // Tests file transfers between the current version and each released version, in both directions.
 // The attributes file never reaches a user, and results beyond a limit fail once. Since version 3,
 // links are preserved.
-// full suite only
-// takes 45 s
 
 import {
   existsSync,

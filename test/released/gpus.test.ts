@@ -1,7 +1,5 @@
 // A site of each released version buys GPU time from the current version, without knowing the GPU
 // price. It pays through the core-hour rate, accuses no site, and verifies the ledgers.
-// full suite only
-// takes 15 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // Release 0.3.0 leaves a long history. The current daemon archives it although it is killed
 // during the conversion, and the commands show the same jobs and results, also after a downgrade.
-// full suite only
-// takes 25 s
 
 import { join } from 'node:path'
 import type { JobSummary, SubmitResponse } from '../../protocol/api/jobs.ts'

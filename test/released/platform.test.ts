@@ -1,6 +1,4 @@
 // Tests jobs that load modules, between the current version and the last released version.
-// full suite only
-// takes 10 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

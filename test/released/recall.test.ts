@@ -1,6 +1,4 @@
 // The home recalls a task that is queued at a released host, and runs it at a site that is idle.
-// full suite only
-// takes 50 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

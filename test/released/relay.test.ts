@@ -1,7 +1,5 @@
 // A site that cannot dial a released site trades with it through a relay. The relay dials a site
 // before version 3, which cannot call back [RELAY-2]. Later versions need no port, and can be relays.
-// full suite only
-// takes 45 s
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'

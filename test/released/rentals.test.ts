@@ -1,7 +1,5 @@
 // A site of a version without rentals and interruptible capacity keeps trading, as home and as
 // host, with a site that offers them. Later releases buy and sell both.
-// full suite only
-// takes 35 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,4 @@
 // Runs shell scripts that were written for versions 0.3.0 and 0.4.0 against the current version.
-// full suite only
 
 import { dirname, join } from 'node:path'
 import { run } from '../e2e/command.ts'

@@ -1,7 +1,5 @@
 // Sessions with version 3 as command, home or host. Standard error is separate whenever the
 // command and the host support that, and otherwise it is part of the output [STREAM-3].
-// full suite only
-// takes 20 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // Tokens and released versions. The last version without tokens admits only the job's own key as a
 // host, and refuses a token's key after a downgrade. Tokens of later releases keep working.
-// full suite only
-// takes 35 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // A new site on Slurm without job accounts refuses guest jobs until its config accepts the risk.
 // The last version that does not know this refusal still shows its reason.
-// full suite only
-// takes 10 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Tests forward compatibility: an unknown key in any record of a message or an offer is ignored.
 // The records come from the codecs' tables, so that a new record is covered automatically.
-// full suite only
 
 import { encode, type Value } from '../../protocol/base/encoding.ts'
 import { seal } from '../../protocol/base/envelope.ts'

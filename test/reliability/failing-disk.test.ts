@@ -1,6 +1,5 @@
 // Tests a real daemon whose disk fails: from some point on, every sync of its database fails. The
 // daemon stops, has sent nothing that is not on disk, and restarts without forking its ledger.
-// takes 20 s
 
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import {

@@ -1,7 +1,6 @@
 // Tests exported ledgers with a single corruption: every byte of a small ledger, a sample of the
 // bytes of a multi-tile ledger, and files that are truncated, extended, removed or swapped. None
 // may verify.
-// takes 14 s
 
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import { assert, sampled, suite } from '../harness.ts'

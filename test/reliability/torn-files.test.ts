@@ -6,7 +6,6 @@
 // damage is therefore also tested without it. LevelDB may then lose the newest commits unnoticed,
 // but never an entry that the mark covers: no entry of a published checkpoint is ever reissued. A
 // peer detects any other loss from its count of our statements ([DELIVER-3]).
-// takes 9 s
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import {

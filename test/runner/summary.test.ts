@@ -15,6 +15,7 @@ const report = (result: Partial<FileResult>, output = ''): Parameters<typeof sum
     skipped: [],
     leftOut: 0,
     complete: true,
+    files: [],
     ...result,
   },
 })

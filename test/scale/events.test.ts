@@ -1,6 +1,5 @@
 // Runs a job's life cycle and every kind of event at a home and a host with N and with 10 N other
 // jobs, and compares the records in memory and the records read. A new scan of jobs fails here.
-// takes 10 s
 
 import { microcredits } from '../../protocol/base/units.ts'
 import { step } from '../../protocol/machine/step.ts'

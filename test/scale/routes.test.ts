@@ -1,6 +1,5 @@
 // Calls every GET route, and the other routes that look for jobs, on a real daemon with N and with
 // 10 N jobs, and compares the records read. A new scan of finished or open jobs fails here.
-// takes 15 s
 
 import { text } from 'node:stream/consumers'
 import { endpoints } from '../../node/api/endpoints/table.ts'

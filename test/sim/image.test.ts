@@ -1,7 +1,6 @@
 // Runs the IMAGE experiment in virtual time, so that the result does not depend on the machine's
 // speed.
-// takes 7 s
-// full suite only
+// tier: full
 
 import { assert, suite } from '../harness.ts'
 import { imageTasks, runImage } from './image.ts'

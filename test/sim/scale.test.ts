@@ -1,6 +1,5 @@
 // Tests that neither the cost of an auction nor a site's idle traffic depends on the number of
 // sites.
-// takes 18 s
 
 import { applyWrites } from '../../protocol/base/tables.ts'
 import { encodeJoinResponse } from '../../protocol/rules/ledger/membership.ts'

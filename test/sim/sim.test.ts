@@ -1,7 +1,7 @@
 // Runs the simulator on the recorded seeds. Also tests that a seed replays exactly, that an
 // isolated site keeps working, that replayed messages change nothing, and that nothing waits
 // forever for a home that never returns or a host that has lost its results.
-// takes 110 s
+// tier: gate
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { pack } from '../../protocol/base/record.ts'

@@ -1,6 +1,5 @@
 // Verifies ledgers with Go's own transparency log packages (test/verifiers/go): the vectors, new
 // exports, and every kind of tampering.
-// takes 10 s
 
 import { join } from 'node:path'
 import { exportLedger } from '../../node/store/ledger-export.ts'

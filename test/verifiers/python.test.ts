@@ -1,7 +1,6 @@
 // Verifies ledgers with Python (test/verifiers/python): the vectors, new exports, and every kind of
 // tampering. Also checks that its table of fields equals that of the Go verifier.
-// full suite only
-// takes 20 s
+// tier: full
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,4 @@
 // Tests a large transfer between two daemons on an emulated line with latency and packet loss.
-// takes 30 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

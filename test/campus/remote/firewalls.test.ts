@@ -1,7 +1,5 @@
 // Two sites that accept no connections trade through a relay, one of them only through an HTTP
 // proxy and nginx. Users submit from a login node that cannot see the daemon's sockets.
-// full suite only
-// takes 40 s
 
 import { execFileSync } from 'node:child_process'
 import type { HealthResponse } from '../../../protocol/api/health.ts'

@@ -1,6 +1,4 @@
 // What another account sees of a rental, before and after it is assigned a machine.
-// full suite only
-// takes 10 s
 
 import { assert, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'

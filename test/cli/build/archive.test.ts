@@ -1,7 +1,6 @@
 // Tests the archive for machines without npm. Unpacked into a folder with a space in its name, it
 // runs the demo with only system programs in the PATH.
-// takes 60 s
-// full suite only
+// tier: full
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Tests that the audit on several threads, with finished records on disk, has the same result as on
 // one thread in memory, and that it can be interrupted.
-// takes 10 s
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

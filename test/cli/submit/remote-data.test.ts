@@ -1,6 +1,6 @@
 // Tests how `submit` pins URLs, lists buckets and resolves images, against real servers.
 //
-// full suite only
+// tier: full
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

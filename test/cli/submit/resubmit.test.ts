@@ -1,6 +1,5 @@
 // Tests `resubmit` and `wait` against a real daemon. The commands run in this process.
-// full suite only
-// takes 20 s
+// tier: full
 
 import { spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'

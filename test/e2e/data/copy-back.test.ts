@@ -1,6 +1,4 @@
 // Tests the state of a copy-back in `status`, and its effect on `job purge` and `cancel`.
-// full suite only
-// takes 30 s
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

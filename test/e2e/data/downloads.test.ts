@@ -1,6 +1,5 @@
 // Tests downloads through the commands and real daemons: interrupted transfers, a killed host, the
 // guard and the proxy [DATA-5] [DATA-7].
-// full suite only
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Tests images through the commands and real daemons: a registry, a directory, a SIF, a data set,
 // a batch script and the web console [IMAGE-1] [IMAGE-2] [IMAGE-3] [IMAGE-5].
-// full suite only
 
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

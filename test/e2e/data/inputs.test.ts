@@ -1,7 +1,5 @@
 // Tests inputs by URL, per-task inputs, data sets and read-only local files, through the command
 // line, real daemons and nginx. b.example runs tasks in the sandbox, c.example without one.
-// full suite only
-// takes 40 s
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

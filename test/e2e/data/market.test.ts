@@ -1,6 +1,5 @@
 // Tests the selection of sites for jobs with data through the commands: offers, eligibility, failed
 // sources, prices and health.
-// full suite only
 
 import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

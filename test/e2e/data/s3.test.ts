@@ -1,7 +1,5 @@
 // Runs jobs that need secrets through the command line and real daemons, with a real S3 server,
 // registry and file server [DATA-8] [DATA-9]. This is the only file that starts SeaweedFS.
-// full suite only
-// takes 30 s
 
 import {
   existsSync,

@@ -1,6 +1,4 @@
 // Sends requests of GA4GH TES 1.1 to `gridnode tes`, whose tasks run in an image at another site.
-// takes 40 s
-// full suite only
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,7 +1,5 @@
 // Runs the section "Failover" of docs/OPERATING.md verbatim, on two machines that share the data
 // directory. test/manual/systemctl applies the shipped unit.
-// full suite only
-// takes 30 s
 
 import { bootMachine } from '../../campus/machine.ts'
 import { assert, eventually, suite } from '../../harness.ts'

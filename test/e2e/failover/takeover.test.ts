@@ -1,7 +1,5 @@
 // A standby takes over from a leader that is killed, frozen or stopped, while a second site trades
 // with it. The daemons of a.example alternate between two announced ports, like two machines.
-// full suite only
-// takes 40 s
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,6 +1,4 @@
 // Tests a site without a scheduler and without a port, which buys from another site [BUY-1].
-// full suite only
-// takes 10 s
 
 import { connect } from 'node:net'
 import { join } from 'node:path'

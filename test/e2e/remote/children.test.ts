@@ -1,7 +1,5 @@
 // Tests jobs that submit jobs [CHILD-1 to CHILD-4]. The home has no port and the tasks are
 // sandboxed, so a task can reach the home only through its host.
-// full suite only
-// takes 25 s
 
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'

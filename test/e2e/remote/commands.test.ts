@@ -1,7 +1,5 @@
 // Runs user commands and batch commands against a remote site. A mount hides the site's data
 // directory from them. GRIDNODE_TEST_REMOTE=1 runs the other tests of commands remotely (switch.ts).
-// full suite only
-// takes 20 s
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

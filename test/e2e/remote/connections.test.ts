@@ -1,7 +1,5 @@
 // Runs commands against a site from other accounts and over unreliable connections: a laptop, a
 // login node, ssh, and a web server behind a proxy.
-// full suite only
-// takes 45 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,7 +1,5 @@
 // Joins two federations by a gateway site in each direction, as OPERATING describes, and runs jobs
 // through both.
-// full suite only
-// takes 35 s
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

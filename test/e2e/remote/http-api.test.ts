@@ -1,7 +1,6 @@
 // Tests the stable HTTP API with real curl against a real daemon. It runs the examples of the
 // reference page verbatim, at the site's port and behind nginx, and validates every response
 // against its schema.
-// full suite only
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

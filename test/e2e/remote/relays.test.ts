@@ -1,6 +1,4 @@
 // Two sites without a port trade through a relay, also when it is killed during a transfer.
-// full suite only
-// takes 40 s
 
 import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // Tests streamed sessions and `gridnode job forward` with real daemons [STREAM-1] [PORT-1] [PORT-2]
 // [PORT-3]. inside.test.ts covers `exec` and `shell` from a third site.
-// full suite only
-// takes 40 s
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -1,8 +1,6 @@
 // Two users' tasks run under one local account, which is also the daemon's. For every command that
 // enters a task, at a site with a sandbox and at one without, a user reaches only the user's own
 // task [ASK-4] [PORT-2].
-// full suite only
-// takes 25 s
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,8 +1,7 @@
 // Sends the same scripts through `gridnode submit`, the batch commands, `POST /v1/jobs` and the
 // console's draft, and compares the jobs. `commonPart` and each case's `except` list the intended
 // differences.
-// full suite only
-// takes 40 s
+// tier: gate
 
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'

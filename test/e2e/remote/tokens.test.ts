@@ -1,6 +1,4 @@
 // Uses tokens and a laptop's login against real daemons, with tasks that run at a second site.
-// full suite only
-// takes 25 s
 
 import { spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,4 @@
 // A teacher assigns the machines of a rental to students, with real daemons and a sandbox.
-// full suite only
-// takes 25 s
 
 import { join } from 'node:path'
 import { openKey } from '../../../cli/base/user-key.ts'

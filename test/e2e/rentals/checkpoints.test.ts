@@ -1,7 +1,5 @@
 // Tests `--checkpoint` with real daemons: an array that is preempted, stopped and moved in turn,
 // and a checkpoint that its host cannot return.
-// full suite only
-// takes 30 s
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

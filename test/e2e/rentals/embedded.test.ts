@@ -1,7 +1,5 @@
 // Rents machines at real daemons with the embedded executor: at one site, at two that start
 // together, and from another machine with a token.
-// full suite only
-// takes 60 s
 
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // Tests interruptible jobs with real daemons: preemption by the embedded executor and by Slurm, the
 // notice, the charge, and the next run at another site.
-// full suite only
-// takes 50 s
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

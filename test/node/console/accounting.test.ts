@@ -1,7 +1,6 @@
 // Tests accounting in the web console after a job has run at another site. The administrator and an
 // auditor must see the same values that the commands print.
-// full suite only
-// takes 60 s
+// tier: full
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

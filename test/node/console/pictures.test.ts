@@ -5,8 +5,7 @@
 //     GRIDNODE_PICTURES=DIR node_modules/.bin/node test/node/console/pictures.test.ts
 //
 // GRIDNODE_PICTURES_OF=jobs,queue selects only those pages.
-// full suite only
-// takes 140 s
+// tier: full
 
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 // Tests that an interrupted download of results resumes at the URL that the browser received.
-// full suite only
+// tier: full
 
 import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'

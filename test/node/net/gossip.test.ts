@@ -1,6 +1,5 @@
 // Tests gossip on real sockets: a member's messages reach all sites, and all other messages are
 // rejected.
-// takes 20 s
 
 import { gossipsub, StrictSign } from '@chainsafe/libp2p-gossipsub'
 import { identify } from '@libp2p/identify'

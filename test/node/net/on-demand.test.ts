@@ -1,6 +1,5 @@
 // Tests links to members that are not neighbors. They are created on request, closed when idle, and
 // limited in number.
-// takes 20 s
 
 import type { Member } from '../../../node/net/interface.ts'
 import { keyPairFromSeed } from '../../../protocol/base/crypto.ts'

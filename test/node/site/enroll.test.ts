@@ -1,6 +1,5 @@
 // Tests `init` and `join`: a directory is created completely or not at all, and a sponsor is
 // trusted only for what it can prove.
-// takes 20 s
 
 import { spawn } from 'node:child_process'
 import {

@@ -1,6 +1,4 @@
 // Rentals on a real Grid Engine cluster.
-// full suite only
-// takes 60 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,4 @@
 // Rentals on a real Slurm cluster.
-// full suite only
-// takes 55 s
 
 import { slurmDriver } from '../../../node/scheduler/slurm/driver.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'

@@ -1,6 +1,5 @@
 // Tests each strategy of a dishonest site. The honest sites maintain every invariant among
 // themselves, their jobs end, and equivocation is proven.
-// takes 8 s
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, sampled, suite } from '../../harness.ts'

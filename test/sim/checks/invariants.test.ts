@@ -1,6 +1,5 @@
 // Tests that the ledger checks detect violations: each invariant is deliberately broken in the
 // leaves of a valid log.
-// takes 4 s
 
 import { append, emptyFrontier } from '../../../protocol/base/merkle.ts'
 import { pack, unpack } from '../../../protocol/base/record.ts'

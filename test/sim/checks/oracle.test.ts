@@ -1,6 +1,5 @@
 // Tests that the oracle detects violations: each invariant is deliberately broken at the end of a
 // valid run.
-// takes 2 s
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'

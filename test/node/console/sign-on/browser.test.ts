@@ -1,7 +1,6 @@
 // Sign-on, Log out and login links in Chromium, behind nginx with the configuration of docs/deploy
 // and with a real OpenID Connect provider.
-// full suite only
-// takes 20 s
+// tier: full
 
 import { once } from 'node:events'
 import { chmodSync, writeFileSync } from 'node:fs'

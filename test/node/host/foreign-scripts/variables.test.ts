@@ -1,6 +1,5 @@
 // Tests the variables that a script of each scheduler sees, in a real sh that also has the
 // variables of another scheduler.
-// takes 60 s
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Tests bulk streams on real sockets: a transfer is complete or fails, uses bounded memory, and
 // runs alongside messages.
-// takes 20 s
 
 import { createHash } from 'node:crypto'
 import { frameKind, frameOf, headerOf } from '../../../../node/net/frames.ts'

@@ -1,8 +1,7 @@
 // Tests scheduler failures with the fake commands of PBS, Torque, LSF and HTCondor: lost responses,
 // reused ids, task ends that only the scheduler records, jobs that it has purged, and unparsable
 // output.
-// full suite only
-// takes 50 s
+// tier: full
 
 import { chmodSync, chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Runs the common driver suite for the embedded executor, and then tests the executor's additional
 // guarantees.
-// takes 60 s
 
 import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -2,7 +2,6 @@
 // isolation: a separate account, an unprivileged account with and without a sandbox, and root.
 // Needs bubblewrap and root. The test's fork bombs are self-limiting: they grow to 1,023 processes
 // and last only seconds.
-// takes 30 s
 
 import { spawn, spawnSync } from 'node:child_process'
 import {

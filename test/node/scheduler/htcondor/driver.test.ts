@@ -1,6 +1,5 @@
 // Runs the common driver suite for HTCondor, with fake commands.
-// full suite only
-// takes 50 s
+// tier: full
 
 import { htcondorDialect, submitFile } from '../../../../node/scheduler/htcondor/driver.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'

@@ -1,6 +1,5 @@
 // Runs the common driver suite for LSF, with fake commands.
-// full suite only
-// takes 40 s
+// tier: full
 
 import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'

@@ -1,6 +1,5 @@
 // Runs the common driver suite for OpenPBS, with fake commands, with and without the server's job
 // history.
-// takes 90 s
 
 import type { Driver, Submission } from '../../../../node/scheduler/driver.ts'
 import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'

@@ -1,6 +1,5 @@
 // Runs the common driver suite for Torque, with fake commands.
-// full suite only
-// takes 40 s
+// tier: full
 
 import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'

@@ -1,7 +1,6 @@
 // Runs the sandbox tests for a daemon that is not root, which is the common case. bubblewrap then
 // needs user namespaces, and a task's namespace must be entered differently.
-// full suite only
-// takes 50 s
+// tier: full
 
 import { join } from 'node:path'
 import { assert, suite } from '../../../harness.ts'

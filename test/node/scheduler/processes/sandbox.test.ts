@@ -1,6 +1,5 @@
 // Runs the common driver suite for the embedded executor with bubblewrap, and then tests what a
 // task can see and do. Needs bubblewrap, and root for tasks of other accounts.
-// takes 60 s
 
 import { spawnSync } from 'node:child_process'
 import {

@@ -1,9 +1,7 @@
 // Tests a scratch cleaner at a host with real Slurm and job accounts, before and during a run.
-// full suite only
-// takes 90 s
 
-import { assert, eventually, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus } from '../campus.ts'
 
 const t = suite('campus: scratch cleaners')
 

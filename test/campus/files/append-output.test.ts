@@ -1,10 +1,8 @@
 // Tests appending to output files. The real Slurm and Grid Engine provide the expected content, and
 // the batch commands must produce the same for a job that runs at the other site.
-// full suite only
-// takes 30 s
 
-import { assert, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
+import { assert, suite } from '../../harness.ts'
+import { openCampus } from '../campus.ts'
 
 const t = suite('campus: appending to output files')
 

@@ -1,10 +1,8 @@
 // Tests jobs that use software and files outside their directory, at sites that have none of them.
-// full suite only
-// takes 90 s
 
 import { readlinkSync } from 'node:fs'
-import { assert, suite } from '../harness.ts'
-import { openCampus, type Campus, type SiteId } from './campus.ts'
+import { assert, suite } from '../../harness.ts'
+import { openCampus, type Campus, type SiteId } from '../campus.ts'
 
 const t = suite('campus: files outside the job directory')
 let campus: Campus

@@ -1,9 +1,7 @@
 // Tests on the campus that writes outside the directory of a job, or above a limit, reach its owner.
-//
-// full suite only
 
-import { assert, eventually, suite } from '../harness.ts'
-import { openCampus, type Campus } from './campus.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus } from '../campus.ts'
 
 const t = suite('[ROOT-5] no write of a job vanishes')
 

@@ -1,12 +1,10 @@
 // Tests the files of a job at a site with different file systems: their timestamps and links, which
 // files are returned by default, and how the owner is notified of the others.
-// full suite only
-// takes 150 s
 
 import { existsSync, lstatSync, readlinkSync, statSync, watch } from 'node:fs'
-import type { PeerRow } from '../../protocol/api/jobs.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import { openCampus, type Campus } from './campus.ts'
+import type { PeerRow } from '../../../protocol/api/jobs.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus } from '../campus.ts'
 
 const t = suite('campus: transfer of job files')
 let campus: Campus
