@@ -1,8 +1,7 @@
 // Formats the job list of `gridnode status`.
 
-import { briefCopyBack } from '../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobSummary } from '../../protocol/api/jobs.ts'
-import { shownReason, shownState } from '../../protocol/api/shown-state.ts'
+import { briefCopyBack, shownReason, shownState } from '../../protocol/api/shown-state.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { wrap, type Context } from '../base/command.ts'

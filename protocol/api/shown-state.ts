@@ -77,3 +77,13 @@ export function rerunText(rerun: NonNullable<JobDetail['reruns']>[number]): stri
   )
   return [`${rerun.done} of ${plural(rerun.tasks, 'task')} done`, ...others].join(', ')
 }
+
+/** Describes a job's copy-back for a list of jobs. Returns '' if nothing needs attention. */
+export function briefCopyBack({ copyBack, isPurged, endedEpochMs }: JobSummary): string {
+  if (!copyBack || isPurged) return ''
+  if (copyBack.state === 'blocked') return 'copy-back blocked'
+  if (endedEpochMs === undefined) return ''
+  if (copyBack.state === 'pending') return 'not copied back'
+  if (copyBack.unapplied > 0) return 'partly copied back'
+  return copyBack.conflicts > 0 ? plural(copyBack.conflicts, 'conflict') : ''
+}

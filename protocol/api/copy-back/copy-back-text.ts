@@ -11,16 +11,6 @@ export function hasUncopiedResults({ copyBack, isPurged }: JobSummary): boolean 
   return !isPurged && !!copyBack && copyBack.tasksPending + copyBack.unapplied > 0
 }
 
-/** Returns a phrase for a list of jobs, or '' if nothing needs attention. */
-export function briefCopyBack({ copyBack, isPurged, endedEpochMs }: JobSummary): string {
-  if (!copyBack || isPurged) return ''
-  if (copyBack.state === 'blocked') return 'copy-back blocked'
-  if (endedEpochMs === undefined) return ''
-  if (copyBack.state === 'pending') return 'not copied back'
-  if (copyBack.unapplied > 0) return 'partly copied back'
-  return copyBack.conflicts > 0 ? plural(copyBack.conflicts, 'conflict') : ''
-}
-
 /** Returns '' if no file was deleted or replaced. */
 export function changedFilesText(
   { job, copyBack, isPurged }: JobSummary,

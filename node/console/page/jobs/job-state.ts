@@ -1,8 +1,7 @@
 // Formats the reason that is shown beside a job's state.
 
-import { briefCopyBack } from '../../../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
-import { shownReason } from '../../../../protocol/api/shown-state.ts'
+import { briefCopyBack, shownReason } from '../../../../protocol/api/shown-state.ts'
 import { capitalized, noteText } from '../shared/format.ts'
 
 /** Returns '' if the state needs no explanation. */

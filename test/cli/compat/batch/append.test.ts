@@ -53,7 +53,11 @@ t("each batch command appends in the same cases as the scheduler's own command",
     put(rig, { ...earlier, 'job.sh': `#!/bin/sh\n${directive}\ntrue\n` })
     const { code, err } = await rig.call(command, ...args)
     assert.equal(code, 0, err)
-    rig.left = { ...earlier, stdout: 'out\n', stderr: 'err\n' }
+    // A file that Slurm truncates is not sent, so the task does not leave it.
+    const isSent = ([name]: [string, string]): boolean =>
+      command !== 'slurm/sbatch' || expected[name === 'o' ? 0 : 1].startsWith('earlier')
+    const unchanged = Object.fromEntries(Object.entries(earlier).filter(isSent))
+    rig.left = { ...unchanged, stdout: 'out\n', stderr: 'err\n' }
     await rig.call('slurm/squeue')
     assert.equal([directive, args, read(rig, 'o'), read(rig, 'e')], [directive, args, ...expected])
   }
