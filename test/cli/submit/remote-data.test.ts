@@ -199,13 +199,22 @@ remote(
       assert.equal(ran.code, 0, ran.err)
       return at.received().list.entries.map(({ path }) => path)
     }
-    for (const script of ['cat reads.fq', 'cat *.fq', 'cmp reads.fq $GRIDNODE_INPUT']) {
+    for (const script of [
+      'cat reads.fq',
+      'cat *.fq',
+      'cmp reads.fq $GRIDNODE_INPUT',
+      'cat reads.fq; find . -empty',
+      'cat $(find . -maxdepth 1 -name "*.fq")',
+    ]) {
       assert.equal(await namesFor(script), ['s1/reads.fq', 'reads.fq'], script)
     }
     for (const script of [
       'cat $GRIDNODE_INPUT',
       'trim */reads.fq >reads.fq',
       'cp $GRIDNODE_INPUT .; gzip reads.fq',
+      'find -L . -name reads.fq | xargs cat',
+      'cat $(find "$PWD" -name "*.fq")',
+      'cat **/*.fq',
     ]) {
       assert.equal(await namesFor(script), ['s1/reads.fq'], script)
     }
