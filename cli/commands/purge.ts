@@ -1,7 +1,7 @@
 // `gridnode job purge`: deletes the stored results of finished jobs.
 
 import { existsSync } from 'node:fs'
-import { hasUncopiedResults } from '../../protocol/api/copy-back/copy-back-text.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { stateDirectory } from '../base/state-directory.ts'
@@ -10,6 +10,7 @@ import { controlOptions, sendControl } from '../jobs/control-command.ts'
 import { allJobs } from '../jobs/job-filter.ts'
 import type { JobHome } from '../jobs/job-home.ts'
 import { openRecords } from '../results/records.ts'
+import { finishCopyBack } from '../results/root-results.ts'
 
 export const purge: Command = {
   usage: ['[options] JOB...', '[options] --name NAME', '[options] --all'],
@@ -17,12 +18,12 @@ export const purge: Command = {
     'Deletes the results and output of finished jobs at their home, which frees your share of ' +
     "its spool. 'gridnode account' shows that share. The jobs remain in lists and reports, and " +
     'files that you have fetched are not affected. Results that have not been fetched are lost. ' +
-    'A job whose results have not all been copied back requires --force.',
+    'A pending copy-back is completed first. If that is not possible, the job requires --force.',
   options: {
     name: { kind: 'value', value: 'NAME', help: 'select finished jobs with this name' },
     all: { kind: 'flag', help: 'select all your finished jobs' },
     user: { kind: 'value', short: 'u', value: 'NAME', help: 'select finished jobs of this user' },
-    force: { kind: 'flag', help: 'also delete results that have not been copied back' },
+    force: { kind: 'flag', help: 'delete the results without completing their copy-back' },
     operator: controlOptions['operator']!,
   },
   examples: [
@@ -47,19 +48,31 @@ async function runPurge(context: Context): Promise<number> {
   return printResult(context, [], () => 'no matching jobs have results\n')
 }
 
-function requireCopied(context: Context, { job, detail }: JobHome): void {
+/** Completes the job's copy-back if it is the caller's. @throws CommandFailure if tasks remain */
+async function requireCopied(context: Context, home: JobHome): Promise<void> {
+  const { terminal } = context
+  const { job } = home
+  let { detail } = home
   // The home rejects an active job.
   if (detail.isPurged || detail.endedEpochMs === undefined) return
-  if (!(detail.copyBack ? hasUncopiedResults(detail) : isUncopiedHere(context, job))) return
-  throw failure(
-    'not_copied_back',
-    `job ${job} has results that were not copied back; get them with ` +
-      `'${context.suggest('wait', job)}' or '${context.suggest('fetch', job)}', or add --force to delete them`,
-  )
-}
-
-/** An older daemon stores no report. */
-function isUncopiedHere({ terminal }: Context, job: string): boolean {
-  const record = existsSync(stateDirectory(terminal)) ? openRecords(terminal).get(job) : undefined
-  return !!record && (!record.whole || !!record.totals?.unapplied)
+  const recordOf = () =>
+    existsSync(stateDirectory(terminal)) ? openRecords(terminal).get(job) : undefined
+  if (recordOf()?.whole === false) {
+    await finishCopyBack(context, job)
+    detail = await home.status()
+  }
+  // An older daemon stores no report.
+  const { copyBack } = detail
+  if (copyBack ? copyBack.tasksPending > 0 : recordOf()?.whole === false) {
+    throw failure(
+      'not_copied_back',
+      `job ${job} has results that were not copied back; run '${context.suggest('wait', job)}' ` +
+        'where it was submitted, or add --force to delete them',
+    )
+  }
+  // Copy-back has reported these files, and the owner may have fetched or ignored them.
+  const unapplied = (copyBack ?? recordOf()?.totals)?.unapplied
+  if (!unapplied) return
+  const files = plural(unapplied, 'file')
+  await terminal.err.write(`warning: job ${job}: deleting ${files} that copy-back has skipped\n`)
 }

@@ -133,7 +133,7 @@ interface ControlRequest {
   readonly params: RequestParams
   readonly untilMs: number
   /** Throws if the request must not be sent. */
-  readonly check: ((home: JobHome) => void) | undefined
+  readonly check: ((home: JobHome) => Promise<void>) | undefined
   /** Runs before a request of the job's owner. */
   readonly prepare: ((home: JobHome) => Promise<void>) | undefined
 }
@@ -144,7 +144,7 @@ async function requestOne(
 ): Promise<ControlResult> {
   const isOperator = context.args.flag('operator')
   const home = await homeByUniqueName(context, word, { ...targetOf(verb), isOperator })
-  check?.(home)
+  await check?.(home)
   if (!isOperator) await prepare?.(home)
   const nonce = freshNonce()
   const { tasks } = home.name

@@ -6,8 +6,8 @@ import type { JobDetail, JobSummary } from '../jobs.ts'
 /** Formats a command line for the reader's site. */
 type Suggest = (command: string, ...words: readonly string[]) => string
 
-/** Returns whether a purge would destroy results that the owner expects in a directory. */
-export function hasUncopiedResults({ copyBack, isPurged }: JobSummary): boolean {
+/** Returns whether results that the owner expects in a directory exist only at the home. */
+function hasUncopiedResults({ copyBack, isPurged }: JobSummary): boolean {
   return !isPurged && !!copyBack && copyBack.tasksPending + copyBack.unapplied > 0
 }
 

@@ -53,10 +53,10 @@ t('status shows a pending, a blocked and a finished copy-back, and restarts it',
   await until(job, hasEnded)
   assert.match(status(), 'not copied back')
   assert.match(status(job), /1 task are not copied back yet.*these results expire at/)
-  const refused = gridnode('job', 'purge', job)
-  assert.equal([refused.code, /not copied back.*--force/.test(refused.err)], [1, true])
 
   writeFileSync(path('.gridnodeignore'), './invalid\n')
+  const refused = gridnode('job', 'purge', job)
+  assert.equal([refused.code, /not copied back.*--force/.test(refused.err)], [1, true])
   gridnode('wait', job)
   assert.match(status(job), /cannot be copied back: .*gridnodeignore/)
   rmSync(path('.gridnodeignore'))
@@ -71,7 +71,7 @@ t('status shows a pending, a blocked and a finished copy-back, and restarts it',
   assert.equal(gridnode('job', 'purge', job).code, 0)
 })
 
-t('conflicts and skipped files are shown, and only --force purges the latter', async () => {
+t('conflicts and skipped files are shown, and a purge warns of the latter', async () => {
   const { path, read, gridnode, status, submit } = openDirectory('conflict')
   writeFileSync(path('.gridnodeignore'), '*.gz\n')
   const job = submit('echo task >both; echo x >a.gz')
@@ -80,8 +80,17 @@ t('conflicts and skipped files are shown, and only --force purges the latter', a
   const { copyBack } = JSON.parse(status('--json', job)) as JobDetail
   assert.equal([copyBack?.conflicts, copyBack?.unapplied, copyBack?.notes?.length], [1, 1, 2])
   for (const note of copyBack!.notes!) assert.equal(read('out').split(note).length, 2)
-  assert.equal(gridnode('job', 'purge', job).code, 1)
-  assert.equal(gridnode('job', 'purge', '--force', job).code, 0)
+  const purged = gridnode('job', 'purge', job)
+  assert.equal([purged.code, /warning: .*1 file that copy-back/.test(purged.err)], [0, true])
+})
+
+t('a purge completes a pending copy-back, unless it is forced', async () => {
+  const { path, gridnode, submit, until } = openDirectory('purge')
+  const [forced, job] = [submit('touch forced'), submit('touch result')]
+  for (const one of [forced, job]) await until(one, hasEnded)
+  assert.equal(gridnode('job', 'purge', '--force', forced).code, 0)
+  assert.equal(gridnode('job', 'purge', job).code, 0)
+  assert.equal([existsSync(path('forced')), existsSync(path('result'))], [false, true])
 })
 
 t('rows of a cancelled job do not return after the user has removed them', async () => {
