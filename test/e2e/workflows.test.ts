@@ -129,15 +129,19 @@ echo "$1" >both
     assert.equal(state, [1, 2, 3].map((n) => `${id}_${n}|COMPLETED|0:0\n`).join(''))
     const text = (name: string): string => readFileSync(join(directory, name), 'utf8')
     for (const n of [1, 2, 3]) {
-      assert.equal([text(`result.${n}`), text(`out/${id}_${n}.log`)], [`task ${n}\n`, 'one\n'])
+      const output = text(`out/${id}_${n}.log`).replace(/^gridnode: .*\n/gm, '')
+      assert.equal([text(`result.${n}`), output], [`task ${n}\n`, 'one\n'])
     }
+    // The conflict withholds the deletion, and the log reports both.
+    assert.match(text(`out/${id}_1.log`), /^gridnode: .* not deleted, .*: gone$/m)
+    assert.match(text(`out/${id}_1.log`), /^gridnode: .*\/both was also changed/m)
     assert.equal(text('ids.2'), `${id}\n`)
     // No task ran in the original directory.
     const { dev, ino } = statSync(directory)
     assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
     assert.equal(
       [text('in/text'), existsSync(join(directory, 'gone'))],
-      [`one\n${'more\n'.repeat(3)}`, false],
+      [`one\n${'more\n'.repeat(3)}`, true],
     )
     assert.equal([text('both'), text(`both.gridnode-${id}`)], ['changed here', 'after\n'])
     assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')

@@ -16,4 +16,19 @@ export interface Difference {
   readonly reason: string
 }
 
-export const differences: readonly Difference[] = []
+export const differences: readonly Difference[] = [
+  {
+    file: 'e2e/workflows.test.ts',
+    was: 'text(`out/${id}_${n}.log`)]',
+    now: "text(`out/${id}_${n}.log`).replace(/^gridnode: .*\\n/gm, '')]",
+    kind: 'addition',
+    reason: "The job's error file reports a conflict.",
+  },
+  {
+    file: 'e2e/workflows.test.ts',
+    was: "${'more\\n'.repeat(3)}`, false]",
+    now: "${'more\\n'.repeat(3)}`, true]",
+    kind: 'wrong_result',
+    reason: 'A partly applied result deletes nothing, because a deletion may be half of a move.',
+  },
+]

@@ -82,6 +82,6 @@ function listOf({ stages, omitted }: Selection): string[] {
 /** `.ci/run` always passes `--gate`, so the options that select other files override it. */
 function tierOf(options: Options): typeof gateTier | undefined {
   if (options.all || options.release || options.outside || options.failed) return undefined
-  if (options.gate) return gateTier
-  return options.words.length === 0 ? quickTier : undefined
+  if (options.words.length > 0) return undefined
+  return options.gate ? gateTier : quickTier
 }
