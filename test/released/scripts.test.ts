@@ -106,3 +106,13 @@ t('verify prints the verdict of both versions', async (ctx) => {
   const { out } = await shell(ctx, 'gridnode ledger export copy; gridnode verify copy')
   assert.match(out, /^all holds: 1 ledger.*\nVerified: 1 ledger/m)
 })
+
+t('a job can create a directory that also exists locally', async (ctx) => {
+  const { out } = await shell(
+    ctx,
+    `mkdir out; echo old >out/x
+    gridnode submit --fetch res -- sh -ec 'mkdir out; echo new >out/y; cat out/*' >&2
+    cat res/stdout`,
+  )
+  assert.equal(out, 'new\n')
+})

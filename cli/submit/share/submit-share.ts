@@ -10,6 +10,7 @@ import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { createdDirectories } from '../../../protocol/scripts/shell/created-directories.ts'
 import type { Context } from '../../base/command.ts'
 import { hasCode } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
@@ -115,9 +116,12 @@ function planWithout(
   const names = new Set(inputNames(inputs))
   const parents = withDirectoriesAbove(names)
   const outputs = parseOutputPatterns(options.outputs ?? [])
+  // The script would end at its `mkdir` if a local directory of that name were sent.
+  const created = new Set(createdDirectories(work))
   const isProvided = (path: string): boolean => {
     if (!isInside(path, directory)) return false
     const name = relative(directory, path)
+    if (isLinked(name, created)) return true
     if (isInherited(path) || names.has('') || parents.has(name) || isLinked(name, names))
       return true
     return (
