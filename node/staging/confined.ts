@@ -91,15 +91,14 @@ export function openDirectory(directory: FileHandle, name: string | Buffer): Pro
 /** The modes that directories had before `restoreAccess`, by inode number. */
 export type OriginalModes = Map<bigint, number>
 
-/** Lets the daemon list and search a directory that it owns, after a command like `chmod -R 644`. */
-export async function restoreAccess(
-  directory: FileHandle,
-  originals?: OriginalModes,
-): Promise<void> {
-  const { uid, mode } = await directory.stat()
-  if (uid !== process.getuid?.() || (mode & 0o500) === 0o500) return
-  originals?.set((await directory.stat({ bigint: true })).ino, mode)
-  await chmod(pathOf(directory), (mode & 0o7777) | 0o500)
+/** Lets the daemon read a directory or file that it owns, after a command like `chmod -R 644`. */
+export async function restoreAccess(handle: FileHandle, originals?: OriginalModes): Promise<void> {
+  const stats = await handle.stat()
+  const { uid, mode } = stats
+  const needed = stats.isDirectory() ? 0o500 : stats.isFile() ? 0o400 : 0
+  if (uid !== process.getuid?.() || (mode & needed) === needed) return
+  originals?.set((await handle.stat({ bigint: true })).ino, mode)
+  await chmod(pathOf(handle), (mode & 0o7777) | needed)
 }
 
 /** Like `openDirectory`, but creates a missing directory and then calls `onCreated`. */

@@ -9,7 +9,7 @@ import {
 } from '../../protocol/rules/jobs/data/kept-listing.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
 import { codeOf } from '../system/failure.ts'
-import { below, openNested, pathOf, readPart } from './confined.ts'
+import { below, openNested, pathOf, readPart, restoreAccess } from './confined.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
 export type InspectedPath =
@@ -48,6 +48,8 @@ export async function inspectPath(
   try {
     if (names.length === 0) return await list(directory)
     await using found = await openNested(directory, names)
+    // The task has ended, and the kept files may be the only copies.
+    if (range.isPaged) await restoreAccess(found)
     const stats = await found.stat()
     if (stats.isDirectory()) return await list(found)
     if (!stats.isFile()) throw refused(path, 'is not a regular file')

@@ -88,6 +88,14 @@ t('a directory is kept for its home until the stated time, across a restart', as
   assert.equal((await start()).homeOf({ tranche, task: 0 }), undefined)
 })
 
+t('a file that the task made unreadable can be downloaded', async (ctx) => {
+  const { keep, read, directoryOf } = await openHost(ctx)
+  await keep(0, 'echo 1 >a; chmod 0 a')
+  assert.equal((await read('a', 0)).kind, 'file')
+  // Root needs no permissions, so only the mode shows that another daemon could read it.
+  assert.equal(statSync(`${directoryOf(0)}/a`).mode & 0o777, 0o400)
+})
+
 t('an interrupted download continues, and yields the same tree', async (ctx) => {
   const { keep, read, directoryOf } = await openHost(ctx)
   await keep(
