@@ -40,7 +40,7 @@ import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, ignoring, messageOf } from '../system/failure.ts'
 import { withInputs } from './collect-checkpoint.ts'
-import { requireUncleaned } from './data/cleaner-check.ts'
+import { lackedInputs, requireUncleaned } from './data/cleaner-check.ts'
 import { copiedInputs } from './data/copied-inputs.ts'
 import { withMountPoints } from './data/mount-points.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
@@ -80,7 +80,12 @@ export async function collectTask(
   const { tranche, document } = work
   const ids = { tranche: id, task }
   try {
-    const isVerified = await requireUncleaned(parts, work, task)
+    const isVerified = await requireUncleaned(parts, work)
+    const nothing = { kind: 'taskCollected', ...ids, tree: '', treeBytes: 0, missing: [] } as const
+    if (await lackedInputs(parts, work, task)) {
+      parts.logger.warn('input files were removed before the task started', ids)
+      return parts.loop.push(nothing)
+    }
     const how = await requestedEnd(parts, work, task)
     const wasInterrupted = isInterrupted(
       get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.how,
@@ -109,7 +114,7 @@ export async function collectTask(
       },
     )
     // A cleaner may have run while the files were read.
-    await requireUncleaned(parts, work, task)
+    await requireUncleaned(parts, work)
     const { problems, problemCount: count, overflow, upload } = collected
     for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
       parts.logger.warn('cannot collect an output file', { ...ids, path, problem })
@@ -128,10 +133,7 @@ export async function collectTask(
       overflow,
     })
     const unusable = wasInterrupted ? whyUnusable(work, collected, unreturned) : undefined
-    if (unusable) {
-      const nothing = { tree: '', treeBytes: 0, missing: [], unreturned: unusable } as const
-      return parts.loop.push({ kind: 'taskCollected', ...ids, ...nothing })
-    }
+    if (unusable) return parts.loop.push({ ...nothing, unreturned: unusable })
     const owner = { home: tranche.home, user: document.user }
     const keptUntil = overflow && (await parts.kept?.keep({ ...ids, ...owner }, signal))
     await parts.outbox.prepare(tranche.home, collected.treeHash)

@@ -42,6 +42,7 @@ import {
   openRoot,
   pathOf,
   readPart,
+  restoreAccess,
 } from './confined.ts'
 import { openDiskReserve } from './disk-reserve.ts'
 import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
@@ -171,6 +172,13 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     await using handle = await openDirectories(root, namesOf(directory), openDirectory)
     return await work(handle)
   }
+  /** A failed collection is not charged, so `chmod 0 . .gridnode` must not cause one. */
+  const unlock = (directory: string): Promise<void> =>
+    opened(directory, async (handle) => {
+      await restoreAccess(handle)
+      await using own = await openDirectory(handle, reservedName)
+      await restoreAccess(own)
+    }).catch(ignoring('ENOENT', 'ENOTDIR'))
   const remove = async (directory: string): Promise<void> => {
     const [tranche, task] = namesOf(directory)
     const parent = await openDirectory(root, tranche).catch(ignoreAbsent)
@@ -257,6 +265,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
+      await unlock(directory)
       const { outsideOf } = collectOptions
       const hasOutside =
         outsideOf !== undefined &&
@@ -294,14 +303,16 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     },
     placeSentinel: (trancheId, oldest) => placeSentinel(root, trancheId, oldest),
     sentinelState: (trancheId) => sentinelState(root, trancheId),
-    marker: (directory, names) =>
-      opened(directory, async (handle) => {
+    async marker(directory, names) {
+      await unlock(directory)
+      return opened(directory, async (handle) => {
         await using own = await openDirectory(handle, reservedName)
         for (const name of names) {
           if (await lstat(below(own, name)).catch(() => undefined)) return name
         }
         return undefined
-      }).catch(ignoring('ENOENT', 'ENOTDIR')),
+      }).catch(ignoring('ENOENT', 'ENOTDIR'))
+    },
     replaceOwnFile: (directory, name, text) =>
       opened(directory, async (handle) => {
         await using own = await openDirectory(handle, reservedName)

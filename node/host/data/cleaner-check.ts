@@ -1,5 +1,5 @@
 // [STAGE-12] Checks whether a scratch cleaner has removed the inputs or the software of a task. Such a
-// run is the host's failure: its results are discarded, and it is not charged.
+// run has no results, and is placed again. It is free only on evidence that the task cannot create.
 
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { isUnpackedIntact } from '../../data/cache-directory.ts'
@@ -8,28 +8,27 @@ import { inputsMissingCode, inputsMissingName } from '../../scheduler/processes/
 import { Failure } from '../../system/failure.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
 
-/** A task can create the marker itself, so a longer run is charged. */
-const inputCheckMsMax = 60_000
+/** Returns whether the task did not start because an input was missing. A task can feign that. */
+export async function lackedInputs(
+  { workspace, loop }: HostParts,
+  work: Work,
+  task: number,
+): Promise<boolean> {
+  const { id } = work.tranche
+  return (
+    Boolean(inputTreeOf(work)) &&
+    get(loop.tables, 'hostTasks', taskKey(id, task))?.exit_code === inputsMissingCode &&
+    (await workspace.marker(workspace.directory(id, task), [inputsMissingName])) !== undefined
+  )
+}
 
 /**
  * Returns false if a cleaner can be neither confirmed nor ruled out.
  * @throws Failure `cleaned`
  */
-export async function requireUncleaned(
-  parts: HostParts,
-  work: Work,
-  task: number,
-): Promise<boolean> {
+export async function requireUncleaned(parts: HostParts, work: Work): Promise<boolean> {
   if (!inputTreeOf(work)) return true
-  const [{ workspace, loop }, { id }] = [parts, work.tranche]
-  const report = get(loop.tables, 'hostTasks', taskKey(id, task))
-  const wasMissing =
-    report?.exit_code === inputsMissingCode &&
-    (await workspace.marker(workspace.directory(id, task), [inputsMissingName])) !== undefined
-  if (wasMissing && report.ended_ms - report.started_ms <= inputCheckMsMax) {
-    throw cleaned('input files before the task started')
-  }
-  const sentinel = await workspace.sentinelState(id)
+  const sentinel = await parts.workspace.sentinelState(work.tranche.id)
   if (sentinel === 'removed') throw cleaned('input files of the task')
   const { roots = [], image } =
     (await dataDirectoryOf(parts, work)?.readMounts({ isRequired: false })) ?? {}
@@ -38,7 +37,7 @@ export async function requireUncleaned(
     if (!(await isUnpackedIntact(path)))
       throw cleaned("files of the task's software or read-only data")
   }
-  return sentinel === 'intact' && !wasMissing
+  return sentinel === 'intact'
 }
 
 function cleaned(what: string): Failure {

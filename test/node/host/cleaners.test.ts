@@ -52,17 +52,31 @@ t(
   async (ctx) => {
     const { stage } = await openHost(ctx, `${inputs}; ln -s nowhere link`)
     const start = `if ${lacksInputs}; then echo refused; else echo started; fi`
-    for (const [command, elapsedMs, printed, outcome] of [
-      [`rm raw/a; ${start}`, 10, 'refused\n', 'taskCollectFailed'],
-      [`${start}; rm raw/a; ${start}`, 10, 'started\nstarted\n', 'taskCollected'],
-      ['touch .gridnode/inputs-missing', 3_600_000, '', 'taskCollected'],
+    for (const [command, printed, outcome] of [
+      [`find .. -type f -mtime +30 -delete; ${start}`, 'refused\n', 'free'],
+      [`rm raw/a; ${start}`, 'refused\n', 'no results'],
+      [`${start}; rm raw/a; ${start}`, 'started\nstarted\n', 'results'],
+      ['touch .gridnode/inputs-missing', '', 'no results'],
     ] as const) {
-      const report = { exit_code: inputsMissingCode, started_ms: 0, ended_ms: elapsedMs }
+      const report = { exit_code: inputsMissingCode, started_ms: 0, ended_ms: 10 }
       const { directory, collect } = await stage({ report })
-      assert.equal([shell(directory, command), (await collect()).kind], [printed, outcome])
+      assert.equal(shell(directory, command), printed)
+      const event = await collect()
+      const seen =
+        event.kind === 'taskCollectFailed' ? 'free' : event.tree ? 'results' : 'no results'
+      assert.equal(seen, outcome, command)
     }
   },
 )
+
+t('a task that locks its own directory is collected, and so charged', async (ctx) => {
+  const { stage } = await openHost(ctx, inputs)
+  const { directory, collect } = await stage()
+  shell(directory, 'chmod 0 .gridnode .')
+  assert.equal((await collect()).kind, 'taskCollected')
+  // Root needs no permissions, so only the mode shows that another daemon could enter.
+  assert.equal(statSync(`${directory}/.gridnode`).mode & 0o500, 0o500)
+})
 
 t('the holes of a sparse input are not filled', async (ctx) => {
   const create = (name: string) =>
