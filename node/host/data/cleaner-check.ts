@@ -2,9 +2,10 @@
 // run has no results, and is placed again. It is free only on evidence that the task cannot create.
 
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import { isUnpackedIntact } from '../../data/cache-directory.ts'
 import { get } from '../../loop/tables.ts'
-import { inputsMissingCode, inputsMissingName } from '../../scheduler/processes/input-check.ts'
+import { inputsMissingName } from '../../scheduler/processes/input-check.ts'
 import { Failure } from '../../system/failure.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
 

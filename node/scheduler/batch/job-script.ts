@@ -6,9 +6,10 @@
 // that no job has claimed.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
-import { inputsMissingCode, lacksInputs } from '../processes/input-check.ts'
+import { lacksInputs } from '../processes/input-check.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { cgroupMeasurement } from './metrics/job-cgroup.ts'

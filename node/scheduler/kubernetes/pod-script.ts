@@ -6,11 +6,12 @@
 // with `kill -1`, and the task cannot kill or stop it. Samples require awk and grep.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import { claimedElsewhereCode, jobNameOf, noDirectoryCode } from '../batch/job-script.ts'
 import { sampleFunction } from '../batch/metrics/sampler.ts'
 import type { Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
-import { inputsMissingCode, lacksInputs } from '../processes/input-check.ts'
+import { lacksInputs } from '../processes/input-check.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 
 /** Paths in the container. */

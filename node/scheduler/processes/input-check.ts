@@ -5,7 +5,6 @@
 export const inputListName = 'inputs'
 /** Exists if the task did not start because an input was missing. */
 export const inputsMissingName = 'inputs-missing'
-export const inputsMissingCode = 125
 
 const list = `.gridnode/${inputListName}`
 

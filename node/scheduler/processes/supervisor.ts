@@ -12,7 +12,8 @@
 // change cannot lengthen a task and no process is needed to read the time.
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import { inputListName, inputsMissingCode, lacksInputs } from './input-check.ts'
+import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
+import { inputListName, lacksInputs } from './input-check.ts'
 import { findByOpenFile, type ProcessInfo } from './process-table.ts'
 
 // The supervisor reads its program and its requests as a single script, because dash reads scripts

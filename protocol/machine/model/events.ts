@@ -376,7 +376,7 @@ export type Event = { readonly at: number } & (
       readonly kind: 'taskCollected'
       readonly tranche: TrancheId
       readonly task: number
-      /** '' if an interrupted task has no usable checkpoint; `unreturned` then says why. */
+      /** '' if inputs were missing, or a checkpoint is unusable for the reason in `unreturned`. */
       readonly tree: Hash | ''
       readonly treeBytes: number
       readonly missing: readonly string[]

@@ -24,6 +24,9 @@ import type { TaskReason } from './task-reason.ts'
 import { overflowText } from './unreturned-text.ts'
 import { unreturnedShape } from './unreturned.ts'
 
+/** [STAGE-12] The exit code of a task that did not start, because an input was missing. */
+export const inputsMissingCode = 125
+
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
 const reportFields = {
@@ -169,6 +172,9 @@ export function verdictOf(report: TaskReport, job?: OutputRequest): Verdict {
         detail: 'killed: memory limit exceeded',
       }
     default:
+      if (report.tree === '' && report.exit_code === inputsMissingCode) {
+        return { kind: 'again', detail: 'input files were removed at the site before the start' }
+      }
       if (report.tree === '') return { kind: 'again', detail: 'the site returned no output' }
       if (report.exit_code !== 0) {
         return { kind: 'failed', reason: 'exit_code', detail: `exit code ${report.exit_code}` }

@@ -1,7 +1,8 @@
 // Tests staged copies, and how a host notices that a scratch cleaner has removed some of them.
 
 import { statSync } from 'node:fs'
-import { inputsMissingCode, lacksInputs } from '../../../node/scheduler/processes/input-check.ts'
+import { lacksInputs } from '../../../node/scheduler/processes/input-check.ts'
+import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../harness.ts'
 import { MiB } from '../staging/sites.ts'
 import { openHost, shell } from './task-rig.ts'

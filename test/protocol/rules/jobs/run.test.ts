@@ -121,6 +121,7 @@ t('[RUN-2] a task that the site lost or refused is rescheduled, regardless of ot
     [{ how: 'lost', detail: 'node down' }, 'node down'],
     [{ how: 'refused', detail: 'no such partition' }, 'no such partition'],
     [{ tree: '', detail: 'not shown' }, 'the site returned no output'],
+    [{ tree: '', exit_code: 125 }, 'input files were removed at the site before the start'],
   ]
   for (const [change, detail] of words) {
     assert.equal(verdictOf(report(change)), { kind: 'again', detail })
