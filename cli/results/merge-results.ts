@@ -40,6 +40,7 @@ export async function mergeResults(
     returned: entriesOf(tree),
     local: openLocalTree(task.share),
     undo: openUndoLog(task),
+    wholeDirectories: new Map(),
     notes: [],
     conflicts: [],
     unapplied: new Map(),

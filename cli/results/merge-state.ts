@@ -25,6 +25,8 @@ export interface Merge extends MergeTask {
   readonly returned: Entries<ResultFile>
   readonly local: LocalTree
   readonly undo: UndoLog
+  /** For the directories that new links lead to: whether all of their files were sent. */
+  readonly wholeDirectories: Map<string, boolean>
   readonly notes: string[]
   /** Messages about results that are stored under another name. */
   readonly conflicts: string[]

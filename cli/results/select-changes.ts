@@ -2,14 +2,15 @@
 // outside the job's writable paths is written, and no link may lead to a file that was not sent.
 
 import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
-import { dirname, isAbsolute, normalize } from 'node:path'
+import { dirname, isAbsolute, join, normalize } from 'node:path'
 import {
   isBelowLink,
   isNewer,
   linkDestination,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
-import { isInside, treePathOf } from '../../protocol/rules/jobs/roots.ts'
+import { isInside, isRootPath, treePathOf } from '../../protocol/rules/jobs/roots.ts'
+import { resolveLinks } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
@@ -103,19 +104,19 @@ async function isSafeLink(merge: Merge, link: ManifestLink): Promise<boolean> {
   const { share, rules, sent, returned } = merge
   const { target } = link
   const isPlain = isAbsolute(target) && normalize(target) === target
-  if (isPlain && share.covered?.some((one) => isInside(target, one))) return true
+  if (isPlain && isCovered(merge, target)) return true
   const to = isPlain
     ? treePathOf(layoutOf(share), target.replace(/\/$/, ''))
     : linkDestination(link)
   if (to === undefined || to === '') return to === ''
   const location = localPath(share, to)
   if (rules.isIgnored(location) || rules.privacyOf(location)) return false
-  if (sent.has(to)) return true
+  if (sent.has(to)) return !isRootPath(to) || isSentWhole(merge, to)
   const isBehindLink = isBelowLink(to, { has: (path) => returned.get(path)?.kind === 'link' })
   if (isBehindLink) return isSafeBehindLink(merge, to)
   if (protectionAt(merge, to)) return false
   if (safePath(share, to) === undefined) return returned.has(to) && !statusOf(location)
-  return hasOnlyResults(merge, to)
+  return hasOnlyJobFiles(merge, to)
 }
 
 /** Follows one link that leads to a directory of the tree, as in `latest/model.pt`. */
@@ -130,14 +131,39 @@ async function isSafeBehindLink(merge: Merge, to: string): Promise<boolean> {
   return isSafeLink(merge, { path: '', target: real })
 }
 
-/** Returns whether a local path is missing, or has only what an interrupted attempt has written. */
-async function hasOnlyResults(merge: Merge, path: string): Promise<boolean> {
+/**
+ * The next submission sends all that a link leads to, and lets results return there. A directory
+ * such as the home is in the tree if only one of its files is.
+ */
+async function isSentWhole(merge: Merge, path: string): Promise<boolean> {
+  const { share, sent, wholeDirectories } = merge
+  const { real } = resolveLinks(localPath(share, path))
+  if (!statusOf(real)?.isDirectory() || isCovered(merge, real)) return true
+  const to = treePathOf(layoutOf(share), real)
+  if (to === undefined || !isRootPath(to)) return to !== undefined
+  if (!wholeDirectories.has(to)) {
+    wholeDirectories.set(to, sent.has(to) && (await hasOnlyJobFiles(merge, to)))
+  }
+  return wholeDirectories.get(to)!
+}
+
+/** Returns whether a local path is missing, or has only what was sent or is among the results. */
+async function hasOnlyJobFiles(merge: Merge, path: string): Promise<boolean> {
+  const { rules, sent, returned } = merge
   const local = merge.local(path)
   if (!local) return true
-  if (!(await isSame(local, merge.returned.get(path)))) return false
-  for (const name of local.status.isDirectory() ? readdirSync(local.location) : []) {
-    if (!name.startsWith(partPrefix) && !(await hasOnlyResults(merge, `${path}/${name}`)))
-      return false
+  if (!sent.has(path) && !(await isSame(local, returned.get(path)))) return false
+  if (!local.status.isDirectory()) return true
+  for (const entry of readdirSync(local.location, { withFileTypes: true })) {
+    const [child, location] = [`${path}/${entry.name}`, join(local.location, entry.name)]
+    if (entry.name.startsWith(partPrefix) || (await hasOnlyJobFiles(merge, child))) continue
+    // A directory counts as sent whole without its layers and the files that are always left out.
+    const isLeftOut = rules.isIgnored(location, entry.isDirectory()) || rules.privacyOf(location)
+    if (!sent.has(path) || !(isLeftOut || isCovered(merge, location))) return false
   }
   return true
+}
+
+function isCovered({ share }: Merge, location: string): boolean {
+  return share.covered?.some((one) => isInside(location, one)) ?? false
 }

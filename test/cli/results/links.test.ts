@@ -1,0 +1,39 @@
+// Tests that a link among the results gives its host no access to other files of the user.
+
+import { readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Context } from '../../../cli/base/command.ts'
+import { mergeResults } from '../../../cli/results/merge-results.ts'
+import type { JobRecord } from '../../../cli/results/records.ts'
+import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
+import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
+import { assert, suite } from '../../harness.ts'
+import { sh } from './merge-rig.ts'
+
+const t = suite('links among results')
+
+t('a new link cannot lead to a directory that was sent in part', async (ctx) => {
+  const [root, home] = [ctx.tmp(), ctx.tmp()]
+  sh(home, 'mkdir part whole; touch part/{sent,unsent} whole/{sent,.netrc}; ln -s part alias')
+  const at = (path: string): string => rootsDirectory + join(home, path)
+  const alias = { path: at('alias'), target: 'part' }
+  const files = ['part/sent', 'whole/sent'].map(at)
+  const links = ['.', 'part', 'alias', 'part/sent', 'whole'].map((path, index) => ({
+    path: `l${index}`,
+    target: join(home, path),
+  }))
+  const context = { terminal: { env: { HOME: home }, nowEpochMs: Date.now } } as unknown as Context
+  const record = { root, directories: [home] } as unknown as JobRecord
+  const rules = openPathRules(root, context.terminal)
+  const task = { context, share: record, record, rules, job: '000000000007', task: 0 }
+  const { notes } = await mergeResults(
+    { ...task, isArray: false, outputFiles: [], crowded: new Set() },
+    { files: files.map((path) => [path, '', 0, 0, 0, 0]), directories: [], links: [alias] },
+    {
+      files: files.map((path) => ({ path, digest: '', executable: false, sizeBytes: 0 })),
+      directories: [],
+      links: [alias, ...links],
+    },
+  )
+  assert.equal([readdirSync(root).toSorted(), notes.length], [['l3', 'l4'], 3])
+})
