@@ -13,6 +13,7 @@ import { hasCode, messageOf } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
+import { openOutputNames, type IsOutputPath } from './output-names.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
 import {
   appendToErrorFile,
@@ -36,6 +37,7 @@ export async function copyBack(
   rows: readonly BatchRow[],
 ): Promise<boolean> {
   let isBlocked = false
+  const isOutputPath = openOutputNames(records)
   for (const row of rows.toSorted(inEndedOrder)) {
     const record = records.get(row.job)
     if (!record) continue
@@ -47,7 +49,7 @@ export async function copyBack(
     try {
       const release = await records.lockFiles(record.root)
       if (!release) break
-      await copyJobBack(context, records, row).finally(release)
+      await copyJobBack(context, records, row, isOutputPath).finally(release)
     } catch (error) {
       if (hasCode(error, 'unreachable')) throw error
       isBlocked = true
@@ -79,7 +81,12 @@ function hasNewResults(record: JobRecord, row: BatchRow): boolean {
   )
 }
 
-async function copyJobBack(context: Context, records: Records, row: BatchRow): Promise<void> {
+async function copyJobBack(
+  context: Context,
+  records: Records,
+  row: BatchRow,
+  isOutputPath: IsOutputPath,
+): Promise<void> {
   // Another process may have copied some tasks while this one waited for the lock.
   let record = records.get(row.job)
   if (!record || record.whole) return
@@ -90,9 +97,11 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
   const superseded = new Set(records.supersededTasks(row.job))
-  for (const { task } of ended) {
+  for (const taskRow of ended) {
+    const { task } = taskRow
     if (record.brought.includes(task)) continue
-    const one: Task = { rules, record, sent, row, task, crowded }
+    const receivesOutput = (location: string): boolean => isOutputPath(location, row, taskRow)
+    const one: Task = { rules, record, sent, row, task, crowded, receivesOutput }
     const copy = superseded.has(task) ? copyOnlyStreams : copyTaskBack
     const totals = await copyAndNote(records, one, () => copy(context, one))
     record = { ...record, brought: [...record.brought, task], totals }

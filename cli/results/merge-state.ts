@@ -14,6 +14,8 @@ export interface MergeTask extends TaskSource {
   readonly record: JobRecord
   /** The real paths of the files that have received the task's standard output and error. */
   readonly outputFiles: readonly string[]
+  /** See output-names.ts. */
+  readonly receivesOutput: (location: string) => boolean
   /** Paths that have reached this job's limit on conflict copies, and were reported. */
   readonly crowded: Set<string>
 }

@@ -73,13 +73,16 @@ function isIgnoredOnly(merge: Merge, path: string): boolean {
 async function withoutUnsafeLinks(merge: Merge): Promise<Merge['returned']> {
   const { tree, sent, returned } = merge
   const refused = new Map<string, string>()
+  const receivesOutput = (path: string) => merge.receivesOutput(localPath(merge.share, path))
   for (const [path, entry] of returned) {
     if (entry.kind !== 'link' || versionOf(sent.get(path)) === versionOf(entry)) continue
     if (protectionAt(merge, path)) continue
     const isSafe = await tryPath(
       merge.unapplied,
       path,
-      async () => (await isSame(merge.local(path), entry)) || isSafeLink(merge, { ...entry, path }),
+      async () =>
+        (await isSame(merge.local(path), entry)) ||
+        (!receivesOutput(path) && isSafeLink(merge, { ...entry, path })),
     )
     if (!isSafe) refused.set(path, entry.target)
   }
@@ -93,9 +96,10 @@ async function withoutUnsafeLinks(merge: Merge): Promise<Merge['returned']> {
     const outcome = entries.has(path) ? 'was returned as a copy' : 'was not created'
     if (!entries.has(path)) merge.unapplied.set(path, '')
     if (tree.unreturned?.files.some((one) => one.path === path)) continue
-    merge.notes.push(
-      `the symbolic link ${path} -> ${target} ${outcome}: its target is not among the results`,
-    )
+    const why = receivesOutput(path)
+      ? "a job's output may be written to that path"
+      : 'its target is not among the results'
+    merge.notes.push(`the symbolic link ${path} -> ${target} ${outcome}: ${why}`)
   }
   return entries
 }

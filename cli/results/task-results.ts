@@ -16,13 +16,13 @@ import { failure, hasCode } from '../base/failure.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
 import { mergeResults, type MergeOutcome } from './merge-results.ts'
+import type { MergeTask } from './merge-state.ts'
 import { endRecordName, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { outputFilesOf, writeStreams } from './write-streams.ts'
 
-export interface Task {
+export interface Task extends Pick<MergeTask, 'receivesOutput'> {
   readonly rules: PathRules
-
   readonly record: JobRecord
   /** The directory listing that was sent to the task. */
   readonly sent: TreeListing
@@ -37,7 +37,7 @@ export type TaskOutcome = MergeOutcome
 const noChanges = { deleted: 0, replaced: 0, unapplied: 0 }
 
 export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome> {
-  const { rules, record, row, task, crowded } = one
+  const { rules, record, row, task, crowded, receivesOutput } = one
   const client = context.client()
   let tree: ResultTree
   try {
@@ -85,7 +85,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
   const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
-  const merge = { ...source, record, outputFiles, crowded }
+  const merge = { ...source, record, outputFiles, crowded, receivesOutput }
   const outcome = await mergeResults(merge, sent, results)
   return { ...outcome, notes: [...notes, ...outcome.notes] }
 }

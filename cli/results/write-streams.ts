@@ -193,6 +193,8 @@ async function writeWhole(file: OutputFile, read: ReadStream): Promise<void> {
   const { target, record, task } = file
   const part = join(dirname(target), `${partPrefix}${record.job}-${task}.out`)
   const into = statusOf(target) ? target : part
+  // An earlier task may have returned a link with this name.
+  if (into === part) await rm(part, { force: true })
   await create({ ...file, target: into })
   try {
     confirmLocks()

@@ -6,8 +6,10 @@ import type { Context } from '../../../cli/base/command.ts'
 import { mergeResults } from '../../../cli/results/merge-results.ts'
 import type { JobRecord } from '../../../cli/results/records.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
+import { partPrefix } from '../../../cli/submit/share/select-files.ts'
 import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { assert, suite } from '../../harness.ts'
+import { openRig, put } from '../compat/batch/submit-rig.ts'
 import { sh } from './merge-rig.ts'
 
 const t = suite('links among results')
@@ -27,7 +29,7 @@ t('a new link cannot lead to a directory that was sent in part', async (ctx) => 
   const rules = openPathRules(root, context.terminal)
   const task = { context, share: record, record, rules, job: '000000000007', task: 0 }
   const { notes } = await mergeResults(
-    { ...task, isArray: false, outputFiles: [], crowded: new Set() },
+    { ...task, isArray: false, outputFiles: [], receivesOutput: () => false, crowded: new Set() },
     { files: files.map((path) => [path, '', 0, 0, 0, 0]), directories: [], links: [alias] },
     {
       files: files.map((path) => ({ path, digest: '', executable: false, sizeBytes: 0 })),
@@ -36,4 +38,24 @@ t('a new link cannot lead to a directory that was sent in part', async (ctx) => 
     },
   )
   assert.equal([readdirSync(root).toSorted(), notes.length], [['l3', 'l4'], 3])
+})
+
+t("the output of a later task is not written through a task's link", async (ctx) => {
+  const cases = [
+    ['o.%a', 'o.1', 'd/log'],
+    ['out%a/log', 'out1', 'd'],
+    ['o.%a', `${partPrefix}JOB-1.out`, 'd/log'],
+  ] as const
+  for (const [pattern, name, target] of cases) {
+    const rig = await openRig(ctx)
+    const files = { 'd/log': 'own' }
+    put(rig, files)
+    await rig.call('slurm/sbatch', '-a', '0-1', '-o', pattern, '--wrap', 'true')
+    rig.left = [files, { ...files, stdout: 'host' }]
+    rig.tree = { links: [{ path: name.replace('JOB', rig.job().id), target }] }
+    rig.isArray = true
+    await rig.call('slurm/squeue')
+    assert.equal([name, sh(rig.cwd, 'cat d/log')], [name, 'own'])
+    assert.match(sh(rig.cwd, `cat ${pattern.replace('%a', '1')}`), /^host/)
+  }
 })

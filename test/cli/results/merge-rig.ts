@@ -78,7 +78,8 @@ export function openMergeRig(base: string) {
       const record = { job, root: work, submittedEpochMs: 0, brought: [] } as unknown as JobRecord
       const rules = openPathRules(work, context.terminal)
       const source = { context, share: record, rules, job, task, isArray: true }
-      return mergeResults({ ...source, record, outputFiles: [], crowded }, sent, edit(tree))
+      const outputs = { outputFiles: [], receivesOutput: () => false }
+      return mergeResults({ ...source, ...outputs, record, crowded }, sent, edit(tree))
     },
     restore: (options: RestoreOptions = {}) => restoreFiles(context, job, options),
   }

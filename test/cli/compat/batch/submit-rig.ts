@@ -55,6 +55,7 @@ export interface Rig {
   readonly requests: Record<string, unknown>[]
   /** If set, the daemon refuses job control requests with this message. */
   refusal?: string
+  isArray?: boolean
   /** The daemon reports the last job as cancelled. */
   isCancelled?: boolean
   /** Runs before the daemon serves a file of the task. */
@@ -103,7 +104,7 @@ export async function openRig(
         spent: '0',
         held: '0',
         sites: [],
-        array: false,
+        array: rig.isArray ?? false,
         waiting: '',
         parked: '',
         onHold: '',
