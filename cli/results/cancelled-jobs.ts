@@ -48,14 +48,14 @@ export async function copyCancelledBack(
     for (let [jobs, waitedMs] = [[...byJob.keys()], 0]; ; jobs = rows.map(({ job }) => job)) {
       rows = (await rowsOf(context, jobs)).filter((row) => outstanding(row).length > 0)
       const hasParents = rows.some(({ job }) => followsOpen(records, job))
-      const isBlocked = await copyBack(
+      const outcome = await copyBack(
         context,
         records,
         hasParents ? await withOpen(context, records, rows) : rows,
       )
       rows = rows.filter((row) => outstanding(row).length > 0)
       const isLate = waitedMs >= waitMsMax || terminal.nowEpochMs() >= untilEpochMs
-      if (rows.length === 0 || isBlocked || isLate) break
+      if (rows.length === 0 || outcome === 'blocked' || isLate) break
       const pauseMs = Math.min(pauseMsMax, Math.max(pauseMsMin, waitedMs / 2))
       await terminal.sleep(pauseMs)
       waitedMs += pauseMs

@@ -29,13 +29,13 @@ const finalStates = ['done', 'failed', 'cancelled']
 
 /**
  * Copies back the results of all finished tasks. If a copy fails, prints a warning and leaves it
- * for the next command to retry. Returns whether that happened.
+ * for the next command to retry (`blocked`). Returns `busy` if another process is still copying.
  */
 export async function copyBack(
   context: Context,
   records: Records,
   rows: readonly BatchRow[],
-): Promise<boolean> {
+): Promise<'copied' | 'blocked' | 'busy'> {
   let isBlocked = false
   const isOutputPath = openOutputNames(records)
   for (const row of rows.toSorted(inEndedOrder)) {
@@ -48,7 +48,7 @@ export async function copyBack(
     }
     try {
       const release = await records.lockFiles(record.root)
-      if (!release) break
+      if (!release) return isBlocked ? 'blocked' : 'busy'
       await copyJobBack(context, records, row, isOutputPath).finally(release)
     } catch (error) {
       if (hasCode(error, 'unreachable')) throw error
@@ -58,7 +58,7 @@ export async function copyBack(
       await reportToHome(context, records.get(row.job) ?? record, message)
     }
   }
-  return isBlocked
+  return isBlocked ? 'blocked' : 'copied'
 }
 
 /** Active jobs come last: their finished tasks may have changed the results of a finished parent. */

@@ -51,13 +51,22 @@ export async function withRecord(
   }
 }
 
-/** Copies back the results of a finished job, and prints what could not be copied. */
-export async function finishCopyBack(context: Context, job: string): Promise<void> {
+/**
+ * Copies back the results of a finished job, and prints what could not be copied. It waits for
+ * another process that is copying, and returns false if `timeout` ends that.
+ */
+export async function finishCopyBack(
+  context: Context,
+  job: string,
+  timeout?: AbortSignal,
+): Promise<boolean> {
   const records = openRecords(context.terminal)
-  await copyBack(
-    context,
-    records,
-    await withOpen(context, records, await rowsOf(context, records.get(job) ? [job] : [])),
-  )
+  const isBusy = async (): Promise<boolean> => {
+    const rows = await rowsOf(context, records.get(job) ? [job] : [])
+    const outcome = await copyBack(context, records, await withOpen(context, records, rows))
+    return outcome === 'busy' && records.get(job)?.whole === false
+  }
+  while (await isBusy()) if (timeout?.aborted) return false
   await context.terminal.err.write(records.takeNotes([job]))
+  return true
 }

@@ -104,7 +104,7 @@ function waits({ args }: Context): boolean {
 export async function waitOnRequest(
   context: Context,
   job: string,
-  copyBack?: (context: Context, job: string) => Promise<void>,
+  copyBack?: (context: Context, job: string) => Promise<unknown>,
 ): Promise<number> {
   const { args, json } = context
   if (!waits(context)) return exitCodes.done

@@ -66,7 +66,11 @@ async function runWait(context: Context): Promise<number> {
     if (isAbandoned) return code
     // The next command of a script expects the files of a batch job in its directory.
     if (existsSync(stateDirectory(terminal)) && openRecords(terminal).get(job)) {
-      await (await import('../../results/root-results.ts')).finishCopyBack(context, job)
+      const { finishCopyBack } = await import('../../results/root-results.ts')
+      if (!(await finishCopyBack(context, job, timeout))) {
+        await terminal.err.write(`timed out: the results of job ${job} are not copied back yet\n`)
+        return exitCodes.timedOut
+      }
     }
     result ||= code
   }

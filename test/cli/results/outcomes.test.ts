@@ -4,8 +4,11 @@
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Context as CommandContext } from '../../../cli/base/command.ts'
+import { failure } from '../../../cli/base/failure.ts'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { openRecords } from '../../../cli/results/records.ts'
+import { finishCopyBack } from '../../../cli/results/root-results.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { openRig, put, type Rig } from '../compat/batch/submit-rig.ts'
@@ -103,4 +106,25 @@ t('expired results are reported once in the error file and by the next command',
   const { err } = await later()
   assert.match(err, /^gridnode: job \d+: its results were not copied back.*expired.*\n$/)
   assert.equal([(await later()).err, read(rig, 'o.3')], ['', err])
+})
+
+t('waiting for a job includes a long copy by another process', async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '--wrap', 'true')
+  const [job, records] = [rig.job().id, recordsOf(rig)]
+  let nowEpochMs = 0
+  const terminal = {
+    env: rig.env,
+    err: { write: async () => undefined },
+    nowEpochMs: () => nowEpochMs,
+    sleep: async () => void ((nowEpochMs += 10_000) > 90_000 && release()),
+  } as unknown as Terminal
+  const release = (await openRecords(terminal).lockFiles(rig.cwd))!
+  const call = async (route: string) => {
+    if (route !== 'GET /v1/batch') throw failure('not_found', route)
+    return [{ job, endedEpochMs: 1, taskRows: [{ task: 0, state: 'done' }] }]
+  }
+  const context = { terminal, client: () => ({ call }) } as unknown as CommandContext
+  assert.equal(await finishCopyBack(context, job, AbortSignal.abort()), false)
+  assert.equal([await finishCopyBack(context, job), records.get(job)?.whole], [true, true])
 })
