@@ -27,6 +27,9 @@ export type Step = Change & { readonly origin?: string } & (
 
 type Verdict = Step | (Change & { readonly action: 'conflict'; readonly problem: string })
 
+/** Returns the names of a job's existing conflict copies, given the local path of the first. */
+type CopyLists = (first: string) => readonly string[]
+
 const siblingsMax = 100_000
 
 export async function planMerge(
@@ -119,13 +122,14 @@ async function besideObstacle(merge: Merge, change: Change): Promise<Change | un
 async function withWholeDirectories(merge: Merge, all: readonly Verdict[]): Promise<Verdict[]> {
   const { share, sent, returned } = merge
   const copies = new Map<string, string | undefined>()
+  const existing = openCopyLists()
   for (const { path } of all.filter(({ action }) => action === 'conflict')) {
     const created = treeParentsOf(share, path).filter(
       (one) => returned.has(one) && !sent.has(one) && !protectionAt(merge, dirname(one)),
     )
     const directory = created.findLast((one) => isFirstFreeName(merge, one)) ?? created.at(-1)
     if (directory === undefined || copies.has(directory)) continue
-    copies.set(directory, directoryCopyOf(merge, directory))
+    copies.set(directory, directoryCopyOf(merge, directory, existing))
   }
   const verdicts: Verdict[] = []
   const used = new Set<string>()
@@ -162,14 +166,30 @@ function isFirstFreeName({ sent, record }: Merge, directory: string): boolean {
 }
 
 /** Returns undefined if the job has reached its limit on copies of a directory that tasks share. */
-function directoryCopyOf(merge: Merge, directory: string): string | undefined {
+function directoryCopyOf(merge: Merge, directory: string, existing: CopyLists): string | undefined {
   const names = conflictCopyNames(directory, merge.job)
   const own = merge.isArray ? `${names[0]}_${merge.task}` : names[0]!
   if (isFirstFreeName(merge, directory)) return own
-  const others = readableEntries(dirname(localPath(merge.share, own)), siblingsMax).filter(
-    ({ name }) => name.startsWith(basename(names[0]!)) && name !== basename(own),
+  const others = existing(localPath(merge.share, names[0]!)).filter(
+    (name) => name !== basename(own),
   )
   return others.length < names.length ? own : undefined
+}
+
+/** Lists each parent once, because thousands of its directories may have a conflict. */
+function openCopyLists(): CopyLists {
+  const parents = new Map<string, Map<string, string[]>>()
+  return (first) => {
+    const parent = dirname(first)
+    if (!parents.has(parent)) {
+      const names = readableEntries(parent, siblingsMax).map(({ name }) => name)
+      parents.set(
+        parent,
+        Map.groupBy(names, (name) => name.replace(/(?<=\d)[-_]\d+$/, '')),
+      )
+    }
+    return parents.get(parent)!.get(basename(first)) ?? []
+  }
 }
 
 /** @param problem a phrase that follows the path */

@@ -1,7 +1,8 @@
 // Compares the merge of a task's results with what the same script leaves in place, and restores
 // the earlier files.
 
-import { statSync } from 'node:fs'
+import fs, { statSync } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { DatabaseSync } from 'node:sqlite'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -106,6 +107,25 @@ t('a directory that tasks create with conflicting contents is kept whole for eac
     'runs/version_0/ck/1:1',
     'runs/version_0/params:1',
   ])
+})
+
+t('conflicts in many directories list their parent once, and have a limit', async (ctx) => {
+  const rig = open(ctx, ':')
+  const script = 'for d in s{1..20}; do mkdir $d; echo $TASK >$d/f; done'
+  await rig.run(script, 1)
+  sh(rig.work, `${script}; mkdir s1.gridnode-7_{2..17} s2.gridnode-7_{2..16}`)
+  const { opendirSync } = fs
+  let listings = 0
+  fs.opendirSync = (path, options) => {
+    if (path === rig.work) listings++
+    return opendirSync(path, options)
+  }
+  syncBuiltinESMExports()
+  await rig.merge(1).finally(() => {
+    fs.opendirSync = opendirSync
+    syncBuiltinESMExports()
+  })
+  assert.equal([listings, sh(rig.work, 'echo s[12].*_1')], [1, 's2.gridnode-7_1\n'])
 })
 
 t('an open SQLite database gets a conflict copy', async (ctx) => {
