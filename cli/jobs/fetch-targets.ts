@@ -27,9 +27,6 @@ interface Result extends Target {
   readonly directory?: boolean | undefined
 }
 
-/** Leaves space for the suffix of a conflict copy in a name of 255 bytes. */
-const stemBytesMax = 220
-
 /**
  * @param isOptional the result gets another name if a local file has its own
  * @throws CommandFailure `exists`
@@ -63,11 +60,8 @@ function obstacleOf({ target, directory: isDirectory }: Result, top: string): st
 
 /** Returns an unused name beside `path`. @throws CommandFailure `exists` */
 export function conflictCopyOf(path: string, { directory, job, taken }: Destination): string {
-  const stem = path.replace(/[^/]+$/, (name) =>
-    Buffer.from(name).subarray(0, stemBytesMax).toString(),
-  )
   const isFree = (name: string): boolean => !taken.has(name) && !exists(join(directory, name))
-  const free = conflictCopyNames(stem, job).find(isFree)
+  const free = conflictCopyNames(path, job).find(isFree)
   if (free !== undefined) return free
   throw failure(
     'exists',

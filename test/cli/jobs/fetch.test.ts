@@ -89,3 +89,10 @@ t('--json and --list also report the files that were not returned', async (ctx) 
   for (const option of ['--list', '--json'])
     assert.match((await fetch(option)).err, 'big was not returned')
 })
+
+t('long names that differ only at their end get different conflict copies', async (ctx) => {
+  const names = ['a', 'b'].map((end) => 'n'.repeat(250) + end)
+  const { cwd, fetch } = await bench(ctx, ['stdout', ...names], { outputs: ['**/**'] })
+  writeFiles(cwd, Object.fromEntries(names.map((name) => [name, 'own'])))
+  assert.equal([(await fetch()).code, readdirSync(cwd).length], [0, 5])
+})
