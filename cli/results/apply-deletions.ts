@@ -68,7 +68,12 @@ export async function applyDeletions(merge: Merge, { paths, kept }: Deletions): 
   merge.notes.push(...reasonLines(merge, kept).map((line) => `not deleted, ${line}`))
 }
 
-function whyNothingIsDeleted({ tree, record, unapplied, conflicts }: Merge): string | undefined {
+export function whyNothingIsDeleted({
+  tree,
+  record,
+  unapplied,
+  conflicts,
+}: Merge): string | undefined {
   if (!tree.changes) return 'because a site with an earlier version cannot confirm deletions'
   if (!tree.changes.complete || tree.unreturned) return 'because the results are incomplete'
   if (record.hasPartialResults) return 'because this job copies back only some of its files'

@@ -16,6 +16,18 @@ export function databaseOf({ sent, returned }: Merge, path: string): string {
   return (returned.get(main) ?? sent.get(main))?.kind === 'file' ? main : path
 }
 
+/** Returns whether `path` belongs to a database with a local journal that the task has removed. */
+export function hasRemovedJournal(merge: Merge, path: string): boolean {
+  const { sent, returned, local, tree } = merge
+  const main = databaseOf(merge, path)
+  return journalSuffixes
+    .map((suffix) => main + suffix)
+    .some(
+      (one) =>
+        sent.has(one) && local(one) && (!returned.has(one) || tree.changes?.deleted.includes(one)),
+    )
+}
+
 export async function isInUse(merge: Merge, path: string): Promise<boolean> {
   const { sent, returned, local } = merge
   const main = databaseOf(merge, path)

@@ -7,9 +7,10 @@
 
 import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { revalidate } from '../base/shared-files.ts'
-import { applyDeletions, planDeletions } from './apply-deletions.ts'
+import { applyDeletions, planDeletions, whyNothingIsDeleted } from './apply-deletions.ts'
 import { applyAttributes, applySteps } from './apply-steps.ts'
 import { openDownloads } from './download-results.ts'
+import { hasRemovedJournal } from './files-in-use.ts'
 import { reasonLines, type Merge, type MergeTask } from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { localPath, statusOf } from './result-paths.ts'
@@ -51,7 +52,7 @@ export async function mergeResults(
   using downloads = openDownloads(merge, files)
   await downloads.add(files)
 
-  const steps = await planMerge(merge, changes, downloads)
+  const steps = await besideKeptJournals(merge, await planMerge(merge, changes, downloads))
   const { now = [], deferred = [] } = Object.groupBy(steps, ({ action }) =>
     action === 'defer' ? 'deferred' : 'now',
   )
@@ -77,6 +78,23 @@ function changedPaths({ sent, returned, tree }: Merge): string[] {
     (path) => versionOf(sent.get(path)) !== versionOf(returned.get(path)),
   )
   return [...changed, ...(tree.changes?.deleted.filter((path) => sent.has(path)) ?? [])]
+}
+
+/** SQLite would apply a journal that is not deleted to the task's database, and corrupt it. */
+async function besideKeptJournals(
+  merge: Merge,
+  planned: readonly Step[],
+): Promise<readonly Step[]> {
+  if (whyNothingIsDeleted(merge) === undefined) return planned
+  const steps: Step[] = []
+  for (const one of planned) {
+    const step =
+      one.action === 'write' && hasRemovedJournal(merge, one.path)
+        ? await planConflictCopy(merge, one, 'has a journal that was not deleted')
+        : one
+    if (step) steps.push(step)
+  }
+  return steps
 }
 
 async function inPlaceOfDirectories(merge: Merge, deferred: readonly Step[]): Promise<Step[]> {

@@ -144,6 +144,22 @@ t('an open SQLite database gets a conflict copy', async (ctx) => {
   sh(rig.work, 'cmp r.db ../old; cmp r.db.gridnode-7 ../new')
 })
 
+t(
+  'a database is replaced only if the journal that the task removed is deleted too',
+  async (ctx) => {
+    for (const [edit, expected] of [
+      [':', 'r.db:new\n'],
+      ['echo local >f', 'r.db-wal:old\nr.db.gridnode-7:new\nr.db:old\n'],
+    ] as const) {
+      const rig = open(ctx, 'echo old | tee r.db >r.db-wal')
+      await rig.run('echo new | tee r.db >f; rm r.db-wal')
+      sh(rig.work, edit)
+      await rig.merge()
+      assert.equal(sh(rig.work, 'grep -H . r.db* | LC_ALL=C sort'), expected)
+    }
+  },
+)
+
 t('a rewritten file keeps its group and holes, and a broken hard link is reported', async (ctx) => {
   const rig = open(ctx, `echo 1 >f; chgrp ${group} f; ln f ../other`)
   const expected = await rig.run('truncate -s 4M f; echo 2 >>f; truncate -s 8M f')
