@@ -47,7 +47,12 @@ import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
 import { readBatchInputs } from './batch-inputs.ts'
 import { defaultOptions } from './defaults.ts'
-import { rootModeNotes, statedSeriesNames, truncatedOutputs } from './directory-effects.ts'
+import {
+  movedOutputNotes,
+  rootModeNotes,
+  statedSeriesNames,
+  truncatedOutputs,
+} from './directory-effects.ts'
 import { readId } from './job-ids.ts'
 import { variableOptions } from './variables.ts'
 
@@ -223,7 +228,10 @@ async function submitOnce(
     name: document.name,
     ...destinationOf(share),
     seriesNames: statedSeriesNames(planned, batch.args),
-    notes: rootModeNotes(planned),
+    notes: [
+      ...rootModeNotes(planned),
+      ...movedOutputNotes(planned, { ...batch, directory, name }, user.name),
+    ],
     ...(omissions.length > 0 && { omissions }),
     directory,
     submittedEpochMs: terminal.nowEpochMs(),

@@ -461,3 +461,19 @@ t('tasks share a numbered directory unless each would have chosen its own name',
     ['version_0'],
   )
 })
+
+t('a job that moves or removes its own output file gets a note in that file', async (ctx) => {
+  for (const [script, pattern, isNoted] of [
+    ['mv run-$SLURM_JOB_ID.out logs', 'run-%j.out', true],
+    ['rm -f *.out', 'run.out', true],
+    ['rm -f old/*.out *.tmp $(tool).out', 'run.out', false],
+  ] as const) {
+    const rig = await openRig(ctx)
+    await rig.call('slurm/sbatch', '-o', pattern, '--wrap', script)
+    rig.left = {}
+    await rig.call('slurm/squeue')
+    const name = readdirSync(rig.cwd).find((one) => one.startsWith('run'))!
+    const text = readFileSync(join(rig.cwd, name), 'utf8')
+    assert.equal([script, text.includes('its own output files')], [script, isNoted])
+  }
+})
