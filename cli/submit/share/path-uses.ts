@@ -3,8 +3,14 @@
 
 import { basename, dirname } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import type { NamedPath, Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
-import { resolveLinks, type PassedLink } from '../local-paths.ts'
+import type {
+  NamedPath,
+  Origin,
+  PathUse,
+  ScannedWrite,
+} from '../../../protocol/scripts/shell/scan-result.ts'
+import { changedBy } from '../../../protocol/scripts/shell/writes/changed-paths.ts'
+import { isLink, mayAccess, resolveLinks, type PassedLink } from '../local-paths.ts'
 import { readableEntries } from './select-files.ts'
 
 /**
@@ -21,19 +27,26 @@ export interface UsedPath {
   readonly links: PassedLink[]
   readonly origin: Origin | undefined
   certainty: Certainty
+  /** The job changes or removes the path, even if it only names it as an input. */
+  isChanged?: boolean
 }
 
 const indexSuffix = /^\.(bai|crai|csi|tbi|fai|idx|dict|shx|dbf|prj|cpg|hdr|bim|fam)$/
 const siblingsExaminedMax = 50_000
 
 /** Returns the paths in the order of their certainty. */
-export function usedPaths(named: readonly NamedPath[]): UsedPath[] {
+export function usedPaths(
+  named: readonly NamedPath[],
+  writes: readonly ScannedWrite[],
+): UsedPath[] {
   const lineOf = ({ file, line }: Origin): string => `${line} ${file}`
   const parents = Map.groupBy(
     named.filter(({ use }) => use === 'parent'),
     lineOf,
   )
   const all = new Map<string, UsedPath>()
+  const isChanged = changedBy(writes)
+  const linkDirectories: UsedPath[] = []
   for (const one of named) {
     const isMatch = (): boolean =>
       parents.get(lineOf(one))?.some(({ path }) => path !== one.path && isInside(one.path, path)) ??
@@ -47,8 +60,13 @@ export function usedPaths(named: readonly NamedPath[]): UsedPath[] {
       known.links.push(...used.links)
       if (rankOf(used) < rankOf(known) && one.use !== 'parent') known.certainty = certainty
     }
+    if (!isChanged(one.path)) continue
+    ;(known ?? used).isChanged = true
+    // Replacing or removing a link changes its own directory, and not that of its target.
+    if (used.links.length > 0 && isLink(one.path) && mayAccess(dirname(one.path), 'write'))
+      linkDirectories.push(usedPath(dirname(one.path), 'parent', certainty, one))
   }
-  return [...all.values()].toSorted((a, b) => rankOf(a) - rankOf(b))
+  return [...all.values(), ...linkDirectories].toSorted((a, b) => rankOf(a) - rankOf(b))
 }
 
 export function usedPath(

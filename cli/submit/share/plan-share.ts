@@ -60,16 +60,19 @@ export function planShare(request: PlanRequest): Draft {
   const rules = withStepRecords(request.rules, request.scan.recordsDirectory)
   const draft = openDraft({ ...request, rules })
   const { scan, software, top, sends, listed } = draft
-  const queue = usedPaths([
-    ...scan.paths,
-    ...software.paths.map((path) => ({
-      path,
-      use: 'read' as const,
-      isGuess: false,
-      file: '',
-      line: 0,
-    })),
-  ])
+  const queue = usedPaths(
+    [
+      ...scan.paths,
+      ...software.paths.map((path) => ({
+        path,
+        use: 'read' as const,
+        isGuess: false,
+        file: '',
+        line: 0,
+      })),
+    ],
+    scan.writes,
+  )
   const planner: Planner = { draft, queue, whole: [], siblingsOf: openSiblings(), isReduced: false }
   for (const { path, isReadOnly } of listed) {
     if (!isReadOnly)
@@ -327,11 +330,12 @@ function addFile(planner: Planner, used: UsedPath): void {
 }
 
 /** Returns whether tasks can share a file of the user. A program may replace any other argument. */
-function isShared(draft: Draft, { path, uses, certainty }: UsedPath): boolean {
+function isShared(draft: Draft, { path, uses, certainty, isChanged }: UsedPath): boolean {
   if (uses.has('write') || draft.selection.files.has(path)) return false
-  if (!mayAccess(path, 'write')) return true
+  // A read-only file can still be renamed or removed.
+  if (!mayAccess(path, 'write') && !(isChanged && mayAccess(dirname(path), 'write'))) return true
   if (draft.listed.some((one) => one.isReadOnly && isInside(path, one.path))) return true
-  if (certainty !== 'named' || isListed(draft, path)) return false
+  if (isChanged || certainty !== 'named' || isListed(draft, path)) return false
   const isLarge = (statusOf(path)?.size ?? 0) >= sharedBytesMin
   return referenceDirectories.test(path) || (draft.isArray && isLarge)
 }

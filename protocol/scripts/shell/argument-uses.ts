@@ -6,12 +6,12 @@ import { reportExamined } from './conditions.ts'
 import { textOf } from './file-lookup.ts'
 import { reportModuleCommand } from './module-files.ts'
 import { isAbsolute } from './posix-path.ts'
-import { absoluteForms, reportArgument, reportPath, reportPaths } from './report-paths.ts'
+import { absoluteForms, exists, reportArgument, reportPath, reportPaths } from './report-paths.ts'
 import type { Shell, Streams } from './shell-state.ts'
 import { digits, isFixed, unique, type Values } from './values.ts'
 import { namesOutput } from './variable-assignment.ts'
 import { logAwk } from './writes/code-writes.ts'
-import { logCopy, logOutputOption } from './writes/program-writes.ts'
+import { counterparts, isCompressor, logCopy, logOutputOption } from './writes/program-writes.ts'
 import { logWrite } from './writes/write-log.ts'
 
 const withoutFiles =
@@ -53,10 +53,18 @@ export function reportArguments(
     const files = parseArguments(args, '-m -s').operands.slice(skipped).flat()
     reportPaths(shell, files, write)
     if (hasOption(parsed, '-a') || skipped > 0) files.forEach((one) => reportExamined(shell, one))
-  } else if (/^(gzip|gunzip|pigz|unpigz|bgzip|bzip2|bunzip2|xz|unxz|zstd)$/.test(program)) {
+  } else if (isCompressor(program)) {
     const files = parseArguments(args, '-p -@ -T').operands.flat()
-    reportPaths(shell, files, read)
-    if (!hasOption(parsed, '-c', '--stdout', '-t', '-l')) reportPaths(shell, files, write)
+    const paths = reportPaths(shell, files, read)
+    if (hasOption(parsed, '-c', '--stdout', '-t', '-l')) return []
+    // `unzstd` keeps its input.
+    if (program !== 'unzstd') reportPaths(shell, files, write)
+    // The program replaces an earlier result, or refuses to.
+    reportPaths(
+      shell,
+      counterparts(program, paths).filter((path) => exists(shell, path)),
+      write,
+    )
   } else if (program === 'echo' || program === 'printf') {
     const isKept = streams.output === 'pipe' || streams.output === 'file'
     for (const value of isKept ? args.flat() : []) {
@@ -130,7 +138,7 @@ function reportCopy(shell: Shell, program: string, args: readonly Values[]): rea
   const sources = (isLast ? parsed.operands.slice(0, -1) : parsed.operands).flat().filter(isLocal)
   const targets = isLast ? (parsed.operands.at(-1) ?? []) : given
   reportPaths(shell, targets.filter(isLocal), write)
-  logCopy(shell, program, { sources, targets })
+  logCopy(shell, program, parsed, { sources, targets })
   if (program === 'mv') reportPaths(shell, sources, write)
   const lists = valuesOf(parsed, '--files-from', '--exclude-from')
   return reportPaths(shell, [...sources, ...lists], read)
@@ -167,6 +175,7 @@ function reportTar(shell: Shell, [first = [], ...rest]: readonly Values[]): read
     const [base = '.'] = directories
     const members = parsed.operands.flat().map((one) => (isAbsolute(one) ? one : `${base}/${one}`))
     reportPaths(shell, members, read)
+    if (hasOption(parsed, '--remove-files')) logWrite(shell, members, 'replace')
   } else {
     reportPaths(shell, directories, write)
     const members = parsed.operands.flat().map((one) => `${directories[0] ?? '.'}/${one}`)

@@ -9,6 +9,7 @@ import {
   fileBytesMax,
   isDirectory,
   markIncomplete,
+  pathsMatching,
   spend,
   statusOf,
   textOf,
@@ -118,7 +119,14 @@ export function found(shell: Shell, top: string, tests: readonly Values[]): Valu
   const roots = absoluteForms(shell, top)
   if (roots.length === 0) return [unknown]
   return roots.flatMap((root) => {
-    if (!isFixed(root) || isBroad(shell.scanner, root)) return `${top}/${unknown}`
+    if (!isFixed(root)) {
+      // A starting point may itself be a file.
+      const mayBeFile = names.length === 0 && type !== 'd'
+      const isFile =
+        mayBeFile && pathsMatching(lookup, root).some((one) => !isDirectory(lookup, one))
+      return [...(isFile ? [top] : []), `${top}/${unknown}`]
+    }
+    if (isBroad(shell.scanner, root)) return `${top}/${unknown}`
     return treeOf(lookup, root, depthMax)
       .slice(after(/^-mindepth$/).length)
       .filter((path) => names.length === 0 || names.some((name) => matches(name, basename(path))))

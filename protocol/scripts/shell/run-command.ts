@@ -324,18 +324,19 @@ function runFind(shell: Shell, all: readonly Values[], depth: number): Result {
   const tests = count < 0 ? [] : args.slice(count)
   const tops = count === 0 ? ['.'] : args.slice(0, args.length - tests.length).flat()
   const has = (test: string): number => tests.findIndex(([text]) => text === test)
+  const exec = tests.findIndex(([text]) => text === '-exec' || text === '-execdir')
   const matched = tops.flatMap((top) => found(shell, top, tests))
   const output = bounded(matched)
   const use = has('-delete') < 0 ? 'read' : 'write'
   reportPaths(shell, tops, { use: has('-name') < 0 ? use : 'parent' })
   if (has('-name') >= 0) reportPaths(shell, matched, { use })
-  if (use === 'write' || textAt(tests, has('-exec') + 1) === 'rm') {
+  if (use === 'write' || textAt(tests, exec + 1) === 'rm') {
     // The job may have created files that match.
     const name = withWildcards(has('-name') < 0 ? '*' : textAt(tests, has('-name') + 1))
     logWrite(shell, [...tops.map((top) => `${top}/${name}`), ...output], 'replace')
   }
-  if (has('-exec') >= 0 && output.length > 0) {
-    const command = tests.slice(has('-exec') + 1).filter(([text]) => text !== ';' && text !== '+')
+  if (exec >= 0 && output.length > 0) {
+    const command = tests.slice(exec + 1).filter(([text]) => text !== ';' && text !== '+')
     runFields(subshellOf(shell), substituted(command, '{}', output), {}, depth + 1)
   }
   return { output }

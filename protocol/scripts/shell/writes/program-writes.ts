@@ -1,6 +1,13 @@
 // Determines which files standard programs append to, rewrite, remove or inspect.
 
-import { filterOptions, hasOption, parseArguments, textAt, valuesOf } from '../arguments.ts'
+import {
+  filterOptions,
+  hasOption,
+  parseArguments,
+  textAt,
+  valuesOf,
+  type Arguments,
+} from '../arguments.ts'
 import { entriesOf, isDirectory } from '../file-lookup.ts'
 import { basename } from '../posix-path.ts'
 import { wordsMatching } from '../report-paths.ts'
@@ -8,8 +15,13 @@ import type { Shell, Streams } from '../shell-state.ts'
 import { isFixed, onlyValue, star, unknown, type Values } from '../values.ts'
 import { logExit, logInspection, logWrite, targetsOf } from './write-log.ts'
 
-const compressors = /^(gzip|gunzip|pigz|unpigz|bgzip|bzip2|bunzip2|xz|unxz|zstd|unzstd)$/
-const compressedSuffixes = ['.gz', '.bz2', '.xz', '.zst']
+/** The compressors, and the suffix of their files. */
+const compressors: readonly (readonly [RegExp, string])[] = [
+  [/^(gzip|gunzip|pigz|unpigz|bgzip)$/, '.gz'],
+  [/^(bzip2|bunzip2)$/, '.bz2'],
+  [/^(xz|unxz)$/, '.xz'],
+  [/^(zstd|unzstd)$/, '.zst'],
+]
 const readers = /^(z?cat|tac|wc|comm|uniq|ls|stat|du|\w+sum)$/
 
 export function logProgram(
@@ -30,9 +42,11 @@ export function logProgram(
     logWrite(shell, files, hasOption(parsed, '-a', '--append') ? 'append' : 'overwrite')
   } else if (/^(rm|unlink|shred|truncate|dos2unix|unix2dos|ed|ex|patch|rename)$/.test(program)) {
     logWrite(shell, files, hasOption(parsed, '-r', '-R', '--recursive') ? 'replace' : 'overwrite')
-  } else if (compressors.test(program) && !hasOption(parsed, '-c', '--stdout', '-t', '-l')) {
+  } else if (program === 'zip' && hasOption(parsed, '-m', '--move')) {
+    logWrite(shell, parsed.operands.slice(1).flat(), 'replace')
+  } else if (isCompressor(program) && !hasOption(parsed, '-c', '--stdout', '-t', '-l')) {
     const isKept = hasOption(parsed, '-k', '--keep')
-    logWrite(shell, [...(isKept ? [] : files), ...files.flatMap(counterparts)], 'replace')
+    logWrite(shell, [...(isKept ? [] : files), ...counterparts(program, files)], 'replace')
   } else if (program === 'sort') logWrite(shell, valuesOf(parsed, '-o', '--output'), 'overwrite')
   else if (program === 'uniq') logWrite(shell, parsed.operands[1] ?? [], 'overwrite')
   else if (program === 'git' && /^(checkout|restore|rm|mv)$/.test(files[0] ?? '')) {
@@ -45,19 +59,31 @@ export function logProgram(
   logInspection(shell, isUsed ? files : files.filter((file) => outputs.has(file)))
 }
 
-function counterparts(file: string): Values {
-  const suffix = compressedSuffixes.find((one) => file.endsWith(one))
-  return suffix ? [file.slice(0, -suffix.length)] : compressedSuffixes.map((one) => file + one)
+export function isCompressor(program: string): boolean {
+  return compressors.some(([names]) => names.test(program))
+}
+
+/** Returns the files that a compressor creates from its operands, in either direction. */
+export function counterparts(program: string, files: Values): Values {
+  const [, suffix = ''] = compressors.find(([names]) => names.test(program)) ?? []
+  return files.map((file) =>
+    file.endsWith(suffix) ? file.slice(0, -suffix.length) : file + suffix,
+  )
 }
 
 /** Logs the destinations of `cp`, `mv` and their relatives. */
 export function logCopy(
   shell: Shell,
   program: string,
+  parsed: Arguments,
   { sources, targets }: { readonly sources: Values; readonly targets: Values },
 ): void {
   const { lookup, writes, request } = shell.scanner
-  if (program === 'mv') logWrite(shell, sources, 'replace')
+  if (program === 'mv' || hasOption(parsed, '--remove-source-files'))
+    logWrite(shell, sources, 'replace')
+  const isTargetItself =
+    (program !== 'rsync' && hasOption(parsed, '-T', '--no-target-directory')) ||
+    (program === 'ln' && hasOption(parsed, '-n', '--no-dereference'))
   const names = sources.flatMap((source) => {
     const isContent = basename(source) === '.' || (program === 'rsync' && source.endsWith('/'))
     if (isContent) return targetsOf(shell, [source]).flatMap((path) => entriesOf(lookup, path))
@@ -71,6 +97,8 @@ export function logCopy(
     // Several possible targets usually correspond to the sources one by one.
     const inner = names.length * targets.length > 4096 ? [star] : names
     logWrite(shell, isInto ? inner.map((name) => `${target}/${name}`) : [target], 'replace')
+    // `ln -sfn` replaces a link to a directory.
+    if (isInto && isTargetItself) logWrite(shell, [target], 'overwrite')
   }
 }
 
