@@ -5,7 +5,7 @@
 // content is a result even if it is listed.
 
 import type { FileHandle } from 'node:fs/promises'
-import { normalize } from 'node:path'
+import { dirname, normalize } from 'node:path'
 import {
   isHomeCache,
   outsideFiles,
@@ -38,7 +38,7 @@ export async function walkOutside(walk: Walk, seenAt: string): Promise<void> {
   const isCache = (path: string): boolean =>
     homes.some((home) => isHomeCache(rootsDirectory + home.slice(1), path))
   // The walk also visits the target of a link under the link's name.
-  const links = new Set<string>()
+  const links = new Map<string, string>()
   const inTmp = projectInTmp(normalize(seenAt))
   const places = [
     { source: outsideFiles, prefix: rootsDirectory },
@@ -62,13 +62,22 @@ export async function walkOutside(walk: Walk, seenAt: string): Promise<void> {
       },
       link(path, target) {
         if (!listed.has(path)) return walk.link?.(path, target) ?? false
-        links.add(path)
+        links.set(path, target)
         return true
       },
       problem(problem) {
         if (!links.has(problem.path)) walk.problem(problem)
       },
     })
+  }
+  // The links of the roots are not in the job's tree, so a change to them cannot return.
+  for (const entry of new Set(list?.filter((one) => one.startsWith('@/')))) {
+    const [absolute = '', ...target] = entry.slice(1).split('\n')
+    const path = rootsDirectory + absolute
+    const isTemporary = isInside(absolute, '/tmp') && !(inTmp && isInside(absolute, inTmp))
+    if (isTemporary || !walk.enters(dirname(path)) || links.get(path) === target.join('\n'))
+      continue
+    walk.problem({ path, reason: 'root_link', problem: 'was removed or changed' })
   }
 }
 

@@ -266,7 +266,9 @@ const copyParents = `eval "for gn_top in $gn_parents; do"'
   eval "for gn_known in $gn_links; do"'\\''
     gn_entry=\${gn_known%%"$gn_newline"*} gn_known=\${gn_known#*"$gn_newline"}
     if [ "\${gn_entry%/*}" != "$gn_top" ]; then :
-    elif [ $gn_copy = stored ]; then gn_link "$gn_known" "$gn_files$gn_entry"
+    elif [ $gn_copy = stored ]; then
+      gn_link "$gn_known" "$gn_files$gn_entry" &&
+        printf "@%s\\n%s\\0" "$gn_entry" "$gn_known" >>${outsideList}
     else set -- --symlink "$gn_known" "$gn_entry" "$@"; fi
   done'\\''
   if [ $gn_copy = stored ]; then set -- --bind "$gn_files$gn_top" "\${gn_top:-/}" "$@"

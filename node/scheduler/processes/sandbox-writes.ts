@@ -61,7 +61,8 @@ export function bubblewrapWith(mounts: readonly string[], task: Task): string[] 
   const masks = maskSources(roots)
   const start = ['/bin/sh', '-c', prepare, 'gridnode-outside', join(directory, outsideList)]
   const created = [...stored, ...masks].map(sourceOf)
-  const listed = [...all.map(targetOf), ...masks, `~${substituteHome}`, `~${homedir()}`]
+  const links = roots.flatMap((one) => (one.kind === 'link' ? `@${one.path}\n${one.source}` : []))
+  const listed = [...all.map(targetOf), ...masks, ...links, `~${substituteHome}`, `~${homedir()}`]
   const command = ['bwrap', ...all.flat(), ...maskArguments(seenAt, roots, directory), ...readOnly]
   return [...start, ...created, '--', ...listed, '--', ...command]
 }

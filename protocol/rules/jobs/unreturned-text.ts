@@ -8,6 +8,7 @@ import type { Overflow, Unreturned, UnreturnedReason } from './unreturned.ts'
 const reasonTexts: Readonly<Record<UnreturnedReason, string>> = {
   name: 'its name has a backslash or a control character, is too long, or is not UTF-8',
   link: 'it is a symbolic link to something that is not among the results',
+  root_link: 'the task removed or changed this link, whose directory was not sent; use --share',
   special: 'it is a pipe, a socket or a device',
   unreadable: 'it could not be read',
   changed: 'it changed while it was read',

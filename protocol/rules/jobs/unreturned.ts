@@ -6,6 +6,7 @@ import { integer, list, openRecord, optional, text, type Shaped } from '../../ba
 export type UnreturnedReason =
   | 'name'
   | 'link'
+  | 'root_link'
   | 'special'
   | 'unreadable'
   | 'changed'

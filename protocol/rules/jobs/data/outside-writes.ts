@@ -9,7 +9,8 @@ export const outsideDirectory = `${reservedName}/outside`
 export const outsideFiles = `${outsideDirectory}/files`
 /**
  * Lists the absolute paths of the mount points and links that the host has created among those
- * files, each followed by a NUL byte. An entry that starts with `~` names a home directory.
+ * files, each followed by a NUL byte. An entry that starts with `~` names a home directory. One
+ * that starts with `@` has a link of the job's roots: its path, a newline and its target.
  */
 export const outsideList = `${outsideDirectory}/list`
 

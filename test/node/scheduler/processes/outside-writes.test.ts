@@ -101,6 +101,20 @@ for (const [name, prefix] of Object.entries(prefixes)) {
     run(directory, prefix(directory, seenAt, roots), script)
     assert.equal(await written(directory, seenAt), [])
   })
+
+  for (const top of ['/not-here', '/home/not-here', '/tmp/not-here', '/var/tmp/not-here']) {
+    t(`${name}: a removed or changed link of the roots in ${top} is reported`, async (ctx) => {
+      const [directory, seenAt] = [taskDirectory(ctx), `${top}/run`]
+      const kept = [`${top}/kept`, '/tmp/other/kept', '/tmp/kept', '/var/tmp/kept', '/new/kept']
+      const roots = [`${top}/gone`, `${top}/changed`, ...kept].map((path): TaskMount => ({
+        kind: 'link',
+        source: seenAt,
+        path,
+      }))
+      run(directory, prefix(directory, seenAt, roots), 'rm ../gone; ln -sfn v2 ../changed')
+      assert.equal(await written(directory, seenAt), [`${top}/changed!`, `${top}/gone!`])
+    })
+  }
 }
 
 t('the home directory in a sandbox is returned without its caches', async (ctx) => {
