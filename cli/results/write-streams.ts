@@ -3,10 +3,11 @@
 //
 // Invariants: a file is written in place, so that `tail -f` works. A receipt records the length and
 // checksum of what each stream has contributed, and only a stream that starts with those bytes is
-// continued. A file that is not appended to finally has exactly the output of the last run.
+// continued. A file that is not appended to finally has exactly the output of the last run, unless
+// the tasks of a Slurm array share it.
 
 import { statSync } from 'node:fs'
-import { mkdir, open, rename, rm, type FileHandle } from 'node:fs/promises'
+import { mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
@@ -39,6 +40,8 @@ export type StreamName = 'stdout' | 'stderr'
 export interface OutputFile extends Append {
   readonly streams: readonly StreamName[]
   readonly appends: boolean
+  /** The job empties the file once, and all of its tasks append to it. */
+  readonly isShared: boolean
 }
 
 /** The start of a stream that has been written to its file. */
@@ -68,11 +71,19 @@ export function outputFilesOf({ record, row, task }: BatchTask): OutputFile[] {
           [out, ['stdout'], append?.out],
           [error, ['stderr'], append?.error],
         ]
+  // Slurm opens a file with O_TRUNC and O_APPEND, so tasks that run together keep all their lines.
+  const taskRows = row.taskRows.filter((one) => one.task === task)
+  const sibling = { ...row, taskRows: taskRows.map((one) => ({ ...one, task: task + 1 })) }
+  const shared =
+    record.dialect === 'slurm' && row.array
+      ? Object.values(streamFiles(record, sibling, task + 1))
+      : []
   return files
     .filter(([path]) => path !== '' && path !== '/dev/null')
     .map(([path, streams, appends = false]) => {
       const target = resolve(record.directory, path)
-      return { record, task, key: JSON.stringify([streams, target]), target, streams, appends }
+      const [key, isShared] = [JSON.stringify([streams, target]), !appends && shared.includes(path)]
+      return { record, task, key, target, streams, appends: appends || isShared, isShared }
     })
 }
 
@@ -117,6 +128,7 @@ export async function writePieces(
     // The user has moved or removed the directory.
     if (!statusOf(record.root)) return
     await create(file)
+    await truncateShared(records, file)
     if (file.appends) {
       return appendPiece(records, file, (receipt) => (isCurrent(receipt) ? write : undefined))
     }
@@ -158,6 +170,7 @@ const finalReceipt = JSON.stringify({ isFinal: true } satisfies Progress)
 
 async function finishAppended(records: Records, file: OutputFile, read: ReadStream): Promise<void> {
   await create(file)
+  await truncateShared(records, file)
   return appendPiece(records, file, (receipt = '{}') => {
     const progress = JSON.parse(receipt) as Progress
     if (progress.isFinal) return undefined
@@ -169,6 +182,15 @@ async function finishAppended(records: Records, file: OutputFile, read: ReadStre
       return finalReceipt
     }
   })
+}
+
+/** The receipt belongs to no task, so it lasts as long as the job's record. */
+async function truncateShared(records: Records, file: OutputFile): Promise<void> {
+  const key = { record: file.record, task: -1, key: file.target }
+  if (!file.isShared || lockedReceipt(records, key) !== undefined) return
+  confirmLocks()
+  if (statSync(file.target).isFile()) await truncate(file.target)
+  writeReceipt(records, key, '')
 }
 
 async function finishReplaced(records: Records, file: OutputFile, read: ReadStream): Promise<void> {

@@ -2,7 +2,7 @@
 // The daemon is a fixture that stores no reports, like a released one.
 
 import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Context as CommandContext } from '../../../cli/base/command.ts'
 import { failure } from '../../../cli/base/failure.ts'
@@ -60,10 +60,22 @@ for (const [fault, name] of Object.entries({ kill: 'kill -9', full: 'a full disk
 
 t('a conflict in the results stays in an error file that later tasks replace', async (ctx) => {
   const rig = await openRig(ctx)
-  await rig.call('slurm/sbatch', '-o', 'o', '--wrap', 'true')
+  writeFileSync(join(rig.cwd, 'job.sh'), '#!/bin/sh\ntrue\n')
+  await rig.call('posix/qsub', '-o', 'o', '-j', 'oe', 'job.sh')
   rig.left = [{ both: 'a' }, { both: 'b' }, { stdout: 'third\n' }, { stdout: 'last\n' }]
   await rig.call('slurm/squeue')
   assert.match(read(rig, 'o'), /^last\ngridnode: job \d+, \S*both .*\n$/)
+})
+
+t('the tasks of a Slurm array keep their lines in an output file that they share', async (ctx) => {
+  const rig = await openRig(ctx)
+  writeFileSync(join(rig.cwd, 'o'), 'earlier job\n')
+  await rig.call('slurm/sbatch', '-a', '0-2', '-o', 'o', '-e', 'e%a', '--wrap', 'true')
+  writeFileSync(join(rig.cwd, 'e1'), 'earlier job\n')
+  rig.isArray = true
+  rig.left = [0, 1, 2].map((task) => ({ stdout: `out ${task}\n`, stderr: `error ${task}\n` }))
+  await rig.call('slurm/squeue')
+  assert.equal([read(rig, 'o'), read(rig, 'e1')], ['out 0\nout 1\nout 2\n', 'error 1\n'])
 })
 
 t('the results of a cancelled job are in place when the command returns', async (ctx) => {
