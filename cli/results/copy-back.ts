@@ -22,8 +22,8 @@ import {
   reportToHome,
   totalsWith,
 } from './report-outcome.ts'
-import { copyTaskBack, type Task, type TaskOutcome } from './task-results.ts'
-import { writeStreams } from './write-streams.ts'
+import { copyTaskBack, unchanged, type Task, type TaskOutcome } from './task-results.ts'
+import { writeStreams, type BatchTask } from './write-streams.ts'
 
 const finalStates = ['done', 'failed', 'cancelled']
 
@@ -107,6 +107,13 @@ async function copyJobBack(
     record = { ...record, brought: [...record.brought, task], totals }
     records.put(record)
   }
+  if (row.endedEpochMs !== undefined && row.mergeFailure !== undefined) {
+    // Under the plain scheduler, these tasks would have run.
+    const task = Number.parseInt(row.dropped ?? row.waiting) || 0
+    const outcome = unchanged([`the job did not run: ${row.mergeFailure}`])
+    const totals = await copyAndNote(records, { record, row, task }, async () => outcome)
+    record = { ...record, totals }
+  }
   const latest = { ...record, whole: row.endedEpochMs !== undefined }
   if ((await reportToHome(context, latest)) && latest.whole) records.put(latest)
 }
@@ -114,7 +121,7 @@ async function copyJobBack(
 /** A repeated merge can have other messages, so the retry of a note uses the stored outcome. */
 async function copyAndNote(
   records: Records,
-  one: Task,
+  one: BatchTask,
   copy: () => Promise<TaskOutcome>,
 ): Promise<Totals> {
   const key = { ...one, key: 'outcome' }
@@ -146,7 +153,7 @@ async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome
   const note =
     'its changes to files were not copied back, because they arrived after it was cancelled and ' +
     `another job was submitted from its directory; download them with 'gridnode fetch ${row.job}'`
-  return { notes: [note], conflicts: [], deleted: 0, replaced: 0, unapplied }
+  return unchanged([note], unapplied)
 }
 
 async function warn(context: Context, text: string): Promise<void> {

@@ -34,19 +34,23 @@ export interface Task extends Pick<MergeTask, 'receivesOutput'> {
 
 export type TaskOutcome = MergeOutcome
 
-const noChanges = { deleted: 0, replaced: 0, unapplied: 0 }
+/** Returns the outcome of a task that changes no local file. */
+export function unchanged(notes: readonly string[], unapplied = 0): TaskOutcome {
+  return { deleted: 0, replaced: 0, unapplied, notes, conflicts: [] }
+}
 
 export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome> {
   const { rules, record, row, task, crowded, receivesOutput } = one
   const client = context.client()
+  const failed = row.taskRows.find((other) => other.task === task && other.state === 'failed')
   let tree: ResultTree
   try {
     tree = await client.call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
   } catch (error) {
     // The task never ran, or its results could not be fetched. There is nothing to copy.
     if (!hasCode(error, 'not_found')) throw error
-    const notes = row.isPurged ? ['its results were purged before they were copied back'] : []
-    return { ...noChanges, notes, conflicts: [] }
+    if (row.isPurged) return unchanged(['its results were purged before they were copied back'])
+    return unchanged(failed ? [`the task failed without results: ${failed.detail}`] : [])
   }
   for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)
@@ -54,7 +58,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     const note =
       `nothing was copied back, because ${record.root} no longer exists; download the results ` +
       `with 'gridnode fetch ${row.job}'`
-    return { ...noChanges, notes: [note], conflicts: [], unapplied: tree.files.length }
+    return unchanged([note], tree.files.length)
   }
   await writeStreams(context, one, tree)
   const files = tree.files.filter(
@@ -67,13 +71,12 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const results = returnedResults(record, { ...tree, files, ...(links && { links }) })
   const sent = tree.given ?? one.sent
   const { unreturned, uploads } = tree
-  const hasFailed = row.taskRows.some((other) => other.task === task && other.state === 'failed')
   const notes = [
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
     ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
     ...(record.notes ?? []),
-    ...(hasFailed ? (record.omissions ?? []) : []),
+    ...(failed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
   ]

@@ -32,6 +32,8 @@ export interface BatchRow extends JobSummary {
   readonly allowedSites?: readonly string[]
   /** Tasks that were cancelled before placement. Absent if there are none. */
   readonly dropped?: string
+  /** Why tasks were cancelled, if the files of their parents could not be merged. */
+  readonly mergeFailure?: string
   /** Resources per task. */
   readonly cores: number
   readonly memoryMib: number

@@ -7,9 +7,16 @@ import { runProgram } from './program.ts'
 
 const t = suite('the differential test of files')
 const cases = 200
+/** These cases have found faults: a truncated name, and a job that was cancelled without a note. */
+const regressions = [200115, 200174, 200334]
 
 t(`${cases} generated cases keep the rule`, async (ctx) => {
   const { code, out, err } = await runProgram(ctx, ['--seeds', `${seed}-${seed + cases - 1}`])
   assert.equal(code, 0, out + err)
   assert.match(out, new RegExp(`^${cases} cases: \\d+ equal, .* reported.* interrupted in [1-9]`))
+})
+
+t('cases that have found faults keep the rule', async (ctx) => {
+  const { code, out, err } = await runProgram(ctx, ['--seeds', regressions.join(',')])
+  assert.equal(code, 0, out + err)
 })

@@ -2,6 +2,7 @@
 // it names, so that an unrelated message excuses nothing.
 
 import { dirname, join, relative } from 'node:path'
+import { shownPath } from '../../protocol/rules/jobs/unreturned.ts'
 import type { Observed } from './through-gridnode.ts'
 import { isAtOrBelow, isSame, jobDirectory, type Entry, type Tree } from './tree.ts'
 
@@ -58,7 +59,7 @@ function linesOf(entry: Entry | undefined): string[] {
 
 /** Returns the number of unapplied changes that a message reports without their names. */
 function unnamedCount(note: string): number {
-  if (note.includes('the list of result files is too large')) return Infinity
+  if (/the list of result files is too large|the job did not run/.test(note)) return Infinity
   return Number(/ (\d+) more\b/.exec(note)?.[1] ?? 0)
 }
 
@@ -70,10 +71,12 @@ function names(
   const absolute = join(jobDirectory(home), path)
   // The root of a job's tree may be a parent of its directory.
   const inTree = [home, dirname(jobDirectory(home))].map((root) => relative(root, absolute) || path)
-  const spellings = [path, ...inTree, absolute, absolute.replace(home, '~')].map((one) =>
-    one.replaceAll(/[^\w/]/g, (character) =>
-      /[ -[\]-~]/.test(character) ? `\\${character}` : '.{1,6}',
-    ),
+  const shortened = [path, ...inTree].map(shownPath)
+  const spellings = [path, ...inTree, ...shortened, absolute, absolute.replace(home, '~')].map(
+    (one) =>
+      one.replaceAll(/[^\w/]/g, (character) =>
+        /[ -[\]-~]/.test(character) ? `\\${character}` : '.{1,6}',
+      ),
   )
   return new RegExp(`[ '"](${spellings.join('|')})/?($|[ ,;:'")])`).test(note)
 }

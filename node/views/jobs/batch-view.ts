@@ -163,6 +163,7 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
   const released = control?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
   const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
   const summary = jobSummary(tables, job)
+  const mergeFailure = document.inherits === 1 && get(tables, 'inherited', job.id)?.failure
   const now = clock.now()
   const effective = effectivePriority(source, job, now)
   return {
@@ -178,6 +179,7 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
     parked: formatRanges(parked),
     onHold: formatRanges(onHold),
     ...(dropped.length > 0 && { dropped: formatRanges(dropped) }),
+    ...(mergeFailure && { mergeFailure }),
     cores: document.cores,
     memoryMib: document.memory_mib,
     walltimeSeconds: document.walltime_seconds,

@@ -201,6 +201,7 @@ export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsMergeFaile
   }
   const message = clip(`cannot merge its inputs: ${event.detail}`, 500)
   change(turn, 'jobOrders', job.id, { words: message })
+  change(turn, 'inherited', job.id, { failure: message })
   dropWaiting(turn, job, message, commonRanges(job.parked, event.tasks))
   turn.toPlace.add(job.id)
 }

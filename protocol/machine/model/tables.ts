@@ -413,6 +413,8 @@ export interface InheritedInputs {
   /** The input size announced in calls for bids. */
   readonly bytesCalled: number
   readonly tries: number
+  /** Why tasks were cancelled because the merge failed. */
+  readonly failure?: string
 }
 
 export const coldTables: ReadonlySet<string> = new Set([

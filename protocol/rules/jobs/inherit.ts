@@ -96,7 +96,7 @@ export function openInheritance(): Inheritance {
     else if (!known.file) changes.set(path, change)
     else if (change.file) conflicts.push({ path, change })
   }
-  const modes = new Map<string, DirectoryMode>()
+  const modes: ModeChanges = new Map()
   const touched = new Map<string, ManifestFile>()
   // A stamp file of make(1) changes only its time, and chmod(1) only the mode.
   const noteTouched = (file: ManifestFile | undefined, given: Files): void => {
@@ -140,7 +140,7 @@ export function openInheritance(): Inheritance {
       }
       noteDirectories(taskFiles, gone, { created, removed })
       noteLinks(taskFiles, gone, links)
-      for (const one of left.directoryModes ?? []) modes.set(one.path, one)
+      noteModes(taskFiles, modes)
     },
     over(sent, joined = []) {
       const resolved = new Map(changes)
@@ -154,7 +154,7 @@ export function openInheritance(): Inheritance {
       }
       const isJoined = new Set(joined.map(({ file }) => file.path))
       const allModes = new Map(sent.directoryModes?.map((one) => [one.path, one]))
-      for (const [path, one] of modes) allModes.set(path, one)
+      for (const [path, { mode }] of modes) allModes.set(path, mode)
       const directories = new Set([...sent.directories].filter((path) => !removed.has(path)))
       for (const path of created) directories.add(path)
       const files = sent.files.map((file) => {
@@ -230,6 +230,20 @@ function newerOf(first: Change, second: Change): Change | undefined {
   const past = new Set([...first.past, ...second.past])
   past.delete(newer.version)
   return { ...newer, past }
+}
+
+type ModeChanges = Map<string, { readonly mode: DirectoryMode; readonly rank: number }>
+
+/** A mode that a task has set overrides an inherited one, and that overrides a submitted one. */
+function noteModes({ sent, given, left }: TaskFiles, changes: ModeChanges): void {
+  const [original, before] = [sent, given].map(
+    ({ directoryModes }) => new Map(directoryModes?.map(({ path, mode }) => [path, mode])),
+  )
+  for (const mode of left.directoryModes ?? []) {
+    const { path } = mode
+    const rank = before!.get(path) !== mode.mode ? 2 : original!.get(path) !== mode.mode ? 1 : 0
+    if (rank >= (changes.get(path)?.rank ?? 0)) changes.set(path, { mode, rank })
+  }
 }
 
 /** The target of each link that a task created or changed; undefined if it was removed. */

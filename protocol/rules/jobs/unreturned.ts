@@ -55,6 +55,12 @@ export function unreturnedOf(
   if (all === 0 && !overflow) return undefined
   const named = files
     .slice(0, filesNamedMax)
-    .map(({ path, reason }) => ({ path: clip(path.toWellFormed(), pathBytesMax), reason }))
+    .map(({ path, reason }) => ({ path: shownPath(path), reason }))
   return { count: all, files: named, ...(overflow && { overflow }) }
+}
+
+/** A truncated path is marked, because it could be the name of another file. */
+export function shownPath(path: string): string {
+  const fits = Buffer.byteLength(path) <= pathBytesMax
+  return fits ? path.toWellFormed() : `${clip(path, pathBytesMax - 3)}...`
 }

@@ -210,3 +210,31 @@ t('[INHERIT-1] a change overrides the deletion by another parent, in either orde
   ]
   assert.equal([files(sent, both), files(sent, both.toReversed())], [{ f: '1' }, { f: '1' }])
 })
+
+t("[INHERIT-2] a directory's new mode overrides the unchanged copy of another task", () => {
+  const at = (mode: number): Manifest => ({
+    ...tree({}, ['d']),
+    directoryModes: [{ path: 'd', mode }],
+  })
+  const task = (given: number, left: number): TaskFiles => ({
+    ...ran({}, [], () => undefined),
+    sent: at(0o750),
+    given: at(given),
+    left: at(left),
+  })
+  const [unchanged, inherited, changed] = [
+    task(0o750, 0o750),
+    task(0o700, 0o700),
+    task(0o700, 0o711),
+  ]
+  for (const [tasks, mode] of [
+    [[inherited, unchanged], 0o700],
+    [[changed, inherited, unchanged], 0o711],
+    [[unchanged, inherited, changed], 0o711],
+  ] as const) {
+    const inheritance = openInheritance()
+    for (const one of tasks) inheritance.add(one)
+    const made = inheritance.over(at(0o750))
+    assert.equal(made.ok && made.value.manifest.directoryModes, [{ path: 'd', mode }])
+  }
+})
