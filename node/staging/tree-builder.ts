@@ -86,7 +86,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     { files: 0, bytes: 0, streams: 0 },
     { files: 0, bytes: 0, streams: 0 },
   ]
-  let [problemCount, hasOverflow] = [0, false]
+  let [problemCount, hasOverflow, hasChangeSet] = [0, false, false]
   const problem = (one: Problem): void => {
     if (one.reason !== 'name' && reported.has(one.path)) return
     reported.add(one.path)
@@ -118,7 +118,8 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
   }
   const entriesOver = (): number => {
-    const attributes = problemCount + links.size > 0 ? 1 : 0
+    // A full tree has no attributes, so modes and deletions would be lost without a message.
+    const attributes = hasChangeSet || problemCount + links.size > 0 ? 1 : 0
     return files.size + directories.size + attributes - limits.filesPerManifest
   }
   /** Removes what a stream replaces, and then new entries until the tree is within the limits. */
@@ -188,6 +189,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       return isInput
     },
     finish(changes, kept) {
+      hasChangeSet = changes !== undefined
       trim()
       const complete = problemCount === 0 && changes?.complete !== false
       if (kept && !complete) keep(kept)

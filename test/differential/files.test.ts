@@ -7,8 +7,8 @@ import { runProgram } from './program.ts'
 
 const t = suite('the differential test of files')
 const cases = 200
-/** These cases have found faults: a truncated name, and a job that was cancelled without a note. */
-const regressions = [200115, 200174, 200334]
+/** A truncated name, a dependent job whose inputs cannot be merged, and a full tree. */
+const regressions = [200115, 200174, 200334, 200850]
 
 t(`${cases} generated cases keep the rule`, async (ctx) => {
   const { code, out, err } = await runProgram(ctx, ['--seeds', `${seed}-${seed + cases - 1}`])
