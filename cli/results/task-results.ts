@@ -50,7 +50,9 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     // The task never ran, or its results could not be fetched. There is nothing to copy.
     if (!hasCode(error, 'not_found')) throw error
     if (row.isPurged) return unchanged(['its results were purged before they were copied back'])
-    return unchanged(failed ? [`the task failed without results: ${failed.detail}`] : [])
+    return unchanged(
+      failed ? [`the task failed without results: ${failed.detail ?? 'unknown cause'}`] : [],
+    )
   }
   for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)

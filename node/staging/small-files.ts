@@ -28,6 +28,7 @@ import {
 } from 'node:fs'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
+import { limits } from '../../protocol/base/limits.ts'
 import {
   directoryModeAt,
   utimeOf,
@@ -97,7 +98,8 @@ export const smallEntries = 64
  * Limits for the results of one task, which block other requests for a few tens of milliseconds.
  */
 const collectedBytes = 2 * 1024 * 1024
-export const collectedEntries = 1_024
+/** Only the tree builder handles a tree near the limit of files. */
+export const collectedEntries = Math.min(1_024, limits.filesPerManifest / 2)
 
 /** An open file or directory, closed at the end of its block. */
 export interface ScopedDescriptor extends Opened, Disposable {}

@@ -23,7 +23,7 @@ export function unreported(
   const named = [...differing, ...created].filter((path) =>
     notes.some((note) => names(note, { home, path })),
   )
-  const isOnlyParent = (path: string): boolean => !after.has(path) || !expected.has(path)
+  const isOnlyParent = (path: string): boolean => after.get(path)?.kind !== expected.get(path)?.kind
   const rest = differing.filter(
     (path) =>
       !named.some(
