@@ -50,6 +50,9 @@ t.before(async (ctx) => {
   execFileSync('chmod', ['755', folder])
   execFileSync('cp', ['-a', installed, root])
   linkPackages(installed, root)
+  // The release's tests install older versions from the history.
+  const history = execFileSync('git', ['-C', checkout, 'rev-parse', '--absolute-git-dir'])
+  writeFileSync(join(root, '.git'), `gitdir: ${history.toString()}`)
   // No test may pass by running the released program.
   rmSync(join(root, 'cli', 'gridnode'))
   packageCurrentVersion(join(root, 'test/manual/packages.ts'))
@@ -105,7 +108,13 @@ async function runFile(
   const child = spawn(process.execPath, [join(root, 'test', file)], {
     cwd: root,
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, GRIDNODE_TEST_PROGRAM: program, GRIDNODE_TEST_QUICK: '' },
+    env: {
+      ...process.env,
+      // A sandbox shows only the Node that the program runs on.
+      PATH: `${join(root, 'current/node_modules/.bin')}:${process.env['PATH']}`,
+      GRIDNODE_TEST_PROGRAM: program,
+      GRIDNODE_TEST_QUICK: '',
+    },
   })
   let output = ''
   for (const stream of [child.stdout, child.stderr]) {
