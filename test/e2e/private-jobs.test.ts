@@ -14,6 +14,7 @@ import { jobActions, jobQueries, signRequest } from '../../protocol/rules/jobs/r
 import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { sessionText } from '../../protocol/rules/jobs/users/session-text.ts'
+import { sampleReport } from '../fixtures/copy-back-report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openFederation } from './federation.ts'
 import type { Site } from './site.ts'
@@ -21,6 +22,7 @@ import type { Site } from './site.ts'
 const t = suite('private jobs')
 const home = 'a.example' as SiteName
 const secret = 'SECRET'
+const report = JSON.stringify({ ...sampleReport, notes: [secret] })
 const seedOf = (name: string): Uint8Array => Buffer.from(name.padEnd(32, '.'))
 const keyOf = (name: string) => keyPairFromSeed(seedOf(name))
 const publicKey = (name: string): string => toHex(keyOf(name).publicKey)
@@ -103,7 +105,12 @@ t.before(async (ctx) => {
   await eventually(
     async () => (await site.client.get<JobDetail>(`/v1/jobs/${job}`)).state === 'failed',
   )
+  assert.ok((await reportCopyBack('ada')).status < 300)
 })
+
+function reportCopyBack(user: string): Promise<Response> {
+  return send(signedBy(user), { method: 'PUT', url: `/v1/jobs/${job}/copy-back`, body: report })
+}
 
 function send(door: Door, call: Call): Promise<Response> {
   return new Promise((resolve, reject) => {
@@ -239,6 +246,7 @@ function callsOf(method: string, path: string, user: string): Call[] {
     '/v1/jobs/:id/cancel': notes.slice(-2),
     '/v1/view/jobs/:id/order': notes,
     '/v1/view/jobs/:id/peek': notes.map((note) => JSON.stringify({ note, task: 0, path: '' })),
+    '/v1/jobs/:id/copy-back': [report],
     '/v1/jobs/:id/results/files': ['{"paths":["stdout"]}'],
     // It would log out the browser whose other requests are under test.
     '/v1/session/end': [],
@@ -294,6 +302,10 @@ t('this suite has a valid request for every route that can select a job', () => 
     untried.filter((route) => !withoutJob.has(route)),
     [],
   )
+})
+
+t("a user cannot report the copy-back of another user's job", async () => {
+  assert.match((await reportCopyBack('eve')).text, /not_owner|not_found/)
 })
 
 t("[NAME-7] the owner and operators can read a job's contents", async () => {

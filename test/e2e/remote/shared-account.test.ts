@@ -72,13 +72,19 @@ server.serve_forever()
 t.before(async (ctx) => {
   folder = ctx.tmp()
   daemonPort = await freePort()
+  const limit = { 'staging.spool_max': '"40MiB"' }
   federation = await openFederation(ctx, {
     sites: [
       {
         name: 'sandboxed',
-        set: { 'scheduler.sandbox': '"bubblewrap"', 'metrics.listen': `"127.0.0.1:${daemonPort}"` },
+        cores: 4,
+        set: {
+          ...limit,
+          'scheduler.sandbox': '"bubblewrap"',
+          'metrics.listen': `"127.0.0.1:${daemonPort}"`,
+        },
       },
-      { name: 'plain' },
+      { name: 'plain', cores: 4, set: limit },
     ],
   })
   writeFileSync(join(folder, 'job.sh'), script)
@@ -105,7 +111,7 @@ t('the tests in this suite cover every command that accesses a running task', ()
         readFileSync(join(directory, file), 'utf8'),
       ),
   )
-  const covered = new Set(Object.values(routes).map(({ file }) => file))
+  const covered = new Set([...Object.values(routes).map(({ file }) => file), 'jobs/rescue.ts'])
   assert.equal(entering.toSorted(), [...covered].toSorted())
 })
 
@@ -120,6 +126,24 @@ for (const host of hosts) {
       assert.match(other, /not found|belongs to ada/)
     })
   }
+
+  t(`[RUN-18] rescue downloads only the user's own files (${host})`, async () => {
+    const rescued = async (user: string): Promise<string> => {
+      const command = ['sh', '-c', `echo task of ${user} >owner; truncate -s 30M large`]
+      const options = ['-q', '-t', '2m', '--memory', '256MiB', '--sites', host, '--out', '*']
+      const { out } = await gridnodeAs(home(), ['submit', ...options, '--', ...command], {
+        user,
+        folder,
+      })
+      const job = out.trim()
+      await untilJob(home(), job, ({ endedEpochMs }) => endedEpochMs !== undefined)
+      const ran = await asBob(['job', 'rescue', '--only', 'owner', job, join(folder, job)])
+      return ran.code === 0 ? readFileSync(join(folder, job, 'owner'), 'utf8') : ran.err
+    }
+    const [own, other] = await Promise.all([rescued('bob'), rescued('ada')])
+    assert.equal(own, 'task of bob\n')
+    assert.match(other, /not found|belongs to ada/)
+  })
 
   t(
     `[PORT-2] forward cannot reach a port of another task or of the daemon (${host})`,
