@@ -14,7 +14,7 @@ import { resolveLinks } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
-import { existingParents, localPath, safePath, statusOf } from './result-paths.ts'
+import { existingParents, localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 import { entriesOf, fileOf, isAsSent, isSame, versionOf, type Change } from './tree-entries.ts'
 
 const protectionTexts = {
@@ -119,6 +119,8 @@ async function isSafeLink(merge: Merge, link: ManifestLink): Promise<boolean> {
   const isBehindLink = isBelowLink(to, { has: (path) => returned.get(path)?.kind === 'link' })
   if (isBehindLink) return isSafeBehindLink(merge, to)
   if (protectionAt(merge, to)) return false
+  // Nothing exists below a file that the task has replaced with a directory.
+  if (treeParentsOf(share, to).some((one) => merge.local(one)?.status.isFile())) return true
   if (safePath(share, to) === undefined) return returned.has(to) && !statusOf(location)
   return hasOnlyJobFiles(merge, to)
 }

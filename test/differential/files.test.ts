@@ -7,8 +7,8 @@ import { runProgram } from './program.ts'
 
 const t = suite('the differential test of files')
 const cases = 200
-/** A truncated name, a dependent job whose inputs cannot be merged, and a full tree. */
-const regressions = [200115, 200174, 200334, 200850]
+/** Truncated names, inputs that cannot be merged, a full tree, an inherited mode, a broken link. */
+const regressions = [200115, 200174, 200334, 200850, 305534, 315166]
 
 t(`${cases} generated cases keep the rule`, async (ctx) => {
   const { code, out, err } = await runProgram(ctx, ['--seeds', `${seed}-${seed + cases - 1}`])

@@ -18,7 +18,9 @@ export function unreported(
   differing: readonly string[],
 ): string[] {
   const created = [...expected.keys()].filter(
-    (path) => !before.has(path) && differing.some((one) => isAtOrBelow(one, path)),
+    (path) =>
+      !before.has(path) &&
+      differing.some((one) => isAtOrBelow(one, path) || isAtOrBelow(path, one)),
   )
   const named = [...differing, ...created].filter((path) =>
     notes.some((note) => names(note, { home, path })),
@@ -37,8 +39,15 @@ export function unreported(
       got!.length > 0 && got!.length < wanted!.length && got!.every((one) => wanted!.includes(one))
     )
   }
+  // An earlier job of a chain may have changed the content.
+  const lacksOnlyMode = (path: string): boolean => {
+    const [was, got, wanted] = [before, after, expected].map((tree) => tree.get(path))
+    if (was?.kind !== 'file' || got?.kind !== 'file' || wanted?.kind !== 'file') return false
+    return got.content === wanted.content && got.mode === was.mode
+  }
   const unapplied = rest.filter(
-    (path) => isSame(before.get(path), after.get(path)) || isPartlyAppended(path),
+    (path) =>
+      isSame(before.get(path), after.get(path)) || isPartlyAppended(path) || lacksOnlyMode(path),
   )
   const topmost = unapplied.filter((path) => !unapplied.includes(dirname(path)))
   return topmost.length > counted ? rest : rest.filter((path) => !unapplied.includes(path))

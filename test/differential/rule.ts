@@ -129,7 +129,7 @@ function mustBeEqual(one: Case): boolean {
 
 /** Returns the paths whose entries result from no order of the tasks and the local edits. */
 async function differences(
-  { edits }: Case,
+  { edits, files }: Case,
   { after }: Observed,
   oracle: Oracle,
 ): Promise<string[]> {
@@ -141,7 +141,13 @@ async function differences(
   if (paths.length === 0 || edits.length === 0) return paths
   // An edit need not follow a file that the job has moved.
   const [earlier, unedited] = [await oracle.editedEarlier(), await oracle.unedited()]
-  const isEdited = (path: string): boolean => edits.some((edit) => edit.path === path)
+  // A task's chmod may follow the owner's, although the task ran with the mode that was sent.
+  const hasNewMode = (path: string): boolean => {
+    const [sent, now] = [files.get(path), after.get(path)]
+    return sent?.kind === 'file' && now?.kind === 'file' && now.mode !== sent.mode
+  }
+  const isEdited = (path: string): boolean =>
+    edits.some((edit) => edit.path === path && !(edit.kind === 'chmod' && hasNewMode(path)))
   return paths.filter((path) => !isIn(earlier, path) && (isEdited(path) || !isIn(unedited, path)))
 }
 

@@ -99,10 +99,14 @@ export function openInheritance(): Inheritance {
   const modes: ModeChanges = new Map()
   const touched = new Map<string, ManifestFile>()
   // A stamp file of make(1) changes only its time, and chmod(1) only the mode.
-  const noteTouched = (file: ManifestFile | undefined, given: Files): void => {
+  const noteTouched = (file: ManifestFile | undefined, given: Files, sent: Files): void => {
     if (!file) return
-    const before = given.get(file.path)?.file
-    if (isNewer(file, before) || (file.mode && file.mode !== before?.mode))
+    const differsFrom = (files: Files): boolean => {
+      const before = files.get(file.path)?.file
+      return isNewer(file, before) || (!!file.mode && file.mode !== before?.mode)
+    }
+    // The change of an earlier job passes along the chain, unless a later task has made its own.
+    if (differsFrom(given) || (differsFrom(sent) && !touched.has(file.path)))
       touched.set(file.path, file)
   }
   return {
@@ -115,7 +119,7 @@ export function openInheritance(): Inheritance {
         const before = given.get(path)?.version ?? absent
         const first = sent.get(path)?.version ?? absent
         const older = past.get(path)
-        if (version === before && version === first && !older) return noteTouched(file, given)
+        if (version === before && version === first && !older) return noteTouched(file, given, sent)
         const all = new Set([...(older ?? []), first, before])
         all.delete(version)
         add(path, { job, file, version, past: all })
