@@ -3,6 +3,7 @@
 
 import { isoTime } from '../../base/months.ts'
 import { formatBytes } from '../../base/units.ts'
+import { isRootPath, rootsDirectory } from './roots.ts'
 import type { Overflow, Unreturned, UnreturnedReason } from './unreturned.ts'
 
 const reasonTexts: Readonly<Record<UnreturnedReason, string>> = {
@@ -32,7 +33,7 @@ export function unreturnedLines({ count: all, files }: Unreturned): readonly str
   const lines = files.map(({ path, reason }) => {
     const isKnown = Object.hasOwn(reasonTexts, reason)
     const why = isKnown ? reasonTexts[reason as UnreturnedReason] : reason
-    return `${path} was not returned: ${why}`
+    return `${isRootPath(path) ? path.slice(rootsDirectory.length) || path : path} was not returned: ${why}`
   })
   const more = all - files.length
   if (more > 0) lines.push(`${more} more ${more === 1 ? 'file was' : 'files were'} not returned`)
