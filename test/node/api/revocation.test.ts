@@ -320,7 +320,6 @@ t(
     const [token, page] = [await site.token(greedy, 'proxy'), await browser(greedy)]
     const chunk = Buffer.alloc(limits.chunkBytes)
     const path = `/v1/chunks/${sha256Hex(chunk)}`
-    let refusals = 0
     const uploads = Array.from({ length: 40 }, () => {
       const headers = { ...token.via('PUT', path).headers, 'content-length': chunk.length }
       const upload = request({
@@ -331,11 +330,16 @@ t(
         agent: false,
       })
       ctx.after(() => upload.destroy())
-      upload.on('response', () => refusals++).on('error', () => {})
-      return upload
+      return upload.on('error', () => {})
     })
     for (const upload of uploads) await new Promise((sent) => upload.write(chunk.subarray(1), sent))
-    await eventually(() => refusals >= 8)
+    // A refusal is sent when the body is complete, so only a whole upload shows that the share is full.
+    await eventually(() =>
+      call(token.via, `PUT ${path}`, chunk.toString()).then(
+        () => false,
+        (error: Error) => /too many of your uploads/.test(error.message),
+      ),
+    )
     await call((await site.token(other, 'proxy')).via, `PUT ${path}`, chunk.toString())
 
     const ticket = ({ via }: Client) => call(via, 'POST /v1/ticket', { path: '/v1/view/jobs/csv' })
