@@ -41,6 +41,7 @@ export function sharePolicy(
     homeAccess,
     isOffered,
     replacesInputs: true,
+    ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
     ...site.exportRules(),
   }
 }

@@ -39,6 +39,13 @@ export const accountsSchema = v.object({
     fields.flag(),
     { otherwise: 'allowed, with a health warning', example: 'true' },
   ),
+  in_place: key(
+    'Whether jobs of the batch commands that run at their home do so as their owner, in the ' +
+      "original directories. Otherwise they run in a copy, like guest jobs. 'gridnode init' " +
+      'sets it to true.',
+    fields.flag(),
+    false,
+  ),
   pool: key(
     'Pool accounts for map. Each stays with its user until another user needs it.',
     fields.lines('account names', parseAccount),
@@ -83,8 +90,9 @@ export const accountsSchema = v.object({
 })
 
 export function accountsConfig(read: v.InferOutput<typeof accountsSchema>): AccountsConfig {
-  const { reassign_after: reassignAfterSeconds, history: historySeconds, ...others } = read
-  return { ...others, reassignAfterSeconds, historySeconds }
+  const { reassign_after: reassignAfterSeconds, history: historySeconds, ...rest } = read
+  const { in_place: inPlace, ...others } = rest
+  return { ...others, reassignAfterSeconds, historySeconds, inPlace }
 }
 
 function parseAccount(text: string): Outcome<string, { readonly detail: string }> {

@@ -131,6 +131,8 @@ export interface SharePolicy {
   readonly isOffered: boolean
   /** [INHERIT-9] Absent in version 0.4.0. */
   readonly replacesInputs?: true
+  /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */
+  readonly inPlace?: true
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

@@ -24,6 +24,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['accounts.cleanup', 'config_limits'],
   ['accounts.exclusive', 'settings'],
   ['accounts.history', 'settings'],
+  ['accounts.in_place', 'settings'],
   ['accounts.reassign_after', 'config_limits'],
   ['accounts.reserved', 'config_limits'],
   ['data.export_software', 'settings'],

@@ -18,6 +18,7 @@ import {
   wait,
 } from './auctions.ts'
 import { copyBack } from './copy-back.ts'
+import { nativeJob } from './native.ts'
 import {
   amount,
   anyOf,
@@ -120,6 +121,7 @@ const summaryFields = {
   ),
   hasUploads: flag('A task has uploaded its outputs to `out_to`, or has failed to.'),
   copyBack: optional(copyBack),
+  native: optional(nativeJob),
   isPurged: flag('Its results and output have been deleted on request.'),
   isOthers: flag('The job belongs to another user, and the caller cannot control it.'),
 }
@@ -145,6 +147,9 @@ export const taskRow = named(
     state: oneOf(taskStates),
     site: string(),
     contract: string(),
+    inPlace: flag(
+      'The task runs as its owner in the original directories, so nothing is copied back.',
+    ),
     exitCode: optional(integer()),
     reason: optional(code(taskReasons, 'Why the task failed.')),
     detail: optional(string('The message for users.')),

@@ -39,6 +39,8 @@ export interface AccountRules {
   readonly reserved?: number | undefined
   /** How long a pool account must be unused before it passes to another user. Default: 0. */
   readonly reassignAfterSeconds?: number
+  /** Batch jobs at their home run as their owner, in the original directories. */
+  readonly inPlace?: boolean
   /** Default `all`. */
   readonly unisolated?: UnisolatedUse
 }

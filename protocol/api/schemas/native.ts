@@ -1,0 +1,20 @@
+// Describes a job that its owner's command has submitted to the home's scheduler.
+
+import { flag, named, object, optional, string } from './schema.ts'
+
+export const nativeJob = named(
+  'NativeJob',
+  object(
+    {
+      id: string("The job's ID in the scheduler."),
+      scheduler: string('The kind of scheduler, such as `slurm`.'),
+      away: string(
+        'The tasks that have left for other sites, as ranges. The scheduler lists them as held, ' +
+          'and later as cancelled.',
+      ),
+      isTranslated: flag('The script was written for another scheduler.'),
+      staysBecause: optional(string('Why the job cannot run at another site, if that is known.')),
+    },
+    "Present if the job was submitted to the home's scheduler under its owner's account.",
+  ),
+)
