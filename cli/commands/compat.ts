@@ -8,6 +8,7 @@ import { shellWord, singleQuoted } from '../../protocol/base/shell-word.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime } from '../base/output.ts'
+import { wrapperMark } from '../base/real-command.ts'
 import { uniqueSuffix } from '../base/shared-files.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
@@ -16,8 +17,6 @@ import { compatNotes, compatSummary } from '../compat/notes.ts'
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
 /** Schedulers whose command names do not conflict and can share a directory. */
 const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
-// Files that released versions created are recognized by this exact line.
-const mark = '# Made by gridnode compat.'
 
 export const compat: Command = {
   usage: ['[--flavor NAME] DIR'],
@@ -105,7 +104,7 @@ async function runCompat(context: Context): Promise<number> {
  * Throws if gridnode did not create the file, so that a real scheduler's command is never replaced.
  */
 function requireOurs(path: string): void {
-  if (!existsSync(path) || readFileSync(path, 'utf8').includes(mark)) return
+  if (!existsSync(path) || readFileSync(path, 'utf8').includes(wrapperMark)) return
   throw failure(
     'exists',
     `${path} already exists and was not created by gridnode; choose another directory`,
@@ -117,7 +116,7 @@ function launcherText(site: string, as: string): string {
   // dash would remove exported functions from the environment. With -p, bash reads no BASH_ENV.
   const shell = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
   return (
-    `#!${shell}\n${mark}\ngn_site=${singleQuoted(site)}\n` +
+    `#!${shell}\n${wrapperMark}\ngn_site=${singleQuoted(site)}\n` +
     // --dir would override a token.
     `[ -z "$GRIDNODE_TOKEN$GRIDNODE_TOKEN_FILE" ] || exec ${singleQuoted(program)} compat --as ${as} -- "$@"\n` +
     `exec ${singleQuoted(program)} compat --dir "\${GRIDNODE_DIR:-$gn_site}" --as ${as} -- "$@"\n`

@@ -1,0 +1,133 @@
+// Finds and runs the scheduler's own command that a wrapper of `gridnode compat` hides in PATH.
+//
+// An installed client may have no cluster behind it. Callers therefore compare the command's
+// scheduler with that of the site before they run it.
+
+import { spawn } from 'node:child_process'
+import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs'
+import { constants as osConstants } from 'node:os'
+import { join, resolve } from 'node:path'
+import { failure } from './failure.ts'
+import type { Terminal } from './terminal.ts'
+
+/** Wrappers that released versions created are recognized by this exact line. */
+export const wrapperMark = '# Made by gridnode compat.'
+
+type Place = Pick<Terminal, 'env' | 'cwd'>
+
+export interface RealOutput {
+  readonly code: number
+  readonly out: Buffer
+  readonly err: Buffer
+}
+
+const forwardedSignals = ['SIGTERM', 'SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const
+/** A terminal sends these to the entire process group, and srun counts them. */
+const keyboardSignals = ['SIGINT', 'SIGQUIT'] as const
+
+/**
+ * Returns the path of the first `name` in PATH that is not a wrapper.
+ *
+ * @param scheduler a value of `scheduler.kind`. Grid Engine and PBS both have qsub, qstat and
+ *   others; those of Grid Engine are in the directory of qconf.
+ */
+export function findRealCommand(
+  { env, cwd }: Place,
+  name: string,
+  scheduler?: string,
+): string | undefined {
+  const isAmbiguous = scheduler !== undefined && name.startsWith('q')
+  for (const entry of env['PATH']?.split(':') ?? []) {
+    const directory = resolve(cwd, entry)
+    if (!isReal(join(directory, name))) continue
+    if (isAmbiguous && isReal(join(directory, 'qconf')) !== (scheduler === 'grid-engine')) continue
+    return join(directory, name)
+  }
+  return undefined
+}
+
+/**
+ * Runs a command on this process's standard streams, and forwards signals to it. Returns its exit
+ * code, or 128 plus the signal that ended it.
+ */
+export async function runRealCommand(
+  place: Place,
+  path: string,
+  args: readonly string[],
+): Promise<number> {
+  return (await run(place, path, args, 'inherit')).code
+}
+
+/** Like `runRealCommand`, but returns the output. `input` replaces the standard input. */
+export function captureRealCommand(
+  place: Place,
+  path: string,
+  args: readonly string[],
+  input?: Uint8Array | string,
+): Promise<RealOutput> {
+  return run(place, path, args, 'pipe', input)
+}
+
+function run(
+  { env, cwd }: Place,
+  path: string,
+  args: readonly string[],
+  output: 'inherit' | 'pipe',
+  input?: Uint8Array | string,
+): Promise<RealOutput> {
+  const stdin = input === undefined ? 'inherit' : 'pipe'
+  const child = spawn(path, args, { env, cwd, stdio: [stdin, output, output] })
+  const [out, err]: [Buffer[], Buffer[]] = [[], []]
+  child.stdout?.on('data', (chunk: Buffer) => out.push(chunk))
+  child.stderr?.on('data', (chunk: Buffer) => err.push(chunk))
+  // A command that rejects its options does not read its input.
+  child.stdin?.on('error', () => undefined).end(input)
+  const forward = (signal: NodeJS.Signals): void => {
+    const hasReceived = keyboardSignals.some((one) => one === signal) && isInForeground()
+    if (!hasReceived) child.kill(signal)
+  }
+  const signals = [...forwardedSignals, ...keyboardSignals]
+  for (const signal of signals) process.on(signal, forward)
+  return new Promise<RealOutput>((done, fail) => {
+    child.once('error', (error) => fail(failure('not_run', `cannot run ${path}: ${error.message}`)))
+    child.once('close', (code, signal) =>
+      done({
+        code: code ?? 128 + osConstants.signals[signal!],
+        out: Buffer.concat(out),
+        err: Buffer.concat(err),
+      }),
+    )
+  }).finally(() => {
+    for (const signal of signals) process.off(signal, forward)
+  })
+}
+
+/** Returns whether this process's group is the foreground group of its terminal. */
+function isInForeground(): boolean {
+  const fields = startOf('/proc/self/stat')?.split(') ').at(-1)?.split(' ')
+  return fields === undefined || fields[2] === fields[5]
+}
+
+function isReal(path: string): boolean {
+  try {
+    if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return false
+    accessSync(path, constants.X_OK)
+  } catch {
+    return false
+  }
+  return !startOf(path)?.includes(wrapperMark)
+}
+
+/** Returns the first bytes of a file, or undefined if it is unreadable. */
+function startOf(path: string): string | undefined {
+  let file: number | undefined
+  try {
+    file = openSync(path, 'r')
+    const bytes = Buffer.alloc(256)
+    return bytes.toString('latin1', 0, readSync(file, bytes))
+  } catch {
+    return undefined
+  } finally {
+    if (file !== undefined) closeSync(file)
+  }
+}
