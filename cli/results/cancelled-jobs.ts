@@ -5,7 +5,7 @@
 // their directory. They remain available to `gridnode fetch`.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
 import { rangesHave, type Ranges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
 import { isUnreachable } from '../base/failure.ts'
@@ -67,8 +67,8 @@ export async function copyCancelledBack(
   for (const row of rows) {
     records.markOverdue(row.job, outstanding(row))
     await terminal.err.write(
-      `gridnode: job ${decimalOf(row.job)}: its results have not been copied back yet; if the ` +
-        `next job needs them, first run '${context.suggest('wait', row.job)}'\n`,
+      `gridnode: job ${shownId(row)}: its results have not been copied back yet; if the ` +
+        `next job needs them, first run '${context.suggest('wait', jobLabel(row))}'\n`,
     )
   }
 }

@@ -6,7 +6,7 @@
 // home has the final report before the job's record is closed.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
@@ -54,7 +54,7 @@ export async function copyBack(
       if (hasCode(error, 'unreachable')) throw error
       isBlocked = true
       const message = messageOf(error)
-      await warn(context, `job ${decimalOf(row.job)}: cannot copy results back yet: ${message}`)
+      await warn(context, `job ${shownId(row)}: cannot copy results back yet: ${message}`)
       await reportToHome(context, records.get(row.job) ?? record, message)
     }
   }

@@ -1,7 +1,7 @@
 // Queries the daemon for the user's jobs whose copy-back is not complete.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { rangesOf, subtractRanges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
 import { printable } from '../base/output.ts'
@@ -9,6 +9,7 @@ import { taskRanges } from '../jobs/task-rows.ts'
 import { copyBack } from './copy-back.ts'
 import { expiredJobs, type JobRecord, type Records } from './records.ts'
 import { appendToErrorFile } from './report-outcome.ts'
+import { rowOfRecord } from './stream-files.ts'
 
 const idsMax = 1_000
 /** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
@@ -83,10 +84,10 @@ async function closeExpired(records: Records, { job, root }: JobRecord): Promise
     const { naming, brought } = record
     const task = naming && subtractRanges(taskRanges(naming.tasks), rangesOf(brought))[0]?.[0]
     const text =
-      `gridnode: job ${decimalOf(job)}: its results were not copied back to ` +
+      `gridnode: job ${shownId(record)}: its results were not copied back to ` +
       `${printable(record.directory)}: the job has expired, or never reached its site\n`
     if (naming && task !== undefined) {
-      const row = { ...naming, job, taskRows: [] }
+      const row = rowOfRecord(record, naming)
       await appendToErrorFile(records, { record, row, task }, { key: 'expired', text })
     }
     if (!naming || task !== undefined) records.addNotes(expiredJobs, text)
@@ -96,8 +97,8 @@ async function closeExpired(records: Records, { job, root }: JobRecord): Promise
   }
 }
 
-export function inBatches(jobs: readonly string[]): string[][] {
+export function inBatches(jobs: readonly string[], size = idsMax): string[][] {
   const pieces: string[][] = []
-  for (let at = 0; at < jobs.length; at += idsMax) pieces.push(jobs.slice(at, at + idsMax))
+  for (let at = 0; at < jobs.length; at += size) pieces.push(jobs.slice(at, at + size))
   return pieces
 }

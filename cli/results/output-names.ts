@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { ancestorsOf } from '../../protocol/rules/jobs/roots.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import type { Records } from './records.ts'
-import { streamFiles, type NamedRow } from './stream-files.ts'
+import { rowOfRecord, streamFiles, type NamedRow } from './stream-files.ts'
 
 /** @param task the task that returns the link, because a pattern may name its site */
 export type IsOutputPath = (location: string, row: NamedRow, task: TaskRow) => boolean
@@ -19,7 +19,10 @@ export function openOutputNames(records: Records): IsOutputPath {
     const { site } = task
     if (!bySite.has(site)) {
       const paths = records.open().flatMap((record) => {
-        const named = { ...row, ...record.naming, job: record.job, taskRows: [task] }
+        const named = {
+          ...(record.naming ? rowOfRecord(record, record.naming) : { ...row, job: record.job }),
+          taskRows: [task],
+        }
         return Object.values(streamFiles(record, named, task.task))
           .filter((name) => name !== '')
           .map((name) => resolve(record.directory, name))

@@ -21,6 +21,7 @@ import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { TreeListing } from '../../protocol/api/batch.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
+import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import type { CopyBackReport } from '../../protocol/rules/jobs/data/copy-back-report.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
@@ -32,8 +33,8 @@ import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
 
-export interface JobRecord extends Destination {
-  readonly job: string
+/** The numbers are absent until the daemon has responded to the submission. */
+export interface JobRecord extends Destination, Numbers {
   /** The data directory of the daemon to which the job was submitted. */
   readonly node: string
   readonly dialect: Dialect
@@ -77,6 +78,8 @@ export interface JobRecord extends Destination {
   readonly whole: boolean
 }
 
+type Numbers = Omit<NumberedJob, 'taskIndices'>
+
 export type Totals = Omit<CopyBackReport, 'tasks' | 'complete' | 'blocked'>
 
 /** Cancelled tasks that were not copied back when the cancelling command returned. */
@@ -111,6 +114,8 @@ export interface Records {
   get(job: string): JobRecord | undefined
   /** Stores a record. The first call for a job must include its listing. */
   put(record: JobRecord, listing?: TreeListing): void
+  /** Adds the numbers of a submitted job to its record. */
+  addNumbers(submitted: Numbers): void
   /** Returns the directory listing that was sent with the job. */
   listing(job: string): TreeListing
   remove(job: string): void
@@ -170,7 +175,9 @@ export function openRecords(terminal: Terminal): Records {
   const helperDirectory = join(directory, 'helpers')
   const partDirectory = join(directory, 'parts')
   const overdueDirectory = join(directory, 'overdue')
+  const numberDirectory = join(directory, 'numbers')
   for (const one of [
+    numberDirectory,
     overdueDirectory,
     helperDirectory,
     partDirectory,
@@ -219,14 +226,20 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(rescanDirectory, job), { force: true })
     rmSync(join(scanDirectory, job), { force: true })
     rmSync(join(overdueDirectory, job), { force: true })
+    rmSync(join(numberDirectory, job), { force: true })
     rmSync(join(appendDirectory, job), { force: true, recursive: true })
   }
   const overdueOf = (job: string): Overdue =>
     read<Overdue>(join(overdueDirectory, job)) ?? { tasks: [], superseded: [] }
+  const readOpen = (job: string): JobRecord | undefined => {
+    const record = read(join(openDirectory, job))
+    if (!record || record.number !== undefined) return record
+    return { ...record, ...read<Numbers>(join(numberDirectory, job)) }
+  }
   revalidate([openDirectory, completeDirectory])
   return {
     appendDirectory,
-    get: (job) => read(join(openDirectory, job)) ?? read(join(completeDirectory, job)),
+    get: (job) => readOpen(job) ?? read(join(completeDirectory, job)),
     put(record, listing) {
       const { job, whole } = record
       if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)))
@@ -234,6 +247,11 @@ export function openRecords(terminal: Terminal): Records {
       if (!whole) return
       remove(job)
       prune(completeDirectory, recordsMax)
+    },
+    // A file of their own, because another process may already be updating the record.
+    addNumbers({ job, number, firstTaskNumber }) {
+      if (number === undefined || !existsSync(join(openDirectory, job))) return
+      write(join(numberDirectory, job), JSON.stringify({ number, firstTaskNumber }))
     },
     listing: (job) =>
       JSON.parse(gunzipSync(readFileSync(join(sentDirectory, job))).toString()) as TreeListing,
@@ -290,7 +308,7 @@ export function openRecords(terminal: Terminal): Records {
         })
         .join('')
     },
-    open: () => readdirSync(openDirectory).flatMap((job) => read(join(openDirectory, job)) ?? []),
+    open: () => readdirSync(openDirectory).flatMap((job) => readOpen(job) ?? []),
     lock: lockNamed,
     async lockFiles(root) {
       using held = new DisposableStack()

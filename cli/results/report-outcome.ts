@@ -5,7 +5,7 @@ import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { codeOf } from '../../node/system/failure.ts'
 import { clip } from '../../protocol/base/clip.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import {
   reportNoteBytesMax,
   reportNotesMax,
@@ -83,7 +83,7 @@ export function totalsWith({ record, row, task }: NotedTask, outcome: TaskOutcom
 
 /** Returns '' for a task that has only deleted or replaced files, as it would at a scheduler. */
 export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): string {
-  const name = `job ${decimalOf(row.job)}${row.array ? `, task ${task}` : ''}`
+  const name = `job ${shownId(row)}${row.array ? `, task ${task}` : ''}`
   const first = (all: readonly string[]): readonly string[] =>
     all.length > linesMax
       ? [...all.slice(0, linesMax), `and ${all.length - linesMax} more such files`]
@@ -108,7 +108,7 @@ export function replacedNotes(records: Records, one: BatchTask): string {
   if (!isCommon || !file || file.appends || !progressOf(records, file)?.isFinal) return ''
   const { notes, omitted } = record.totals
   return [...notes, ...(omitted > 0 ? [`and ${omitted} more such files`] : [])]
-    .map((note) => `gridnode: job ${decimalOf(row.job)}, ${note}\n`)
+    .map((note) => `gridnode: job ${shownId(row)}, ${note}\n`)
     .join('')
 }
 

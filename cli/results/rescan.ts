@@ -6,7 +6,7 @@
 // files. The user is notified of a rescan that fails.
 
 import { inParallel } from '../../node/system/parallel.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
@@ -88,7 +88,7 @@ export async function rescanHeld(context: Context, job: string): Promise<void> {
     again && (await rescanDirectory(context, records, [again], !records.awaitsRescan(job)))
   const reported = again ? records.takeNotes([job]) : ''
   if (isCurrent && reported === '') return
-  await context.terminal.err.write(reported || `gridnode: job ${decimalOf(job)} ${staleText}\n`)
+  await context.terminal.err.write(reported || `gridnode: job ${shownId(row)} ${staleText}\n`)
 }
 
 /** Returns whether all jobs have received the current files. */
@@ -166,7 +166,7 @@ function reportWithheld(records: Records, job: string, lines: readonly string[])
   if (added.length === 0) return
   records.addNotes(
     job,
-    added.map((line) => `gridnode: job ${decimalOf(job)}: ${printable(line)}\n`).join(''),
+    added.map((line) => `gridnode: job ${shownId(record)}: ${printable(line)}\n`).join(''),
   )
   records.put({ ...record, omissions: [...omissions, ...added] })
 }
@@ -184,8 +184,9 @@ async function reportStale(
     .call('GET /v1/jobs/:id', { id: job })
     .catch(() => undefined)
   if (detail?.state === 'cancelled') return
-  records.addNotes(job, `gridnode: job ${decimalOf(job)} ${staleText}: ${printable(reason)}\n`)
   const record = records.get(job)
+  const id = shownId(detail ?? record ?? { job })
+  records.addNotes(job, `gridnode: job ${id} ${staleText}: ${printable(reason)}\n`)
   if (record && !record.whole) records.put(withStaleNote(record, reason))
 }
 

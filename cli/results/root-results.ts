@@ -42,6 +42,7 @@ export async function withRecord(
   records.put(record, listingOf({ manifest }))
   try {
     const response = await post()
+    records.addNumbers(response)
     await beginCopyBack(context, record)
     return response
   } catch (error) {

@@ -1,5 +1,6 @@
 // Reads a user's signed request, and resolves the job and the task that it names at the job's home.
 
+import { parseJobNumber } from '../../protocol/base/decimal-id.ts'
 import type { JobId, SiteName, TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
@@ -13,7 +14,7 @@ import { requestReasons } from '../loop/refusals.ts'
 import { get } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 import { checkMayWrite, entryAssignment, entryVouches } from '../users/task-entry.ts'
-import { jobsWithPrefix } from '../views/jobs/archived-jobs.ts'
+import { isTaskNumber, jobsCalled, jobsWithPrefix } from '../views/jobs/archived-jobs.ts'
 import { assignedTo, checkAssigneeProven } from '../views/jobs/assignees.ts'
 import { isOwn } from '../views/jobs/visibility.ts'
 
@@ -36,35 +37,51 @@ export function verifyRequest(
   return read.ok ? read : refused(requestReasons[read.refusal.reason], read.refusal.detail)
 }
 
-/** [ASK-3] Resolves a job id prefix among the jobs that the requester may access. */
+/** [ASK-3] Resolves a job's number or id prefix among the jobs that the requester may access. */
 export async function jobFor(
   tables: Tables,
-  { job: prefix, key, user }: JobRequest,
+  { job: prefix, key, user, verb }: JobRequest,
   { isOperator = false, admitsAssignees = false },
 ): Reply<Job> {
   const isVisible = (id: JobId): boolean =>
     isOperator ||
     isOwn(tables, id, key) ||
     (admitsAssignees && assignedTo(tables, id, key).length > 0)
-  const found = prefix === '' ? ok(undefined) : await resolveJob(tables, prefix, isVisible)
+  const use = verb === 'locate' ? verb : verb === 'status' ? 'read' : 'change'
+  const found = prefix === '' ? ok(undefined) : await resolveJob(tables, prefix, isVisible, use)
   if (!found.ok) return found
   if (found.value) return ok(found.value)
   const unproven = admitsAssignees ? checkAssigneeProven(tables, { user, key }) : undefined
   return unproven ?? refused('not_found', `job ${prefix} not found, or not accessible to you`)
 }
 
-/** Returns the only visible job whose id starts with `prefix`, or undefined if there is none. */
+/**
+ * [JOB-20] Returns the only visible job that `word` can mean, or undefined if there is none.
+ *
+ * @param use `change` refuses the number of a task, which must not affect the entire array.
+ *   `locate` ignores numbers, because every home has the same ones.
+ */
 export async function resolveJob(
   tables: Tables,
-  prefix: string,
+  word: string,
   isVisible: (id: JobId) => boolean,
+  use: 'read' | 'change' | 'locate',
 ): Reply<Job | undefined> {
-  const found = (await jobsWithPrefix(tables, prefix)).filter(({ id }) => isVisible(id))
-  if (found.length <= 1) return ok(found[0])
-  return refused(
-    'ambiguous',
-    `job id ${prefix} is ambiguous (${found.length} matches); add more digits`,
-  )
+  const candidates = await (use === 'locate' ? jobsWithPrefix : jobsCalled)(tables, word)
+  const [job, ...others] = candidates.filter(({ id }) => isVisible(id))
+  if (job && others.length > 0) {
+    const advice = job.id.startsWith(word)
+      ? 'add more digits'
+      : `specify ${job.id} for the job with this number, or add more digits for another`
+    return refused(
+      'ambiguous',
+      `job id ${word} is ambiguous (${others.length + 1} matches); ${advice}`,
+    )
+  }
+  if (job && use === 'change' && isTaskNumber(job, parseJobNumber(word) ?? 0)) {
+    return refused('malformed', `${word} is a task of job ${job.number}; specify the job`)
+  }
+  return ok(job)
 }
 
 /** [ARCHIVE-4] Purged results must not look like a job that had none. */

@@ -6,6 +6,7 @@ import { posix } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
+import { jobNumbers } from '../../protocol/machine/home/archive/job-numbers.ts'
 import {
   newParentOutputs,
   withParentOutputs,
@@ -252,7 +253,8 @@ async function withStreams(
   const document = get(tables, 'jobNotes', job)?.document
   if (document?.seen_at === undefined || !document.streams || !document.dialect) return manifest
   const { seen_at: root, name, user, dialect, streams } = document
-  const facts = { dialect, job, name, user, array: document.array === 1 }
+  const numbers = { ...jobNumbers(get(tables, 'jobs', job) ?? {}), taskIndices: document.tasks }
+  const facts = { ...numbers, dialect, job, name, user, array: document.array === 1 }
   const pathOf = (pattern: string): string => {
     const path = posix.normalize(expandPattern(facts, { task, site }, pattern))
     const inside = path.startsWith(`${root}/`) ? path.slice(root.length + 1) : path

@@ -7,6 +7,7 @@
 
 import type { Routes, WebSocketResponse } from '../../protocol/api/routes.ts'
 import type { Schema } from '../../protocol/api/schemas/schema.ts'
+import { jobWordPattern } from '../../protocol/base/decimal-id.ts'
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type {
@@ -132,8 +133,8 @@ const pathParsers: {
   ]
 } = {
   id: [
-    'a job id of 4 to 12 hexadecimal digits',
-    (text) => (/^[0-9a-f]{4,12}$/.test(text) ? text : undefined),
+    'a job number, or a job id of 4 to 12 hexadecimal digits',
+    (text) => (jobWordPattern.test(text) ? text : undefined),
   ],
   hash: ['a hash of 64 hexadecimal digits', parseHash],
   site: ['a site name', parseSiteName],

@@ -10,6 +10,8 @@ import type { JobSummary, Scheduling, TaskRow } from './jobs.ts'
 /** A job as the batch commands show it. */
 export interface BatchRow extends JobSummary {
   readonly array: boolean
+  /** With `firstTaskNumber`: the indices of all tasks, as ranges. */
+  readonly taskIndices?: string
   /**
    * Unplaced tasks as ranges, '' if none. `waiting`: eligible for placement (in a finished job:
    * never placed). `parked`: waiting for other jobs or a begin time. `onHold`: under a job hold.

@@ -264,6 +264,7 @@ export interface Routes {
   'GET /v1/batch': {
     query: {
       jobs?: List
+      numbers?: List
       state?: 'open' | 'all'
       user?: string
       limit?: number

@@ -16,7 +16,7 @@ import { rescanHeld } from '../../results/rescan.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
-import { readId, type NamedJob } from './job-ids.ts'
+import { resolveIds, type NamedJob } from './job-ids.ts'
 
 export async function sendJobRequest(
   context: Context,
@@ -52,8 +52,9 @@ export async function sendToEachJob(
   const { out, err } = context.terminal
   const cancelled: NamedJob[] = []
   let worst = 0
+  const resolved = await resolveIds(context, ids)
   for (const text of ids) {
-    const named = readId(text)
+    const named = resolved.get(text)
     try {
       if (!named) throw failure('not_found', '')
       await sendJobRequest(context, named, request.verb, request.params)

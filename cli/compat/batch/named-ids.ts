@@ -1,6 +1,6 @@
 // Resolves job names for commands that accept names as well as ids.
 
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { shownId } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
 import { ownJobs } from '../../submit/start-conditions.ts'
 import { readId } from './job-ids.ts'
@@ -17,7 +17,7 @@ export async function namedIds(
   const ids: string[] = []
   for (const word of words) {
     const jobs = readId(word) ? [] : await ownJobs(context, word, state)
-    ids.push(...(jobs.length > 0 ? jobs.map(({ job }) => decimalOf(job)) : [word]))
+    ids.push(...(jobs.length > 0 ? jobs.map(shownId) : [word]))
   }
   return [...new Set(ids)]
 }

@@ -4,7 +4,7 @@
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../../protocol/api/route-request.ts'
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { jobOfDecimal, shownId } from '../../../protocol/base/decimal-id.ts'
 import {
   addRanges,
   commonRanges,
@@ -24,10 +24,10 @@ import { userName } from '../../base/user-key.ts'
 import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { copyBack, isCopiedBack } from '../../results/copy-back.ts'
-import { followsOpen, inBatches, withOpen } from '../../results/open-jobs.ts'
+import { followsOpen, withOpen } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import { streamFiles } from '../../results/stream-files.ts'
-import { readId, type NamedJob } from './job-ids.ts'
+import { readId, rowsOfIds, type NamedJob } from './job-ids.ts'
 
 /**
  * `parked`: waiting for a dependency or a begin time. `returning`: finished, but not yet copied
@@ -83,6 +83,8 @@ export interface Found {
   readonly lines: readonly Line[]
   /** Ids that match no job. */
   readonly unknown: readonly string[]
+  /** The job and tasks that each requested id means. */
+  readonly named: ReadonlyMap<string, NamedJob>
 }
 
 const rowsMax = 10_000
@@ -90,34 +92,31 @@ const rowsMax = 10_000
 /** Queries the daemon, copies back the results of finished tasks, and returns the lines to show. */
 export async function findLines(context: Context, query: LineQuery): Promise<Found> {
   const records = openRecords(context.terminal)
-  const named = query.ids?.map((text) => ({ text, named: readId(text) }))
-  if (!named) {
+  if (!query.ids) {
     const lines: (readonly Line[])[] = []
     for await (const page of linePages(context, query)) lines.push(page)
-    return { lines: lines.flat(), unknown: [] }
+    return { lines: lines.flat(), unknown: [], named: new Map() }
   }
-  const rows: (readonly BatchRow[])[] = []
-  const jobs = [...new Set(named.flatMap(({ named: one }) => one?.job ?? []))]
-  for (const piece of inBatches(jobs)) {
-    const ids = { jobs: piece.join(','), state: 'all', user: query.user, limit: rowsMax } as const
-    rows.push(await context.client().call('GET /v1/batch', { query: ids }))
-  }
-  const alone = !rows.flat().some(({ job }) => followsOpen(records, job))
-  const lines = await linesAfterCopyBack(context, records, rows.flat(), { jobs, alone })
+  const { rows, named } = await rowsOfIds(context, query.ids, query.user)
+  // The messages of a job remain after the daemon has purged it.
+  const jobs = query.ids.flatMap(
+    (text) => named.get(text)?.job ?? jobOfDecimal(readId(text)?.id ?? '') ?? [],
+  )
+  const alone = !rows.some(({ job }) => followsOpen(records, job))
+  const lines = await linesAfterCopyBack(context, records, rows, { jobs, alone })
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
-  const unknown = named.filter(
-    ({ named: one }) => !one || selectLines(byJob.get(one.job) ?? [], [one]).length === 0,
-  )
-  const requested = Map.groupBy(
-    named.flatMap(({ named: one }) => one ?? []),
-    ({ job }) => job,
-  )
+  const unknown = query.ids.filter((text) => {
+    const one = named.get(text)
+    return !one || selectLines(byJob.get(one.job) ?? [], [one]).length === 0
+  })
+  const requested = Map.groupBy(named.values(), ({ job }) => job)
   return {
     lines: [...byJob].flatMap(([job, own]) => {
       const tasks = requested.get(job)
       return tasks ? selectLines(own, tasks) : []
     }),
-    unknown: unknown.map(({ text }) => text),
+    unknown,
+    named,
   }
 }
 
@@ -185,7 +184,7 @@ function selectLines(lines: readonly Line[], named: readonly NamedJob[]): readon
 }
 
 function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
-  const base = { row, record, id: decimalOf(row.job) }
+  const base = { row, record, id: shownId(row) }
   const unplaced = (['waiting', 'parked', 'onHold', 'dropped'] as const).flatMap((kind): Line[] =>
     (row[kind] ?? '') === ''
       ? []

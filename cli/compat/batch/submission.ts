@@ -5,7 +5,7 @@ import { realpathSync } from 'node:fs'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { jobOfDecimal, shownId } from '../../../protocol/base/decimal-id.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
@@ -14,7 +14,6 @@ import {
   type Dialect,
   type JobDocument,
 } from '../../../protocol/rules/jobs/job.ts'
-import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
   overrideJobOptions,
@@ -22,7 +21,7 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { CommandFailure, failure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
@@ -53,7 +52,7 @@ import {
   statedSeriesNames,
   truncatedOutputs,
 } from './directory-effects.ts'
-import { readId } from './job-ids.ts'
+import { readId, resolveIds } from './job-ids.ts'
 import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
@@ -186,7 +185,7 @@ async function submitOnce(
   const records = openRecords(terminal)
   const after = await findParents(
     context,
-    plainIds(options.dependencies),
+    await plainIds(context, options.dependencies, batch.dialect),
     batch.dialect === 'grid_engine' ? (job) => records.get(job)?.whole === false : undefined,
   )
   const now = terminal.nowEpochMs()
@@ -213,11 +212,7 @@ async function submitOnce(
     beginEpochMs: isLate ? Math.max(begins, now + startDelayMs) : begins || undefined,
     ...(!batch.hasNoDirectory && { seenAt: share.root, roots }),
   })
-  const { document: drawn, notes } = await preflight(context, draft, options)
-  const document =
-    terminal.env['GRIDNODE_SHORT_IDS'] === 'on'
-      ? (withShortId(drawn) ?? (await warnOfLongId(context, drawn)))
-      : drawn
+  const { document, notes } = await preflight(context, draft, options)
   const { note, sid } = signJob(document, user.signer)
   const isPartial = data !== undefined && (data.local.length > 0 || data.outTo !== undefined)
   const omissions = omissionLines(planned)
@@ -269,12 +264,13 @@ async function submitOnce(
       isSilent: true,
     })
     const { job } = response
+    records.addNumbers(response)
     if (batch.invocation) recordSubmission(terminal, job, batch.invocation, { options, data })
     for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
     await reportVariables(terminal, options)
     await printNotes(context, notes, 'gridnode')
     await beginCopyBack(context, record)
-    return { job, id: decimalOf(job), response, document }
+    return { job, id: shownId(response), response, document }
   } catch (error) {
     // If the response was lost, the job may have been submitted, so keep its record.
     if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(record.job)
@@ -282,23 +278,28 @@ async function submitOnce(
   }
 }
 
-async function warnOfLongId({ terminal }: Context, document: JobDocument): Promise<JobDocument> {
-  const message = 'the job is too large for a short id (GRIDNODE_SHORT_IDS); using a long id'
-  await terminal.err.write(`gridnode: ${message}\n`)
-  return document
-}
-
-/** Normalizes dependency ids: `12.server` and `12[]` refer to job 12. */
-function plainIds(dependencies: DependenciesOption | undefined): DependenciesOption | undefined {
-  return (
-    dependencies && {
-      ...dependencies,
-      list: dependencies.list.map((one) => {
-        const named = readId(one.job)
-        return named && named.tasks === undefined ? { ...one, job: named.job } : one
-      }),
-    }
-  )
+/** Normalizes dependency ids: `12.server` and `12[]` refer to job 12, never to a prefix. */
+async function plainIds(
+  context: Context,
+  dependencies: DependenciesOption | undefined,
+  dialect: Dialect,
+): Promise<DependenciesOption | undefined> {
+  if (!dependencies) return undefined
+  const whole = dependencies.list.map(({ job }) => job).filter((job) => !readId(job)?.tasks)
+  const named = await resolveIds(context, whole)
+  const list = dependencies.list.map((one) => {
+    const written = readId(one.job)
+    if (!written || written.tasks) return one
+    const job = named.get(one.job)?.job
+    if (job !== undefined) return { ...one, job }
+    // Grid Engine ignores a job that it does not know.
+    if (dialect === 'grid_engine') return { ...one, job: jobOfDecimal(written.id)! }
+    throw failure(
+      'unknown_job',
+      `dependency ${one.job} not found among your jobs at this site; run 'gridnode status' to list them`,
+    )
+  })
+  return { ...dependencies, list }
 }
 
 /**

@@ -3,13 +3,13 @@
 // number. The client side is in session.h.
 
 import { BoundedMap } from '../../../node/system/bounded-map.ts'
-import { rangesValues } from '../../../protocol/base/ranges.ts'
+import { rangesHave, rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { ignoredNotes } from '../batch/ignored-options.ts'
-import { readId } from '../batch/job-ids.ts'
+import { readId, resolveIds } from '../batch/job-ids.ts'
 import { sendJobRequest } from '../batch/job-requests.ts'
 import { eachTask, findLines, hasEnded, type Line, type LineState } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
@@ -216,8 +216,10 @@ async function control(
   open: Open,
   { verb, id }: { verb: keyof typeof controlErrors; id: string },
 ): Promise<readonly string[]> {
-  for (const one of id === everyJob ? [...open] : [id]) {
-    const named = readId(one)
+  const ids = id === everyJob ? [...open] : [id]
+  const resolved = await resolveIds(context, ids)
+  for (const one of ids) {
+    const named = resolved.get(one)
     if (!named) throw new DrmaaError(drmaaErrors.invalidJob, `job ${one} not found`)
     try {
       await sendJobRequest(context, named, verb)
@@ -245,21 +247,24 @@ async function tasksOf(
   const requested = ids.map((id) => ({ id, named: readId(id) }))
   const jobs = new Set(
     requested
-      .filter(({ named }) => !named || !over.has(named.job))
-      .map(({ id }) => id.replace(/[_.[].*$/, '')),
+      .filter(({ named }) => !named || !over.has(named.id))
+      .map(({ id, named }) => named?.id ?? id),
   )
-  const lines =
-    jobs.size === 0
-      ? []
-      : eachTask((await findLines(context, { ids: [...jobs], state: 'all' })).lines)
+  const found =
+    jobs.size === 0 ? undefined : await findLines(context, { ids: [...jobs], state: 'all' })
+  const byRow = Map.groupBy(eachTask(found?.lines ?? []), ({ row }) => row.job)
   const byJob = new Map<string, Tasks>(over)
-  for (const [job, own] of Map.groupBy(lines, ({ row }) => row.job)) {
+  for (const [id, named] of found?.named ?? []) {
+    const own = (byRow.get(named.job) ?? []).filter(
+      ({ task }) => !named.tasks || task === undefined || rangesHave(named.tasks, task),
+    )
+    const job = readId(id)!.id
     const tasks = Map.groupBy(own, ({ row, task }) => (row.array ? task : undefined))
     byJob.set(job, tasks)
     if (own.every(hasEnded)) over.set(job, tasks)
   }
   return requested.map(({ id, named }) => {
-    const own = named && byJob.get(named.job)
+    const own = named && byJob.get(named.id)
     const task = named?.tasks?.[0]?.[0]
     const selected =
       task === undefined

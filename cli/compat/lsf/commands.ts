@@ -7,7 +7,7 @@ import { limits } from '../../../protocol/base/limits.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
-import { readId, withTasks } from '../batch/job-ids.ts'
+import { withTasks } from '../batch/job-ids.ts'
 import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { findLines } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
@@ -131,11 +131,10 @@ export function bstopOf(stop: boolean) {
       options: [...selectionOptions, 'a -', 'd -'],
     })
     const ids = await selectedIds(context, command, parsed)
-    const { lines } = await findLines(context, { ids, state: 'open' })
+    const { lines, named } = await findLines(context, { ids, state: 'open' })
     let worst = 0
     for (const id of ids) {
-      const named = readId(id)
-      const own = lines.filter(({ row }) => row.job === named?.job)
+      const own = lines.filter(({ row }) => row.job === named.get(id)?.job)
       const placed = own.some(({ state }) => state === 'running' || state === 'suspended')
       const verb = stop ? (placed ? 'suspend' : 'hold') : placed ? 'resume' : 'release'
       worst = Math.max(

@@ -103,20 +103,24 @@ export function qstatOf(flavor: PbsFlavor) {
     const whole = parsed.operands.length === 0 || others.some(isDestination)
     if (parsed.has('queues')) return showQueues(context, parsed.has('full'))
     const finished = parsed.has('history') || parsed.has('finished') || flavor === 'torque'
-    const { lines: together, unknown } = await findLines(context, {
+    const {
+      lines: together,
+      unknown,
+      named,
+    } = await findLines(context, {
       ...(!whole && { ids }),
       state: finished ? 'all' : 'open',
       user: parsed.value('user'),
     })
     const lines =
-      parsed.has('subjobs') || ids.some((id) => readId(id)?.tasks !== undefined)
+      parsed.has('subjobs') || ids.some((id) => named.get(id)?.tasks !== undefined)
         ? eachTask(together)
         : together
     const found = pbsJobs(
       lines,
       (line) =>
         parsed.has('subjobs') ||
-        ids.some((id) => readId(id)?.tasks !== undefined && line.row.job === readId(id)?.job),
+        ids.some((id) => named.get(id)?.tasks !== undefined && line.row.job === named.get(id)?.job),
     ).filter((job) => isSelected(job, view, { parsed, whole, finished }))
     const historical = whole ? [] : found.filter((job) => isHistory(job, view, parsed))
     const shown = found.filter((job) => !historical.includes(job))

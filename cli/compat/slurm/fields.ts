@@ -1,8 +1,8 @@
 // Defines the job fields of squeue, sacct and scontrol: the letter for `squeue --format`, the name
 // for `squeue --Format` and `sacct --format`, the heading, the width, and the value.
 
+import { shownTaskId } from '../../../protocol/base/decimal-id.ts'
 import { two } from '../../base/output.ts'
-import { plainTaskId } from '../batch/job-ids.ts'
 import { directoryOf, elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
 import { hoursText, slurmInstant } from '../batch/value-text.ts'
 import { federationCluster } from './clusters.ts'
@@ -286,8 +286,8 @@ function taskId({ id, task, waiting }: Line): string {
 }
 
 /** Returns the raw id, which is distinct for each array task. */
-function plainId({ id, task, waiting }: Line): string {
-  return task === undefined || waiting !== '' ? id : plainTaskId(id, task)
+function plainId({ row, id, task, waiting }: Line): string {
+  return task === undefined || waiting !== '' ? id : shownTaskId(row, task)
 }
 
 /**

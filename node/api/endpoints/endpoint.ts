@@ -79,8 +79,11 @@ export function ofJob<Params extends { readonly id: string }, Allowed extends Ca
     const reader = readerOf(node, caller)
     const unproven = reader !== 'unrestricted' && checkAssigneeProven(node.tables, reader)
     if (unproven) return unproven
-    const job = await resolveJob(node.tables, params.id, (id) =>
-      maySee(node.tables, id, reader, partToFind(caller, part)),
+    const job = await resolveJob(
+      node.tables,
+      params.id,
+      (id) => maySee(node.tables, id, reader, partToFind(caller, part)),
+      part === 'control' ? 'change' : 'read',
     )
     if (!job.ok) return job
     if (!job.value)

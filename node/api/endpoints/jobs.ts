@@ -8,6 +8,7 @@ import {
 import { jobStates, taskStates } from '../../../protocol/api/job-states.ts'
 import type { JobEvent, TasksPage } from '../../../protocol/api/jobs.ts'
 import { stateFilters } from '../../../protocol/api/state-filter.ts'
+import { parseJobNumber } from '../../../protocol/base/decimal-id.ts'
 import { seal } from '../../../protocol/base/envelope.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -352,6 +353,10 @@ export const jobEndpoints = [
         const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
         return fits ? named : undefined
       }),
+      numbers: optional(`with at most ${jobsMax} numbers of jobs or tasks`, (text) => {
+        const numbers = text.split(',').map((one) => parseJobNumber(one) ?? 0)
+        return numbers.length <= jobsMax && !numbers.includes(0) ? numbers : undefined
+      }),
       state: oneOf(['open', 'all'], 'open'),
       user: stringParam,
       limit: count({ min: 1, max: batchJobsMax, otherwise: jobsMax }),
@@ -363,7 +368,11 @@ export const jobEndpoints = [
       ok({
         sizeBytes: undefined,
         type: 'application/json' as const,
-        bytes: batchText(node, params, readerOf(node, caller)),
+        bytes: batchText(
+          node,
+          { ...params, jobs: params.jobs ?? (params.numbers && []) },
+          readerOf(node, caller),
+        ),
       }),
   ),
 

@@ -16,7 +16,7 @@ import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/si
 import type { Viewer } from '../../http/caller.ts'
 import { get } from '../../loop/tables.ts'
 import { codeOf } from '../../system/failure.ts'
-import { jobsWithPrefix } from '../../views/jobs/archived-jobs.ts'
+import { jobsCalled } from '../../views/jobs/archived-jobs.ts'
 import { firstJobs } from '../../views/jobs/job-list.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
 import { wholeNodeOf } from '../endpoints/site.ts'
@@ -56,7 +56,7 @@ export async function draftContext(
 
 async function findOwnJobs(tables: Tables, key: string, lookup: JobLookup): Promise<FoundJobs> {
   if (lookup.kind === 'id') {
-    const ids = (await jobsWithPrefix(tables, lookup.id)).map(({ id }) => id)
+    const ids = (await jobsCalled(tables, lookup.id)).map(({ id }) => id)
     const own = ids.filter((id) => isOwn(tables, id, key))
     return own.length > 1 ? 'ambiguous' : own
   }

@@ -10,6 +10,7 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import type { Signer } from '../../../protocol/base/note.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
+import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { packedSizeOf } from '../../../protocol/rules/jobs/manifest.ts'
 import { asChildOf } from '../../../protocol/rules/jobs/users/task-token.ts'
@@ -63,7 +64,7 @@ async function createOnce(
   const known = id && get(node.tables, 'jobNotes', id)
   if (!id || !known) return create(node, request, bearer, nonce)
   return known.document.nonce === nonce
-    ? ok({ job: id, already: true })
+    ? ok({ job: id, ...jobNumbers(get(node.tables, 'jobs', id)!), already: true })
     : refused(
         'conflict',
         `this nonce was used for job ${id} with a different request; use a new nonce`,

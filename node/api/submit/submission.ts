@@ -4,6 +4,7 @@
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { parseHash } from '../../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
+import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { noMemberText } from '../../../protocol/machine/links/directory.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
@@ -129,6 +130,7 @@ export async function submit(
   const { already, obstacle } = response
   return ok({
     job: response.job,
+    ...jobNumbers(get(loop.tables, 'jobs', id) ?? {}),
     already,
     ...(obstacle && { obstacle }),
     ...(allowance && { allowance }),

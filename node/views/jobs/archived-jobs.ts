@@ -1,15 +1,24 @@
-// Finds jobs by id prefix, nonce, inputs or owner, whether they are resident or archived, at a cost
+// Finds jobs by number, id prefix, nonce, inputs or owner, whether they are resident or archived, at a cost
 // that does not depend on the number of jobs.
 
+import { jobOfDecimal, parseJobNumber } from '../../../protocol/base/decimal-id.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import {
+  blockScope,
+  blockScopesNear,
+  firstJobNumber,
+  numberScope,
+} from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { signerOfOwner } from '../../../protocol/machine/home/archive/job-records.ts'
+import { isFinished } from '../../../protocol/machine/home/archive/move-job.ts'
 import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
 import { indexScopes, type ArchivedOwner } from '../../../protocol/machine/model/archive-records.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { archivedRange } from '../../store/archive-range.ts'
+import { newestFirst } from './lists/job-order.ts'
 
 type Note = CoreTables['jobNotes']
 
@@ -34,6 +43,43 @@ export async function jobsWithPrefix(tables: Tables, prefix: string): Promise<Jo
   return [...resident, ...records].flatMap(([id]) =>
     id.startsWith(prefix) ? (get(tables, 'jobs', id) ?? []) : [],
   )
+}
+
+/**
+ * [JOB-19] Returns the newest job that has this number, or a task with it. A scheduler's ids repeat
+ * after its counter is reset.
+ */
+export async function jobWithNumber(tables: Tables, number: number): Promise<Job | undefined> {
+  const inScope = async (scopeOf: (job: Job) => string | undefined, scope: string) => [
+    ...viewOf(tables)
+      .having('jobs', scopeOf, scope)
+      .map(([, job]) => job),
+    ...(await lookUp(tables, scope, matchesMax)).flatMap((id) => get(tables, 'jobs', id) ?? []),
+  ]
+  const jobs = await inScope(numberScope, numberScope({ number })!)
+  // Only after the counter has wrapped can a number belong to both a job and a task.
+  const mayBeTask = number >= firstJobNumber && jobs.every(isFinished)
+  for (const scope of mayBeTask ? blockScopesNear(number) : []) {
+    jobs.push(...(await inScope(blockScope, scope)).filter((job) => isTaskNumber(job, number)))
+  }
+  return jobs.sort(newestFirst)[0]
+}
+
+export function isTaskNumber({ firstTaskNumber: first, total }: Job, number: number): boolean {
+  return first !== undefined && number >= first && number < first + total
+}
+
+/**
+ * [JOB-20] Returns the jobs that a user's word can mean: a number, a decimal id, or a prefix of a
+ * hexadecimal id. The caller must not choose among several.
+ */
+export async function jobsCalled(tables: Tables, word: string): Promise<Job[]> {
+  const number = parseJobNumber(word)
+  const numbered = number === undefined ? undefined : await jobWithNumber(tables, number)
+  const prefixed = word.length < prefixDigits ? [] : await jobsWithPrefix(tables, word)
+  if (word.length === idDigits && prefixed.length > 0) return prefixed
+  const decimal = numbered ?? get(tables, 'jobs', jobOfDecimal(word) ?? '')
+  return decimal ? [decimal, ...prefixed.filter(({ id }) => id !== decimal.id)] : prefixed
 }
 
 /** Returns the job of this key whose nonce has the same first half. */

@@ -13,7 +13,7 @@ import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { effectivePriority, schedulingOf } from '../site/queue-order.ts'
-import { keysSpokenFor } from './archived-jobs.ts'
+import { jobWithNumber, keysSpokenFor } from './archived-jobs.ts'
 import { firstJobs, type JobsQuery } from './job-list.ts'
 import { jobSummary, numbersOf, parkedWait, tasksOf } from './job-view.ts'
 import { newestFirst } from './lists/job-order.ts'
@@ -33,6 +33,8 @@ import { asSeen, maySee, publicTask, visibleTo, type Reader } from './visibility
 export interface BatchQuery {
   /** Complete job ids; undefined selects all jobs. */
   readonly jobs: readonly string[] | undefined
+  /** With `jobs`: also selects the jobs that have these numbers, or tasks with them. */
+  readonly numbers?: readonly number[] | undefined
   readonly state: 'open' | 'all'
   readonly user: string | undefined
   readonly limit: number
@@ -108,7 +110,7 @@ async function* serializedRows(
   const jobs = Array.isArray(selected)
     ? selected
     : selected.jobs
-      ? namedJobs(tables, selected, reader)
+      ? await namedJobs(tables, selected, reader)
       : await firstJobs(tables, { ...selected, ...visibleTo(reader) })
   const estimator = newEstimator(source, clock.now())
   let [batch, rows]: [SerializedRow[], number] = [[], 0]
@@ -131,12 +133,14 @@ async function* serializedRows(
   yield batch
 }
 
-function namedJobs(
+async function namedJobs(
   tables: Tables,
-  { jobs, state, user, limit }: BatchQuery,
+  { jobs, numbers = [], state, user, limit }: BatchQuery,
   reader: Reader,
-): Job[] {
-  return [...new Set(jobs)]
+): Promise<Job[]> {
+  const ids = new Set(jobs)
+  for (const number of numbers) ids.add((await jobWithNumber(tables, number))?.id ?? '')
+  return [...ids]
     .flatMap((id) => get(tables, 'jobs', id) ?? [])
     .filter(
       (job) => (state === 'all' || job.state.kind !== 'ended') && (user ?? job.user) === job.user,
@@ -175,6 +179,7 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
     ...batchStarts(estimator, job, summary),
     ...(document.sites.length > 0 && { allowedSites: document.sites }),
     array: document.array === 1,
+    ...(job.firstTaskNumber !== undefined && { taskIndices: document.tasks }),
     waiting: formatRanges(subtractRanges(subtractRanges(left, onHold), parked)),
     parked: formatRanges(parked),
     onHold: formatRanges(onHold),

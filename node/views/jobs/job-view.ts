@@ -29,6 +29,7 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import { reasonPhrase } from '../../../protocol/base/standard-names.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import { roundsRetained } from '../../../protocol/machine/home/auction.ts'
 import { budgetName, tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
@@ -136,6 +137,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
             : undefined
   return {
     job: job.id,
+    ...jobNumbers(job),
     name: job.name,
     user: job.user,
     state: stateName(tables, job),
@@ -297,6 +299,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
       ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
       : rowsOf(firstTasks(tables, job.id), taskRowsMax),
     contracts: contractsOf(tables, job).map((contract) => contractRow(tables, contract, document)),
+    ...(job.firstTaskNumber !== undefined && { taskIndices: document.tasks }),
     ...(document.dialect !== undefined && { streams: streamsOf(document, document.dialect) }),
     ...(used && used.tasks > 0 && { used: usedRow(used, document.cores) }),
     ...(usage && { usage }),

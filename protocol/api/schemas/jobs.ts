@@ -37,10 +37,22 @@ import {
 import { metricFields } from './task-metrics.ts'
 import { chargeRow, jobUsage } from './usage.ts'
 
+const numberFields = {
+  number: optional(
+    integer(
+      'The id that users see. It is valid only at the home. Absent if 0.4.0 or earlier accepted the job.',
+    ),
+  ),
+  firstTaskNumber: optional(
+    integer('The tasks of an array have consecutive numbers from this one, in order of index.'),
+  ),
+}
+
 export const submitResponse = named(
   'Submission',
   object({
     job: string('The job id.'),
+    ...numberFields,
     already: boolean('The job had been submitted before.'),
     obstacle: optional(obstacle),
     allowance: optional(allowanceRow),
@@ -59,6 +71,7 @@ export const submitResponse = named(
 
 const summaryFields = {
   job: string('The job id.'),
+  ...numberFields,
   name: string(),
   user: string(),
   state: oneOf(jobStates, 'The last four states are final.'),
@@ -408,6 +421,7 @@ export const jobDetail = named(
     endsAboutEpochMs: optional(integer('Estimated completion time. Absent if unknown.')),
     costsAbout: optional(amount('Estimated final cost. Absent if unknown.')),
     heldTasks: optional(string('Tasks under a job hold by the owner, as ranges.')),
+    taskIndices: optional(string('With `firstTaskNumber`: the indices of all tasks, as ranges.')),
     streams: optional(
       object(
         {

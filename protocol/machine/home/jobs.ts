@@ -6,6 +6,7 @@ import { zeroMicrocredits } from '../../base/units.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { answer, type Turn } from '../model/turn.ts'
+import { assignNumbers } from './archive/job-numbers.ts'
 import { openAuction } from './auction.ts'
 import { checkCheckpoint, checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
@@ -103,6 +104,10 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,
+    ...assignNumbers(turn, {
+      arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
+      given: event.number,
+    }),
     name: document.name,
     user: document.user,
     submittedEpochMs,

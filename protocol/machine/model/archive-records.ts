@@ -66,7 +66,7 @@ export interface JobArchiveTables {
   archivedJobs: ArchivedJob
   /** Always archived. By `scope/position`; see `indexScopes` and `positionOf`. */
   jobIndex: IndexRow
-  /** Always archived. By `indexScopes.nonce` or `inputs`, and the job. */
+  /** Always archived. By `indexScopes.nonce`, `inputs` or a scope of job-numbers.ts, and the job. */
   jobLookups: JobId
   /** Always archived. By `hour/number`. */
   purgeQueue: { readonly job: JobId; readonly endedEpochMs: number }

@@ -144,6 +144,8 @@ export type Event = { readonly at: number } & (
       readonly alter?: JobRequest
       /** The owner's defaults for all jobs; `alter` overrides them. */
       readonly usual?: NoticeConstraints
+      /** The job's id in the site's own scheduler, which becomes its number [JOB-19]. */
+      readonly number?: number
       readonly pieces?: JobPieces
     }
   /** Requests a quote for a job. Its document is validated but unsigned. */

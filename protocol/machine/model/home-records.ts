@@ -21,6 +21,10 @@ import type { BidPrices } from '../../rules/market/price-limits.ts'
 export interface Job {
   readonly id: JobId
   readonly sid: Sid
+  /** [JOB-19] The id that users see. Absent in the records of version 0.4.0 and earlier. */
+  readonly number?: number
+  /** The first of `total` consecutive numbers for the tasks. Only an array has it. */
+  readonly firstTaskNumber?: number
   readonly name: string
   readonly user: string
   readonly submittedEpochMs: number
@@ -82,6 +86,12 @@ export interface Job {
   readonly peers?: readonly { readonly contract: ContractId | ''; readonly address: string }[]
   /** Hosts that returned tasks of this job, oldest first. */
   readonly refusedBy?: readonly ReturnedBy[]
+}
+
+/** [JOB-19] The next number, and when the previous one was assigned. */
+export interface JobCounter {
+  readonly next: number
+  readonly epochMs: number
 }
 
 /** [ASSIGN-1] `user` may enter this machine of a rental. The owner's `key` has signed `note`. */

@@ -34,7 +34,14 @@ import type { AccountTables } from './account-records.ts'
 import type { JobArchiveTables } from './archive-records.ts'
 import type { CalendarRecord } from './calendar-records.ts'
 import type { ControlTables } from './control-records.ts'
-import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
+import type {
+  Auction,
+  HomeContract,
+  HomeTask,
+  HomeTranche,
+  Job,
+  JobCounter,
+} from './home-records.ts'
 import type {
   AnsweredCall,
   GuestLoss,
@@ -263,6 +270,8 @@ export interface CoreTables
   /** Volatile. Key 'own': the on-demand tariffs published in the last hour [PRICE-3]. */
   tariffsAsked: readonly { readonly home: SiteName; readonly epochMs: number }[]
   jobs: Job
+  /** Key 'own'. */
+  jobCounter: JobCounter
   /** By job. Written once. */
   jobNotes: { readonly note: string; readonly document: JobDocument }
   /** By job: the inputs that the home has merged for jobs that inherit files. */

@@ -3,13 +3,11 @@
 //
 // Invariant: a returned path is relative and does not escape its directory.
 
-import { decimalOf } from '../../base/decimal-id.ts'
+import { shownId, taskNumberOf, type NumberedJob } from '../../base/decimal-id.ts'
 import type { Dialect } from './job.ts'
 
-export interface StreamFacts {
+export interface StreamFacts extends NumberedJob {
   readonly dialect: Dialect
-  /** 12 hexadecimal digits. */
-  readonly job: string
   readonly name: string
   readonly user: string
   readonly array: boolean
@@ -108,7 +106,7 @@ function expandDialect(facts: Facts, location: TaskLocation, pattern: string): s
       return expandSlurm(facts, location, pattern)
     case 'lsf':
       return pattern
-        .replaceAll('%J', decimalOf(facts.job))
+        .replaceAll('%J', shownId(facts))
         .replaceAll('%I', facts.array ? String(location.task) : '0')
     default:
       return expandVariables(facts, location, pattern)
@@ -118,15 +116,13 @@ function expandDialect(facts: Facts, location: TaskLocation, pattern: string): s
 /**
  * Expands Slurm symbols such as `%j`, with an optional width (`%4a`). A backslash disables this.
  */
-function expandSlurm(
-  { job, name, user, array }: Facts,
-  { task, site }: TaskLocation,
-  pattern: string,
-): string {
+function expandSlurm(facts: Facts, { task, site }: TaskLocation, pattern: string): string {
   if (pattern.includes('\\')) return pattern.replaceAll('\\', '')
-  const id = decimalOf(job)
-  // In Slurm each array task has its own job id, so `%j` alone must yield distinct names.
-  const own = array && !/%[0-9]{0,2}a/.test(pattern) ? `${id}_${task}` : id
+  const { name, user, array } = facts
+  const id = shownId(facts)
+  // `%j` alone must yield distinct names, also for the tasks of an array that has no numbers.
+  const unnumbered = array && !/%[0-9]{0,2}a/.test(pattern) ? `${id}_${task}` : id
+  const own = String(taskNumberOf(facts, task) ?? unnumbered)
   const values: ReadonlyMap<string, string> = new Map([
     ['%', '%'],
     ['j', own],
@@ -148,12 +144,9 @@ function expandSlurm(
 }
 
 /** Expands the PBS and Grid Engine forms `$NAME`, `${NAME}` and `^array_index^`. */
-function expandVariables(
-  { job, name, user, array, dialect }: Facts,
-  { task, site }: TaskLocation,
-  pattern: string,
-): string {
-  const id = decimalOf(job)
+function expandVariables(facts: Facts, { task, site }: TaskLocation, pattern: string): string {
+  const { name, user, array, dialect } = facts
+  const id = shownId(facts)
   const number = String(task)
   const values: ReadonlyMap<string, string> = new Map([
     ['GN_ID', id],

@@ -123,7 +123,7 @@ export type Exec = Shaped<typeof execShape>
 export const requestShape = record({
   verb: oneOf(...jobActions, ...jobQueries, ...userActions),
   /** A job id or a prefix of one; '' for `list`. */
-  job: text({ bytesMax: 12, pattern: /^([0-9a-f]{4,12})?$/ }),
+  job: text({ bytesMax: 12, pattern: /^([0-9a-f]{4,12}|[1-9][0-9]{0,2})?$/ }),
   user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
   /** Public key of the requesting user. */
   key: hex({ bytes: 32 }),

@@ -17,6 +17,7 @@ import {
 import type { HomeTask, Job } from '../../model/home-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
+import { blockScope, numberScope } from './job-numbers.ts'
 import { recordKeysOf, tablesByJob, taskRecordsOf, trancheIdsOf } from './job-records.ts'
 import { hostTotalsOf, resultBytesOf, usedBy } from './task-totals.ts'
 import { profileTasksMin, tallyProfile } from './usage-profile.ts'
@@ -143,12 +144,14 @@ function indexKeysOf(row: IndexRow): string[] {
   return scopes.map((scope) => `${scope}/${positionOf(row)}`)
 }
 
-function lookupKeysOf(view: Turn['view'], { id, user }: Job): string[] {
+function lookupKeysOf(view: Turn['view'], job: Job): string[] {
+  const { id, user } = job
   const { key, nonce, inputs } = view.get('jobNotes', id)!.document
   const trees = new Set([inputs, view.get('jobOrders', id)?.changed.inputs ?? ''])
   trees.delete('')
   const scopes = Array.from(trees, (tree) => indexScopes.inputs(user, tree))
-  return [indexScopes.nonce(key, nonce), ...scopes].map((scope) => `${scope}/${id}`)
+  const numbers = [numberScope(job) ?? [], blockScope(job) ?? []].flat()
+  return [indexScopes.nonce(key, nonce), ...scopes, ...numbers].map((scope) => `${scope}/${id}`)
 }
 
 function addToHosts(view: Turn['view'], hosts: ArchivedJob['hosts'], by: 1 | -1): void {
