@@ -1,12 +1,13 @@
 // `gridnode cancel`: cancels jobs with a request signed by their owner.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, paintState, printable } from '../base/output.ts'
 import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
-import { cancelOwnJob, requestValue, type JobHome } from '../jobs/job-home.ts'
+import { cancelOwnJob, requestValue, withHome, type JobHome } from '../jobs/job-home.ts'
 import { homeByUniqueName, resolveNames } from '../jobs/job-lookup.ts'
 import { tasksText } from '../jobs/job-text.ts'
 import { taskRanges } from '../jobs/task-rows.ts'
@@ -62,7 +63,9 @@ async function runCancel(context: Context): Promise<number> {
     await terminal.out.write(jsonText(names.length === 1 ? details[0] : details))
   }
   if (!json) {
-    for (const { job, state, tasks, children } of details) {
+    for (const detail of details) {
+      const { state, tasks, children } = detail
+      const job = jobLabel(detail)
       const shown =
         state === 'cancelled'
           ? paintState(state, style)
@@ -92,7 +95,8 @@ async function cancelOne(context: Context, home: JobHome): Promise<JobDetail> {
   const children = context.args.flag('children') && { children: 1 }
   if (site !== '' || tasks !== undefined || isOperator || children) {
     const params = { ...children, ...(tasks !== undefined && { tasks }) }
-    return (await requestValue(context, { site, job, verb: 'cancel', isOperator, params })).job
+    const response = await requestValue(context, { site, job, verb: 'cancel', isOperator, params })
+    return withHome(response.job, site)
   }
   return cancelOwnJob(context, job)
 }

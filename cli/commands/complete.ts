@@ -2,6 +2,7 @@
 // are suppressed, because they would disrupt the user's command line.
 
 import { shownState } from '../../protocol/api/shown-state.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { siteClient } from '../base/client.ts'
 import { selectSite } from '../base/site-selection.ts'
@@ -16,7 +17,9 @@ export async function printJobIds(terminal: Terminal): Promise<void> {
     const jobs = await client.call('GET /v1/jobs', {
       query: { state: 'all', limit: jobsShown },
     })
-    const lines = jobs.map((job) => `${job.job}\t${printable(job.name)}, ${shownState(job)}\n`)
+    const lines = jobs.map(
+      (job) => `${jobLabel(job)}\t${printable(job.name)}, ${shownState(job)}\n`,
+    )
     await terminal.out.write(lines.join(''))
   } catch {
     // The daemon is unreachable, so there are no completions.

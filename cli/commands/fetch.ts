@@ -43,13 +43,13 @@ async function runFetch(context: Context): Promise<number> {
   if (more.length > 0) throw usageFailure(`expected JOB and DIR, got ${args.words.join(' ')}`)
   const patterns = onlyPatterns(args.list('only'))
   const home = await homeByIdOrName(context, jobArg)
-  const { job } = home
+  const { job, label } = home
   const { files: listed, unmatched } = selectResults(await listOf(home), home, patterns)
   const code = unmatched.length > 0 ? exitCodes.failed : exitCodes.done
   const errors = unmatched
     .map(
       (pattern) =>
-        `gridnode: --only '${printable(pattern)}' matches no result of job ${job}; see '${context.suggest('fetch', '--list', job)}'\n`,
+        `gridnode: --only '${printable(pattern)}' matches no result of job ${label}; see '${context.suggest('fetch', '--list', label)}'\n`,
     )
     .join('')
   const warnings =
@@ -73,7 +73,7 @@ async function runFetch(context: Context): Promise<number> {
     fetched.files === 0
       ? fetched.uploads
         ? ''
-        : `job ${home.name.tasks === undefined ? job : `${job}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', job)}'\n`
+        : `job ${home.name.tasks === undefined ? label : `${label}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', label)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
   await printResult(context, { job, ...fetched }, () => text + uploadsText(fetched))
   await terminal.err.write(warnings + errors)

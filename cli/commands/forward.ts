@@ -225,7 +225,7 @@ async function announce(
   const { taskRows } = await home.status(String(task)).catch(() => home.detail)
   const site = taskRows.find((row) => row.task === task)?.site ?? ''
   if (json) return terminal.out.write(jsonText({ job, task, site, address: loopback, ports }))
-  const target = `${home.detail.tasks.total > 1 ? `task ${task} of ` : ''}${job}`
+  const target = `${home.detail.tasks.total > 1 ? `task ${task} of ` : ''}${home.label}`
   const at = site && ` at ${printable(site)}`
   const lines = ports.map(
     ({ local, port }) => `Forwarding ${loopback}:${local} to port ${port} of ${target}${at}.`,

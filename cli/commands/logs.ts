@@ -3,6 +3,7 @@
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { PeekResponse } from '../../protocol/api/requests.ts'
 import { fromBase64 } from '../../protocol/base/crypto.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { taskIndex } from '../base/argument-values.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
@@ -57,7 +58,7 @@ async function runLogs(context: Context): Promise<number> {
   }
   if (follow) {
     throw usageFailure(
-      `job ${detail.job} has ${plural(detail.tasks.total, 'task')}; select the one to follow ` +
+      `job ${jobLabel(detail)} has ${plural(detail.tasks.total, 'task')}; select the one to follow ` +
         'with --task N',
     )
   }
@@ -72,7 +73,10 @@ async function runLogs(context: Context): Promise<number> {
 }
 
 function notStarted(detail: JobDetail): Error {
-  return failure('not_started', `no task of ${detail.job} has started: ${printable(detail.note)}`)
+  return failure(
+    'not_started',
+    `no task of ${jobLabel(detail)} has started: ${printable(detail.note)}`,
+  )
 }
 
 async function oneTask(

@@ -51,7 +51,7 @@ async function runPurge(context: Context): Promise<number> {
 /** Completes the job's copy-back if it is the caller's. @throws CommandFailure if tasks remain */
 async function requireCopied(context: Context, home: JobHome): Promise<void> {
   const { terminal } = context
-  const { job } = home
+  const { job, label } = home
   let { detail } = home
   // The home rejects an active job.
   if (detail.isPurged || detail.endedEpochMs === undefined) return
@@ -66,7 +66,7 @@ async function requireCopied(context: Context, home: JobHome): Promise<void> {
   if (copyBack ? copyBack.tasksPending > 0 : recordOf()?.whole === false) {
     throw failure(
       'not_copied_back',
-      `job ${job} has results that were not copied back; run '${context.suggest('wait', job)}' ` +
+      `job ${label} has results that were not copied back; run '${context.suggest('wait', label)}' ` +
         'where it was submitted, or add --force to delete them',
     )
   }
@@ -74,5 +74,5 @@ async function requireCopied(context: Context, home: JobHome): Promise<void> {
   const unapplied = (copyBack ?? recordOf()?.totals)?.unapplied
   if (!unapplied) return
   const files = plural(unapplied, 'file')
-  await terminal.err.write(`warning: job ${job}: deleting ${files} that copy-back has skipped\n`)
+  await terminal.err.write(`warning: job ${label}: deleting ${files} that copy-back has skipped\n`)
 }

@@ -3,6 +3,7 @@
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { RentalPlan } from '../../protocol/api/quotes.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../protocol/rules/jobs/constraints.ts'
@@ -268,11 +269,13 @@ async function finish(
   else {
     await terminal.out.write(
       hangingText(
-        `rental ${style.bold(job)} is confirmed: ${planText(plan, terminal.nowEpochMs())}; ` +
+        `rental ${style.bold(jobLabel(response))} is confirmed: ${planText(plan, terminal.nowEpochMs())}; ` +
           `${amountText(BigInt(plan.atMost))} reserved`,
         terminal.out.columns(),
       ) + (allowance ? `  ${allowanceText(allowance, user)}\n` : ''),
     )
   }
-  return waits ? watchJob(context, { job, fetchInto, announce: json, quiet }) : exitCodes.done
+  return waits
+    ? watchJob(context, { job, label: jobLabel(response), fetchInto, announce: json, quiet })
+    : exitCodes.done
 }

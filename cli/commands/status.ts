@@ -3,6 +3,7 @@
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../protocol/api/route-request.ts'
 import { shownStates } from '../../protocol/api/shown-state.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
@@ -173,7 +174,7 @@ async function assignmentsText(context: Context, jobs: readonly JobSummary[]): P
   const lines = jobs.flatMap((job) =>
     assignedMachines(context.terminal, job).map((task) => {
       const note = `${printable(job.user)} has assigned you a machine`
-      const command = context.suggest('shell', job.job, '--task', `${task}`)
+      const command = context.suggest('shell', jobLabel(job), '--task', `${task}`)
       const text = withTimeLeft(note, job.rental, context.terminal.nowEpochMs())
       const fits = text.length + command.length + 2 <= context.terminal.out.columns()
       return `${text}:${fits ? ' ' : '\n  '}${command}\n`

@@ -2,6 +2,7 @@
 
 import type { Done } from '../../protocol/api/routes.ts'
 import type { ForgetResponse } from '../../protocol/api/users.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
@@ -118,7 +119,7 @@ async function removeUser(context: Context, user: string): Promise<number> {
   const count = plural(openJobsTotal, 'unfinished job')
   await terminal.out.write(
     itemTable(context, openJobs, [
-      { title: 'JOB', cell: ({ job }) => job },
+      { title: 'JOB', cell: jobLabel },
       { title: 'NAME', shrinkTo: 8, cell: ({ name }) => name },
       { title: 'STATE', cell: ({ state }) => state },
       { title: 'PROJECT', cell: ({ project = '-' }) => project },

@@ -13,6 +13,7 @@ import {
 } from '../../protocol/api/scheduling-text.ts'
 import { startText } from '../../protocol/api/start-text.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
 import { formatDuration, plural } from '../../protocol/base/units.ts'
@@ -78,7 +79,7 @@ async function runWhy(context: Context): Promise<number> {
     const retained = response.rounds.map(({ round }) => round).join(', ')
     throw failure(
       'not_found',
-      `round ${chosen} of job ${response.job} not found; available rounds: ${retained}`,
+      `round ${chosen} of job ${home.label} not found; available rounds: ${retained}`,
     )
   }
   const shown = { ...response, rounds }
@@ -97,8 +98,8 @@ function whyText(context: Context, response: WhyResponse, detail: JobDetail): st
   const clock = (at: number): string => clockText(at, now)
   const start = response.start ? [['start', startText(response.start, now, clock)]] : []
   const head = [
-    ...wrap(`job ${response.job}: ${note}`, width),
-    ...adviceLines(context, response, width),
+    ...wrap(`job ${jobLabel(detail)}: ${note}`, width),
+    ...adviceLines(context, { ...response, number: detail.number, home: detail.home }, width),
     ...shortageLines(context, detail, width),
     ...[...start, ...schedulingFacts(response.scheduling, clock)].flatMap(([label, text]) =>
       wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),

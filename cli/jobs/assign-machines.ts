@@ -1,6 +1,7 @@
 // `gridnode job alter --assign`: lets other users enter the machines of a rental [ASSIGN-1].
 
 import { toHex } from '../../protocol/base/crypto.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { rangesSize, rangesValues, takeRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
@@ -10,7 +11,7 @@ import { printResult, sharedOptions, type Context } from '../base/command.ts'
 import { failure, hasCode, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
-import { requestValue } from './job-home.ts'
+import { requestValue, withHome } from './job-home.ts'
 import { homeByUniqueName } from './job-lookup.ts'
 import { taskRanges } from './task-rows.ts'
 
@@ -66,7 +67,8 @@ export async function runAssign(context: Context): Promise<number> {
   return printResult(
     context,
     { job, detail: response.detail, sites: [], now: response.job },
-    () => `job ${job} ${printable(response.detail)}\n${rows.length > 0 ? table : ''}`,
+    () =>
+      `job ${jobLabel(withHome(response.job, site))} ${printable(response.detail)}\n${rows.length > 0 ? table : ''}`,
   )
 }
 

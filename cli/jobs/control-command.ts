@@ -2,6 +2,7 @@
 // signed requests, and waits a limited time for the hosts to respond.
 
 import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import type { JobAction } from '../../protocol/rules/jobs/request.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
 import { printResult, wrap, type Context } from '../base/command.ts'
@@ -9,7 +10,7 @@ import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
 import { selectedJobs, stateOption, stateQuery, type Filter } from './job-filter.ts'
-import { requestValue, type JobHome, type RequestParams } from './job-home.ts'
+import { requestValue, withHome, type JobHome, type RequestParams } from './job-home.ts'
 import { homeByUniqueName, resolveNames } from './job-lookup.ts'
 
 export const filterOptions: OptionTable = {
@@ -156,7 +157,11 @@ async function requestOne(
     isOperator,
     params: { ...params, ...(tasks !== undefined && { tasks }) },
   })
-  const now = await awaitSites(context, home, { now: response.job, nonce, untilMs })
+  const now = await awaitSites(context, home, {
+    now: withHome(response.job, home.site),
+    nonce,
+    untilMs,
+  })
   return { job: home.job, detail: response.detail, sites: sitesOf(now, nonce), now }
 }
 
@@ -181,9 +186,9 @@ async function awaitSites(
   return latest
 }
 
-function resultText(context: Context, { job, detail, sites }: ControlResult): string {
+function resultText(context: Context, { now, detail, sites }: ControlResult): string {
   const width = Math.min(context.terminal.out.columns(), 100)
-  const lines = wrap(`job ${job} ${printable(detail)}`, width)
+  const lines = wrap(`job ${jobLabel(now)} ${printable(detail)}`, width)
   for (const { site, tasks, state, words } of sites) {
     const which = `tasks ${tasks} at ${site}`
     const text =

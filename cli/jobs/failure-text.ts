@@ -2,6 +2,7 @@
 // cause, followed by the commands that show a log and rerun the tasks.
 
 import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
@@ -17,7 +18,8 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
   const groups = detail.failures ?? groupsOfRows(detail.taskRows)
   if (groups.length === 0) return ''
   const width = Math.min(columns, 100) - 2
-  const { job, tasks, failuresOther: other, failuresUnread: unread } = detail
+  const job = jobLabel(detail)
+  const { tasks, failuresOther: other, failuresUnread: unread } = detail
   const lines =
     groups.length === 1
       ? groupLines(groups[0]!, width - 2)

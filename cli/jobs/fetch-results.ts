@@ -181,7 +181,12 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
     const task = Number(match[1] ?? '0')
     const location = { task, site: sites.get(task) ?? '' }
     const paths =
-      streams.get(key) ?? streamPaths({ ...detail.streams, ...detail }, location, isDirectory)
+      streams.get(key) ??
+      streamPaths(
+        { ...detail.streams, ...detail, taskIndices: detail.taskNumbers },
+        location,
+        isDirectory,
+      )
     streams.set(key, paths)
     const target = match[2] === 'out' ? paths.out : paths.error
     if (target === undefined) return []

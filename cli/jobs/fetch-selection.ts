@@ -1,6 +1,7 @@
 // Selects the results that `gridnode fetch` downloads, by task and by pattern.
 
 import type { ResultFile } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesHave, subtractRanges } from '../../protocol/base/ranges.ts'
 import { describeStageRefusal } from '../../protocol/rules/jobs/manifest.ts'
 import {
@@ -21,7 +22,7 @@ export function onlyPatterns(texts: readonly string[]): readonly OutputPattern[]
 /** Patterns apply within each task's directory. Without patterns, all files are selected. */
 export function selectResults(
   listed: readonly ResultFile[],
-  { job, name, detail }: Pick<JobHome, 'job' | 'name' | 'detail'>,
+  { name, detail }: Pick<JobHome, 'name' | 'detail'>,
   patterns: readonly OutputPattern[],
 ): { readonly files: readonly ResultFile[]; readonly unmatched: readonly string[] } {
   const all = taskRanges(detail.taskNumbers)
@@ -30,7 +31,7 @@ export function selectResults(
   if (unknown !== '') {
     throw failure(
       'not_found',
-      `job ${job} has no task ${unknown}; its tasks are ${detail.taskNumbers}`,
+      `job ${jobLabel(detail)} has no task ${unknown}; its tasks are ${detail.taskNumbers}`,
     )
   }
   // A job that is not an array has its streams at the top level.

@@ -2,6 +2,7 @@
 // a result. They go to standard error, also with `--quiet` and `--json`.
 
 import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printable } from '../base/output.ts'
 
@@ -29,14 +30,14 @@ export function omittedLinksText(listed: readonly ResultFile[]): string {
 }
 
 /** Returns '' if all tasks have succeeded. */
-export function unfinishedText({ job, tasks }: JobDetail): string {
+export function unfinishedText({ tasks, ...job }: JobDetail): string {
   const { total, done, failed, cancelled } = tasks
   const counts = { unfinished: total - done - failed - cancelled, failed, cancelled }
   const parts = Object.entries(counts).flatMap(([state, count]) =>
     count > 0 ? `${plural(count, 'task')} ${state}` : [],
   )
   if (parts.length === 0) return ''
-  return `warning: the results of job ${job} may be incomplete: ${parts.join(', ')}\n`
+  return `warning: the results of job ${jobLabel(job)} may be incomplete: ${parts.join(', ')}\n`
 }
 
 function listText(start: string, paths: readonly string[]): string {

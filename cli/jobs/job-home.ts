@@ -2,7 +2,13 @@
 // local daemon. Local jobs are read with plain API requests. Each request to a remote home is
 // signed by the job's owner, and is valid only for that home and only when relayed by this site.
 
-import type { JobDetail, ResultFile, SignedRequest, WhyResponse } from '../../protocol/api/jobs.ts'
+import {
+  type JobDetail,
+  type JobSummary,
+  type ResultFile,
+  type SignedRequest,
+  type WhyResponse,
+} from '../../protocol/api/jobs.ts'
 import type {
   AskArgs,
   AskBody,
@@ -12,6 +18,7 @@ import type {
 } from '../../protocol/api/requests.ts'
 import type { QueryOf, RouteArgs } from '../../protocol/api/route-request.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
+import { jobLabel, parseJobNumber, taskWithNumber } from '../../protocol/base/decimal-id.ts'
 import { seal } from '../../protocol/base/envelope.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
@@ -19,7 +26,7 @@ import { signRequest, type JobRequest } from '../../protocol/rules/jobs/request.
 import type { Client } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
-import { CommandFailure, exitCodes, failure, hasCode } from '../base/failure.ts'
+import { CommandFailure, exitCodes, failure, hasCode, usageFailure } from '../base/failure.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { jobName, type JobName } from './job-name.ts'
 
@@ -48,6 +55,8 @@ export interface JobHome extends JobReader {
   readonly name: JobName
   /** The full job id. */
   readonly job: string
+  /** The id for messages and suggested commands. */
+  readonly label: string
   /** '' for the local site. */
   readonly site: string
   readonly detail: JobDetail
@@ -82,14 +91,24 @@ export async function homeOf(
   const isHere = name.site === undefined || name.site === (await client.call('GET /v1/info')).site
   const here = isHere ? await unlessUnknown(localJob(client, name.id).status()) : undefined
   if (here && !(here instanceof CommandFailure)) {
-    return { ...localJob(client, here.job), name, job: here.job, site: '', detail: here }
+    return { ...localJob(client, here.job), ...foundJob(name, here), site: '' }
   }
   const { site, job: id } = here
     ? await located(context, name.id, here)
     : { site: name.site!, job: name.id }
   const detail = await remoteJob(context, { site, job: id, isOperator }).status()
-  const { job } = detail
-  return { ...remoteJob(context, { site, job, isOperator }), name, job, site, detail }
+  const reader = remoteJob(context, { site, job: detail.job, isOperator })
+  return { ...reader, ...foundJob(name, detail), site }
+}
+
+/** [JOB-20] The number of an array task selects only that task. */
+function foundJob(name: JobName, detail: JobDetail): Omit<JobHome, keyof JobReader | 'site'> {
+  const found = { name, job: detail.job, label: jobLabel(detail), detail }
+  const numbered = { ...detail, taskIndices: detail.taskNumbers }
+  const task = taskWithNumber(numbered, parseJobNumber(name.id) ?? 0)
+  if (task === undefined) return found
+  if (name.tasks === undefined) return { ...found, name: { ...name, tasks: String(task) } }
+  throw usageFailure(`${name.id} is task ${task} of job ${found.label}, and has no tasks itself`)
 }
 
 /**
@@ -105,6 +124,8 @@ async function unlessUnknown<T>(response: Promise<T>): Promise<T | CommandFailur
 }
 
 async function located(context: Context, id: string, here: CommandFailure): Promise<Located> {
+  // Other sites are searched only by id prefix.
+  if (id.length < 4) throw here
   try {
     return await requestValue(context, { site: '', verb: 'locate', job: id })
   } catch (error) {
@@ -201,12 +222,18 @@ export async function requestFromTask<Verb extends 'peek' | 'exec'>(
 }
 
 /** Lists the user's jobs at a remote home. */
-export function remoteJobs(
+export async function remoteJobs(
   context: Context,
   site: string,
   args: AskArgs,
 ): Promise<AskValues['list']> {
-  return requestValue(context, { site, verb: 'list', job: '', args })
+  const jobs = await requestValue(context, { site, verb: 'list', job: '', args })
+  return jobs.map((job) => withHome(job, site))
+}
+
+/** Qualifies the number of a job that `site` has described. */
+export function withHome<Job extends JobSummary>(job: Job, site: string): Job {
+  return site === '' || job.number === undefined ? job : { ...job, home: site }
 }
 
 /** Returns a reader for a local job. `id` may be a prefix. */
@@ -268,7 +295,8 @@ function remoteJob(
     more: Pick<HomeRequest, 'params' | 'args'> = {},
   ): Promise<AskValues[Verb]> => requestValue(context, { ...at, verb, ...more })
   return {
-    status: (tasks) => query('status', tasks === undefined ? {} : { params: { tasks } }),
+    status: async (tasks) =>
+      withHome(await query('status', tasks === undefined ? {} : { params: { tasks } }), at.site),
     why: () => query('why'),
     results: (directories) => query('fetch', directories ? { args: { directories: 1 } } : {}),
     resultFile: (path, signal) =>

@@ -3,6 +3,7 @@
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { shownState } from '../../protocol/api/shown-state.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { hasCode, usageFailure } from '../base/failure.ts'
@@ -20,7 +21,7 @@ interface Target {
 
 type Search = (name: string) => Promise<JobSummary | undefined>
 
-const idPattern = /^[0-9a-f]{4,15}($|[[@])/
+const idPattern = /^([0-9a-f]{4,15}|[1-9][0-9]{0,2})($|[[@])/
 const candidatesMax = 5
 
 export function homeByIdOrName(context: Context, word = ''): Promise<JobHome> {
@@ -103,7 +104,9 @@ async function onlyNamed(context: Context, name: string, target: Target): Return
     const jobs = await context.client().call('GET /v1/jobs', { query })
     if (jobs.length === 0) continue
     if (jobs.length === 1) return jobs[0]
-    const listed = jobs.slice(0, candidatesMax).map((job) => `${job.job} (${shownState(job)})`)
+    const listed = jobs
+      .slice(0, candidatesMax)
+      .map((job) => `${jobLabel(job)} (${shownState(job)})`)
     const more = jobs.length > candidatesMax ? ' and more' : ''
     throw usageFailure(
       `several of your jobs are named '${name}': ${listed.join(', ')}${more}. Specify a job id.`,
@@ -114,7 +117,7 @@ async function onlyNamed(context: Context, name: string, target: Target): Return
 
 function notFound(word: string): Error {
   return usageFailure(
-    `job '${word}' not found: expected a job name, or ` +
+    `job '${word}' not found: expected a job name, a job number, or ` +
       "at least the first 4 digits of a job id. 'gridnode status' lists the jobs.",
   )
 }

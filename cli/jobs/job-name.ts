@@ -1,7 +1,7 @@
-// Parses a job argument: an id or id prefix, optionally followed by task indices in brackets and by
-// the home site, as in `3f2a[3-5]@b.example`.
+// Parses a job argument: a number, id or id prefix, optionally followed by task indices in brackets
+// and by the home site, as in `3f2a[3-5]@b.example`.
 
-import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
+import { jobOfDecimal, jobWordPattern } from '../../protocol/base/decimal-id.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { addRanges, formatRanges, type Ranges } from '../../protocol/base/ranges.ts'
 import { usageFailure } from '../base/failure.ts'
@@ -18,13 +18,13 @@ export interface JobName {
  * Validates the syntax of a job id or prefix. The daemon checks that it identifies exactly one job.
  */
 export function jobArgument(arg: string | undefined): string {
-  if (arg !== undefined && /^[0-9a-f]{4,12}$/.test(arg)) return arg
-  // The batch commands print decimal ids. Shorter ones are indistinguishable from hexadecimal.
+  if (arg !== undefined && jobWordPattern.test(arg)) return arg
+  // The decimal id of a job without a number. The daemon recognizes the shorter ones.
   const decimal = /^[0-9]{13,15}$/.test(arg ?? '') ? jobOfDecimal(arg!) : undefined
   if (decimal) return decimal
   const got = arg === undefined || arg === '' ? 'none' : `'${arg}'`
   throw usageFailure(
-    `expected a job id (12 hexadecimal digits, or at least the first 4), got ${got}. Run ` +
+    `expected a job number or id (12 hexadecimal digits, or at least the first 4), got ${got}. Run ` +
       "'gridnode status' to list jobs.",
   )
 }

@@ -4,6 +4,7 @@ import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../prot
 import { stateText } from '../../protocol/api/shown-state.ts'
 import { freeSiteText, shortageText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
+import { jobLabel, type NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
@@ -24,9 +25,12 @@ export function tasksText(tasks: TaskCounts): string {
 }
 
 export function endedText(summary: JobSummary, style: Style, columns: number): string {
-  const { job, state, tasks, spent } = summary
+  const { state, tasks, spent } = summary
   const sites = summary.sites.length === 0 ? '' : ` at ${summary.sites.join(', ')}`
-  return wrap(`job ${job} ${state}: ${tasksText(tasks)}${sites}, ${amountText(spent)}`, columns)
+  return wrap(
+    `job ${jobLabel(summary)} ${state}: ${tasksText(tasks)}${sites}, ${amountText(spent)}`,
+    columns,
+  )
     .join('\n')
     .replace(state, paintState(state, style))
 }
@@ -62,19 +66,19 @@ export function failedTasksText(context: Context, detail: JobDetail): string {
 /** Returns indented lines that suggest what to change if no known site can run the job. */
 export function adviceLines(
   context: Context,
-  { job, wait, isOthers }: Pick<JobSummary, 'job' | 'wait' | 'isOthers'>,
+  { wait, isOthers, ...job }: NumberedJob & Pick<JobSummary, 'wait' | 'isOthers'>,
   width: number,
 ): string[] {
   if (!wait?.obstacle) return []
   const advice = wrap(printable(`to run it now, ${wait.obstacle.advice}`), width - 2)
-  const command = !isOthers && resubmitAdvice(context, job, wait.obstacle)
+  const command = !isOthers && resubmitAdvice(context, jobLabel(job), wait.obstacle)
   return [...advice, ...(command ? [`  ${command}`] : [])].map((line) => `  ${line}`)
 }
 
 /** Returns indented lines that say what a waiting job lacks, and where it could start instead. */
 export function shortageLines(
   context: Context,
-  { job, start, isOthers, tasks }: JobDetail,
+  { start, isOthers, tasks, ...job }: JobDetail,
   width: number,
 ): string[] {
   if (!start?.shortage) return []
@@ -86,7 +90,7 @@ export function shortageLines(
     lines.push(...wrap(printable(freeSiteText(freeSite)), width - 2))
     if (isReplaceable)
       lines.push(
-        `to run it there: ${context.suggest('resubmit', job, '--sites', printable(freeSite))}`,
+        `to run it there: ${context.suggest('resubmit', jobLabel(job), '--sites', printable(freeSite))}`,
       )
   }
   return lines.map((line) => `  ${line}`)

@@ -3,6 +3,7 @@
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { briefCopyBack, shownReason, shownState } from '../../protocol/api/shown-state.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { wrap, type Context } from '../base/command.ts'
 import {
@@ -26,7 +27,7 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
   const isWide = terminal.out.columns() >= wideColumns
   const withColumns = (optional: readonly string[]): string =>
     itemTable(context, jobs, [
-      { title: 'JOB', cell: (job) => job.job },
+      { title: 'JOB', cell: jobLabel },
       context.args.flag('all-users') && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
       { title: 'NAME', shrinkTo: 10, cell: (job) => job.name },
       { title: 'STATE', paint: (text) => paintState(text, style), cell: shownState },

@@ -1,6 +1,7 @@
 // Selects the task that a command applies to: the specified task, or the only candidate.
 
 import type { JobDetail, JobSummary } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { taskIndex } from '../base/argument-values.ts'
 import type { Context } from '../base/command.ts'
@@ -66,7 +67,7 @@ export function selectTask({ args, terminal }: Context, { name, detail }: JobHom
     .map(({ task }) => task)
     .join(', ')
   throw usageFailure(
-    `job ${detail.job} has ${detail.tasks.total} tasks; select one with --task N` +
+    `job ${jobLabel(detail)} has ${detail.tasks.total} tasks; select one with --task N` +
       (running.length > 0 ? `; running: ${some}` : '; none is running'),
   )
 }
@@ -82,13 +83,13 @@ export function assignedMachines(
 }
 
 /** A task that is running overrides this machine's clock, which may be behind. */
-function requireBegun({ job, rental, endedEpochMs, taskRows }: JobDetail, now: number): void {
+function requireBegun({ rental, endedEpochMs, taskRows, ...job }: JobDetail, now: number): void {
   if (!rental || rental.startEpochMs <= now || endedEpochMs !== undefined) return
   if (taskRows.some(({ state }) => state === 'running')) return
   const seconds = Math.ceil((rental.startEpochMs - now) / 1_000)
   const wait = formatDuration(seconds < 600 ? seconds : seconds - (seconds % 60))
   throw failure(
     'not_begun',
-    `${job} begins ${exactClockText(rental.startEpochMs, now)}, in ${wait}`,
+    `${jobLabel(job)} begins ${exactClockText(rental.startEpochMs, now)}, in ${wait}`,
   )
 }

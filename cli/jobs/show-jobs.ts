@@ -11,7 +11,7 @@ import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.
 import { rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
 import { startText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
@@ -49,16 +49,16 @@ const linesMax = 20
 export async function showJobs(context: Context): Promise<number> {
   const { args } = context
   const details: JobDetail[] = []
+  const isSelection: boolean[] = []
   for (const jobArg of args.words) {
     const home = await homeByIdOrName(context, jobArg)
     const { name } = home
+    isSelection.push(name.tasks !== undefined)
     const detail = await withLiveUsage(context, home)
     details.push(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks))
   }
   return printResult(context, details.length === 1 ? details[0] : details, () =>
-    details
-      .map((detail, at) => detailText(context, detail, args.words[at]!.includes('[')))
-      .join('\n'),
+    details.map((detail, at) => detailText(context, detail, isSelection[at]!)).join('\n'),
   )
 }
 
@@ -98,8 +98,10 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   const width = Math.min(terminal.out.columns(), 100)
   const title = printable(`${detail.name}, user ${detail.user}:`)
   const state = shownState(detail)
-  const lines = wrap(`job ${detail.job} ${title}`, width - state.length - 1)
-  lines[0] = lines[0]!.replace(detail.job, style.bold(detail.job))
+  const label = jobLabel(detail)
+  const related = (job: string, number?: number) => jobLabel({ job, number, home: detail.home })
+  const lines = wrap(`job ${label} ${title}`, width - state.length - 1)
+  lines[0] = lines[0]!.replace(label, style.bold(label))
   lines.push(`${lines.pop()} ${paintState(state, style)}`)
   // The note of a failed job repeats the counts and the first cause, and says why tasks were cancelled.
   const isRepeated = state === 'failed' && detail.failures?.length && detail.tasks.cancelled === 0
@@ -120,7 +122,7 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
       startText(detail.start, now, (at) => clockText(at, now)),
     )
   if (state === 'held' && !detail.isOthers)
-    fact('start', `after '${context.suggest('release', detail.job)}'`)
+    fact('start', `after '${context.suggest('release', label)}'`)
   fact('tasks', tasksText(detail.tasks))
   if (detail.tasks.total > linesMax && detail.sites.length > 0)
     fact('hosts', detail.sites.join(', '))
@@ -131,8 +133,12 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
     )
   }
   if (detail.rerunOf !== undefined)
-    fact('rerun of', `job ${detail.rerunOf}, which keeps its own results`)
-  for (const rerun of detail.reruns ?? []) fact('rerun as', `job ${rerun.job}: ${rerunText(rerun)}`)
+    fact(
+      'rerun of',
+      `job ${related(detail.rerunOf, detail.rerunOfNumber)}, which keeps its own results`,
+    )
+  for (const rerun of detail.reruns ?? [])
+    fact('rerun as', `job ${related(rerun.job, rerun.number)}: ${rerunText(rerun)}`)
   if (detail.isPurged) fact('results', 'purged')
   for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
   const changedFiles = changedFilesText(detail, context.suggest)
@@ -160,7 +166,7 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   }
   for (const text of silenceTexts(detail, now)) fact('outage', text)
   if (detail.token !== undefined) fact('token', detail.token)
-  if (detail.parent !== undefined) fact('parent', detail.parent)
+  if (detail.parent !== undefined) fact('parent', related(detail.parent, detail.parentNumber))
   if (detail.children) {
     const { jobs, unfinished, spent, budget } = detail.children
     const counts = `${plural(jobs, 'job')} submitted, ${unfinished} unfinished`
@@ -186,8 +192,9 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   if (detail.requirements !== '') fact('requires', detail.requirements)
   for (const [label, text] of inputFacts(detail)) fact(label, text)
   if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
-  if (detail.streams)
-    fact('number', `${decimalOf(detail.job)}, the job's ID in the names of log files`)
+  if (detail.number !== undefined) fact('id', detail.job)
+  else if (detail.streams)
+    fact('number', `${shownId(detail)}, the job's ID in the names of log files`)
   if (detail.checkpoint) fact('saves', detail.checkpoint.join(' '))
   if (detail.uploads) fact('uploads', uploadedText(detail.uploads))
   const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
@@ -257,7 +264,7 @@ function taskRowsText(context: Context, detail: JobDetail, isSelection: boolean)
   // The counts and the causes of failures summarize the finished tasks of a large array.
   const active = all.filter(({ row }) => !['done', 'failed', 'cancelled'].includes(row.state))
   const some = formatRanges(takeRanges(taskRanges(detail.taskNumbers), 5).taken)
-  const command = context.suggest('status', `'${detail.job}[${some}]'`)
+  const command = context.suggest('status', `'${jobLabel(detail)}[${some}]'`)
   const shown = active.length > 0 ? taskTable(context, detail, active.slice(0, linesMax)) : ''
   return `${shown}  list ${shown ? 'other ' : ''}tasks: ${command}\n`
 }

@@ -2,6 +2,7 @@
 // rows per response, so several requests may be needed.
 
 import { namedRowsMax, taskRowsMax, type JobDetail, type TaskRow } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   commonRanges,
@@ -25,7 +26,7 @@ export async function taskRowsOf(
   let left: Ranges = tasks === undefined ? all : commonRanges(all, taskRanges(tasks))
   if (left.length === 0) {
     const has = detail.taskNumbers.slice(0, 80)
-    throw failure('not_found', `job ${detail.job} has no task ${tasks}; its tasks are ${has}`)
+    throw failure('not_found', `job ${jobLabel(detail)} has no task ${tasks}; its tasks are ${has}`)
   }
   if (tasks === undefined && detail.tasks.total <= taskRowsMax) return detail.taskRows
   const rows: TaskRow[] = []

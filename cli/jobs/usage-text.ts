@@ -8,6 +8,7 @@ import {
   withRunning,
   type UsageSection,
 } from '../../protocol/api/usage-text.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
@@ -51,7 +52,7 @@ export function usageText(context: Context, job: JobDetail, width: number): stri
     lines.push(...advice.directives.map((line, at) => label(at ? '' : 'script') + printable(line)))
     // By default, only the failed tasks run again.
     const all = job.usage?.verdict !== 'killed' && job.tasks.failed > 0 ? ['--all'] : []
-    const command = context.suggest('resubmit', job.job, ...all)
+    const command = context.suggest('resubmit', jobLabel(job), ...all)
     const fits = indent.length + command.length + advice.options.length < width
     lines.push(
       `${label('rerun')}${command} ${fits ? '' : `\\\n${indent}  `}${printable(advice.options)}`,

@@ -25,6 +25,8 @@ import { bidText } from './why-text.ts'
 
 export interface Watch {
   readonly job: string
+  /** See `jobLabel`. */
+  readonly label: string
   /** Set for a job with a remote home, which sends no events. */
   readonly remote?: JobReader
   readonly fetchInto: string | undefined
@@ -73,15 +75,15 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
     if (!abandoned.aborted || stopped.signal.aborted) throw error
     watch.onAbandoned?.()
     if (!interrupted.signal.aborted) {
-      await terminal.err.write(`timed out: job ${watch.job} has not finished\n`)
+      await terminal.err.write(`timed out: job ${watch.label} has not finished\n`)
       return exitCodes.timedOut
     }
     await terminal.err.write(
-      `${terminal.err.tty ? '\n' : ''}job ${watch.job} keeps running. Next:\n  ` +
-        `${context.suggest('status', watch.job)}   show its state\n  ` +
-        `${context.suggest('logs', watch.job)}     print its output\n  ` +
-        `${context.suggest('fetch', watch.job)}    download its results\n  ` +
-        `${context.suggest('cancel', watch.job)}   cancel it\n`,
+      `${terminal.err.tty ? '\n' : ''}job ${watch.label} keeps running. Next:\n  ` +
+        `${context.suggest('status', watch.label)}   show its state\n  ` +
+        `${context.suggest('logs', watch.label)}     print its output\n  ` +
+        `${context.suggest('fetch', watch.label)}    download its results\n  ` +
+        `${context.suggest('cancel', watch.label)}   cancel it\n`,
     )
     return exitCodes.interrupted
   } finally {
@@ -301,7 +303,7 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     }).catch((error: unknown) => {
       // The commands that wait for a job have no --force.
       if (hasCode(error, 'exists')) {
-        error.message += `\n  ${context.suggest('fetch', '--force', watch.job, shellWord(watch.fetchInto!))}`
+        error.message += `\n  ${context.suggest('fetch', '--force', watch.label, shellWord(watch.fetchInto!))}`
       }
       throw error
     })
@@ -310,7 +312,7 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
       : `${plural(fetched.files, 'file')} in ${watch.fetchInto}\n`
     await terminal.out.write(watch.quiet && !json ? '' : text)
   } else if (!json && !watch.quiet && summary.sites.length > 0 && !neverStarted(detail)) {
-    await terminal.err.write(`results: ${context.suggest('fetch', watch.job)}\n`)
+    await terminal.err.write(`results: ${context.suggest('fetch', watch.label)}\n`)
   }
   return detail ? exitCodeOf(detail) : exitCodes.done
 }

@@ -6,7 +6,7 @@
 // home has the final report before the job's record is closed.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { shownId } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
@@ -152,7 +152,7 @@ async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome
   ).length
   const note =
     'its changes to files were not copied back, because they arrived after it was cancelled and ' +
-    `another job was submitted from its directory; download them with 'gridnode fetch ${row.job}'`
+    `another job was submitted from its directory; download them with 'gridnode fetch ${jobLabel(row)}'`
   return unchanged([note], unapplied)
 }
 

@@ -5,7 +5,7 @@ import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { codeOf } from '../../node/system/failure.ts'
 import { clip } from '../../protocol/base/clip.ts'
-import { shownId } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
 import {
   reportNoteBytesMax,
   reportNotesMax,
@@ -88,7 +88,7 @@ export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): str
     all.length > linesMax
       ? [...all.slice(0, linesMax), `and ${all.length - linesMax} more such files`]
       : all
-  const expiry = `files that were not copied back expire; 'gridnode status ${row.job}' shows when`
+  const expiry = `files that were not copied back expire; 'gridnode status ${jobLabel(row)}' shows when`
   return [
     ...first(outcome.notes),
     ...first(outcome.conflicts),

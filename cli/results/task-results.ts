@@ -2,6 +2,7 @@
 
 import { basename, normalize } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
@@ -59,7 +60,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   if (!record.returnsOnlyRoots && !statusOf(record.root)) {
     const note =
       `nothing was copied back, because ${record.root} no longer exists; download the results ` +
-      `with 'gridnode fetch ${row.job}'`
+      `with 'gridnode fetch ${jobLabel(row)}'`
     return unchanged([note], tree.files.length)
   }
   await writeStreams(context, one, tree)

@@ -3,6 +3,7 @@
 
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'
@@ -59,7 +60,7 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitR
     const { terminal } = context
     await printNote(terminal, `gridnode: warning: no known site can run this job: it ${detail}`)
     await printNote(terminal, `gridnode: it stays queued until one can; to run it now, ${advice}`)
-    const command = resubmitAdvice(context, response.job, response.obstacle)
+    const command = resubmitAdvice(context, jobLabel(response), response.obstacle)
     if (command !== undefined) await terminal.err.write(`  ${command}\n`)
   }
   return response

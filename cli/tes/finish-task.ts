@@ -4,6 +4,7 @@
 
 import { buffer } from 'node:stream/consumers'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
+import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { overflowText, unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, isUnreachable, messageOf } from '../base/failure.ts'
@@ -68,10 +69,10 @@ export async function finishTask(
   }
   if (!isSaved && (tree.files.length > 0 || row.state === 'done')) {
     errors.push(
-      `not all outputs were saved; see '${context.suggest('logs', row.job, '--stream', 'stderr')}'`,
+      `not all outputs were saved; see '${context.suggest('logs', jobLabel(row), '--stream', 'stderr')}'`,
     )
   }
-  if (row.state !== 'done') errors.push(`job ${row.job} ${row.state}: ${detail}`)
+  if (row.state !== 'done') errors.push(`job ${jobLabel(row)} ${row.state}: ${detail}`)
   const hasFailed = reason in limitExitCodes || (reason === 'exit_code' && logs.length > 0)
   return {
     state: hasFailed

@@ -6,6 +6,7 @@ import { parseSealed, verifySealed } from '../../protocol/base/envelope.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { integer, jobId, literal, record, shaped } from '../../protocol/base/shape.ts'
+import { shownJob } from '../../protocol/machine/home/archive/job-numbers.ts'
 import { keysOf, mayControl } from '../../protocol/machine/home/users/users.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
@@ -59,7 +60,7 @@ function verifyOwnerRequest(
     verifySealed(sealed.value, { ...verifier, name: sealed.value.signerName })
   ) {
     const hint = `repeat the command with GRIDNODE_USER=${document.user}`
-    return refused('not_owner', `job ${job.id} was submitted as ${document.user}; ${hint}`)
+    return refused('not_owner', `job ${shownJob(job)} was submitted as ${document.user}; ${hint}`)
   }
   // [NAME-4] Any valid key of the job's owner is accepted.
   const view = viewOf(node.tables)
@@ -74,7 +75,7 @@ function verifyOwnerRequest(
   if (request.value.job !== job.id || !isOwners) {
     return refused(
       'not_owner',
-      `job ${job.id} belongs to ${document.user}, whose key did not sign this request`,
+      `job ${shownJob(job)} belongs to ${document.user}, whose key did not sign this request`,
     )
   }
   const isOld = Math.abs(clock.now() - request.value.at) > requestAgeMsMax

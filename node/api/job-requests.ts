@@ -14,6 +14,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseRanges, type Ranges } from '../../protocol/base/ranges.ts'
 import { record, shaped, text } from '../../protocol/base/shape.ts'
+import { shownJob } from '../../protocol/machine/home/archive/job-numbers.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
@@ -449,7 +450,7 @@ async function resultPiece(
     return ok(value(await resultList(tables, chunks, job, { directories: directories === 1 })))
   }
   const one = await resultNamed(tables, chunks, job, path)
-  if (!one) return refused('not_found', `job ${job.id} has no result ${path}`)
+  if (!one) return refused('not_found', `job ${shownJob(job)} has no result ${path}`)
   const { bytes, end } = await firstBytes(fileBytes(chunks, one, offset ?? 0))
   return ok({ kind: 'bytes', bytes: toBase64(bytes), end })
 }

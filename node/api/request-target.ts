@@ -6,6 +6,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseRanges, rangesHave } from '../../protocol/base/ranges.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
+import { shownJob } from '../../protocol/machine/home/archive/job-numbers.ts'
 import type { Job, StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
@@ -85,26 +86,36 @@ export async function resolveJob(
 }
 
 /** [ARCHIVE-4] Purged results must not look like a job that had none. */
-export function checkNotPurged({ id, isPurged }: Job): Outcome<never, ApiRefusal> | undefined {
-  return isPurged && refused('not_found', `the results and output of job ${id} have been purged`)
+export function checkNotPurged(job: Job): Outcome<never, ApiRefusal> | undefined {
+  return (
+    job.isPurged &&
+    refused('not_found', `the results and output of job ${shownJob(job)} have been purged`)
+  )
 }
 
 /** Validates a task number. Without one, returns the job's only task. */
 export function selectTask(
   tables: Tables,
-  { id, total }: Job,
+  job: Job,
   task: number | undefined,
 ): Outcome<number, ApiRefusal> {
+  const { id, total } = job
   const ranges = get(tables, 'jobNotes', id)?.document.tasks ?? ''
   const tasks = parseRanges(ranges, { last: limits.taskNumberMax }) ?? []
   if (task === undefined) {
     return total === 1
       ? ok(tasks[0]?.[0] ?? 0)
-      : refused('malformed', `job ${id} is an array of ${total} tasks; select one with --task N`)
+      : refused(
+          'malformed',
+          `job ${shownJob(job)} is an array of ${total} tasks; select one with --task N`,
+        )
   }
   return rangesHave(tasks, task)
     ? ok(task)
-    : refused('malformed', `job ${id} has no task ${task}; its tasks are ${ranges.slice(0, 80)}`)
+    : refused(
+        'malformed',
+        `job ${shownJob(job)} has no task ${task}; its tasks are ${ranges.slice(0, 80)}`,
+      )
 }
 
 /** Finds the host of the task for a `peek` or `exec` request. */
@@ -135,10 +146,13 @@ export function runningTask(
   if (request.verb === 'peek' && !isAssignee && isFinished && unreturned?.overflow) {
     return (unreturned.kept_until_ms ?? 0) > clock.now()
       ? (checkNotPurged(job) ?? ok({ host: row.host, tranche: row.tranche, task, vouches: [] }))
-      : refused('conflict', `${row.host} no longer has the files of task ${task} of job ${job.id}`)
+      : refused(
+          'conflict',
+          `${row.host} no longer has the files of task ${task} of job ${shownJob(job)}`,
+        )
   }
   if (row?.state !== 'running') {
-    const detail = `task ${task} of job ${job.id} is not running (state: ${row?.state ?? 'waiting'})`
+    const detail = `task ${task} of job ${shownJob(job)} is not running (state: ${row?.state ?? 'waiting'})`
     return refuse({ reason: 'not_running', detail })
   }
   const target = { job: job.id, isAtHome: row.host === request.home }

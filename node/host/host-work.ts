@@ -2,6 +2,7 @@
 // submits the tranche to the scheduler and deletes the files. Each operation is identified by the
 // tranche, can be repeated after a crash, and reports its result in one event.
 
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { parseHash, type Hash, type TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
@@ -380,6 +381,7 @@ function variablesOf(
     }),
     ...(document.roots && { HOME: document.roots.home }),
     GRIDNODE_JOB_ID: job,
+    GRIDNODE_JOB_NUMBER: shownId({ job, number: tranche.number }),
     GRIDNODE_JOB_NAME: document.name,
     GRIDNODE_USER: document.user,
     GRIDNODE_HOME: tranche.home,

@@ -300,8 +300,9 @@ function prefaces({
 }: DirectoryPlan): (task: number) => string | undefined {
   if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
-  const { home, restarts } = tranche
-  return (task) => dialectPreface({ document, job, tasks, task, home, site, restarts })
+  const { home, restarts, number, firstTaskNumber } = tranche
+  const numbers = { job, number, firstTaskNumber, taskIndices: document.tasks }
+  return (task) => dialectPreface({ ...numbers, document, tasks, task, home, site, restarts })
 }
 
 /**

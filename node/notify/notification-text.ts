@@ -202,7 +202,7 @@ function subjectOf(notice: AnyNotice): string {
   const { name, job, done, total, allowance } = notice
   if (allowance) return `the allocation of ${printable(allowance.name)} is nearly exhausted`
   const what = eventOf(notice)[0]
-  return `${printable(name)} ${job.slice(0, 4)}: ${what}, ${done} of ${total} tasks done`
+  return `${printable(name)} ${notice.number ?? job.slice(0, 4)}: ${what}, ${done} of ${total} tasks done`
 }
 
 function sentence(notice: JobNotice): string {
@@ -242,7 +242,7 @@ function bodyOf(notice: AnyNotice, consoleUrl: string): string {
   const more = isUnplaced ? 'why' : 'logs'
   const link = consoleUrl === '' ? '' : `  ${consoleUrl}#/jobs/${job}\n`
   // The owner chooses the recipients and the job's name, so the mail must identify the owner.
-  const title = `Job ${job}, ${printable(name)}\nSubmitted by ${notice.user}.`
+  const title = `Job ${notice.number ?? job}, ${printable(name)}\nSubmitted by ${notice.user}.`
   return (
     `${title}\n${sentence(notice)}\n${causeOf(notice)}${sizing}${written}` +
     `${link}  gridnode status ${job}\n  gridnode ${more} ${job}\n`

@@ -163,7 +163,6 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   purgeHours: 156,
   archivedOwners: 157,
   archivedHosts: 158,
-  jobCounter: 159,
   spoolChunks: 160,
   spoolContents: 161,
   spoolFiles: 162,

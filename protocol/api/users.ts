@@ -13,6 +13,7 @@ export interface ForgetResponse {
   /** The newest 100 of the user's open jobs, before any were cancelled. */
   readonly openJobs: readonly {
     readonly job: string
+    readonly number?: number
     readonly name: string
     readonly state: string
     readonly project?: string

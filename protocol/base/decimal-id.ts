@@ -13,6 +13,8 @@ export interface NumberedJob {
   /** 12 hexadecimal digits. */
   readonly job: string
   readonly number?: number | undefined
+  /** Set if the job belongs to another site, because the local one may have the same number. */
+  readonly home?: string | undefined
   /** The number of the array task with the lowest index. */
   readonly firstTaskNumber?: number | undefined
   /** The indices of all tasks of the array, as canonical ranges. */
@@ -32,8 +34,9 @@ export function shownId({ job, number }: NumberedJob): string {
 }
 
 /** Returns the id for gridnode's own commands and the console. */
-export function jobLabel({ job, number }: NumberedJob): string {
-  return number === undefined ? job : String(number)
+export function jobLabel({ job, number, home }: NumberedJob): string {
+  if (number === undefined) return job
+  return home === undefined ? String(number) : `${number}@${home}`
 }
 
 /** Returns the decimal id of an array task, which no other task or job has. */

@@ -47,7 +47,7 @@ async function runRescue(context: Context): Promise<number> {
   const task = selectTask(context, home)
   const state = (await home.status(String(task))).taskRows.find((row) => row.task === task)?.state
   if (state !== 'done' && state !== 'failed' && state !== 'cancelled') {
-    throw failure('conflict', `task ${task} of job ${job} has not finished`)
+    throw failure('conflict', `task ${task} of job ${home.label} has not finished`)
   }
   const directory = into ?? `${job}.${task}.rescued`
   const line = liveLine(terminal)

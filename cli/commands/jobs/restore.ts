@@ -34,8 +34,8 @@ async function runRestore(context: Context): Promise<number> {
   const [word, ...words] = args.words
   if (word === undefined) throw usageFailure('expected a job id or name')
   if (word.endsWith(']')) throw usageFailure('expected a whole job; select its files by path')
-  const { job, isPurged } = (await homeByUniqueName(context, word, { state: 'ended' })).detail
-  if (isPurged) throw failure('not_found', `job ${job} was purged, with its earlier files`)
+  const { job, label, detail } = await homeByUniqueName(context, word, { state: 'ended' })
+  if (detail.isPurged) throw failure('not_found', `job ${label} was purged, with its earlier files`)
   await finishCopyBack(context, job)
   const to = args.value('to')
   const options = {
@@ -51,12 +51,12 @@ async function runRestore(context: Context): Promise<number> {
       return printResult(
         context,
         [],
-        () => `job ${job} has no recorded deletions or replacements\n`,
+        () => `job ${label} has no recorded deletions or replacements\n`,
       )
     }
     throw failure(
       'not_found',
-      `this account has not copied back job ${job}; run the command where the job was submitted`,
+      `this account has not copied back job ${label}; run the command where the job was submitted`,
     )
   }
   const shown = (path: string): string =>

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import type { ResubmissionResponse } from '../../../protocol/api/drafts.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -72,10 +73,10 @@ async function runResubmit(context: Context): Promise<number> {
   const stored = await storedJob(context, job)
   if (!args.flag('quiet') && !context.json)
     await printNote(terminal, `resubmitting ${selection.text}`)
-  const onSubmitted = async (later: string, document: JobDocument): Promise<void> => {
+  const onSubmitted = async (later: NumberedJob, document: JobDocument): Promise<void> => {
     await warnOfSameLimits(context, { detail, selection, document })
     if (selection.replaces)
-      await replaceJob(context, { earlier: job, later }, stored?.original?.dependents)
+      await replaceJob(context, { earlier: detail, later }, stored?.original?.dependents)
   }
   const record = submissionRecord(terminal, job)
   const missing = record && missingPath(record)
@@ -112,7 +113,7 @@ async function ownJob(context: Context): Promise<JobHome> {
   // Reports invalid values before any other output.
   commandLineOptions(args)
   const home = await homeByIdOrName(context, args.words[0])
-  const { job, site, detail } = home
+  const { label: job, site, detail } = home
   if (site !== '')
     throw failure('conflict', `job ${job} was submitted at ${site}; resubmit it there`)
   if (detail.rental) throw failure('conflict', `job ${job} is a rental; use 'gridnode rent'`)

@@ -2,6 +2,7 @@
 
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
+import { jobLabel, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
@@ -44,7 +45,7 @@ export const submissionOptions: OptionTable = {
 export async function submitPrepared(
   context: Context,
   prepared: PreparedJob,
-  onSubmitted: (job: string, document: JobDocument) => Promise<void> | void,
+  onSubmitted: (job: NumberedJob, document: JobDocument) => Promise<void> | void,
 ): Promise<number> {
   const { args, json } = context
   const { options: merged, data, snapshot, line, constraints } = prepared
@@ -92,8 +93,8 @@ export async function submitPrepared(
   )
   const sent = { files: files.length, sizeBytes: totalBytes(files), bytes: sentBytes, choice }
   await printSubmitted(context, response, { ...document, ...signed }, sent)
-  await onSubmitted(response.job, document)
-  return waitOnRequest(context, response.job, copyBack?.finishCopyBack)
+  await onSubmitted(response, document)
+  return waitOnRequest(context, response, copyBack?.finishCopyBack)
 }
 
 function waits({ args }: Context): boolean {
@@ -103,13 +104,15 @@ function waits({ args }: Context): boolean {
 /** Implements --wait and --fetch, and returns the exit code. */
 export async function waitOnRequest(
   context: Context,
-  job: string,
+  submitted: SubmitResponse,
   copyBack?: (context: Context, job: string) => Promise<unknown>,
 ): Promise<number> {
   const { args, json } = context
   if (!waits(context)) return exitCodes.done
+  const { job } = submitted
   const code = await watchJob(context, {
     job,
+    label: jobLabel(submitted),
     fetchInto: args.value('fetch'),
     announce: json,
     quiet: args.flag('quiet'),
@@ -132,7 +135,7 @@ export function printSubmitted(
 
 function submittedText(
   context: Context,
-  { job, allowance }: SubmitResponse,
+  { allowance, ...submitted }: SubmitResponse,
   document: JobDocument & Constraints,
   { choice, ...sent }: Sent,
 ): string {
@@ -154,7 +157,7 @@ function submittedText(
     ? `  ${document.sites.join(' + ')}, done by ` + `${clockText(now + choice.doneInMs, now)}\n`
     : ''
   return (
-    hangingText(`job ${context.style.bold(job)} submitted: ${summary}`, columns) +
+    hangingText(`job ${context.style.bold(jobLabel(submitted))} submitted: ${summary}`, columns) +
     plan +
     inputs +
     (allowance ? hangingText(`  ${allowanceText(allowance, document.user)}`, columns) : '')

@@ -51,11 +51,12 @@ async function runWait(context: Context): Promise<number> {
   for (const word of args.words) homes.push(await wholeJob(context, word))
   let result: number = exitCodes.done
   for (const home of homes) {
-    const { job, site, detail } = home
+    const { job, label, site, detail } = home
     // A job may itself exit with the code of a timeout or an interrupt.
     let isAbandoned = false
     const code = await watchJob(context, {
       job,
+      label,
       ...(site !== '' && { remote: home }),
       fetchInto,
       quiet,
@@ -68,7 +69,7 @@ async function runWait(context: Context): Promise<number> {
     if (existsSync(stateDirectory(terminal)) && openRecords(terminal).get(job)) {
       const { finishCopyBack } = await import('../../results/root-results.ts')
       if (!(await finishCopyBack(context, job, timeout))) {
-        await terminal.err.write(`timed out: the results of job ${job} are not copied back yet\n`)
+        await terminal.err.write(`timed out: the results of job ${label} are not copied back yet\n`)
         return exitCodes.timedOut
       }
     }

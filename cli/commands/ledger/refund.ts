@@ -2,6 +2,7 @@
 // an allowance once.
 
 import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
+import { jobWordPattern } from '../../../protocol/base/decimal-id.ts'
 import { creditsArgument } from '../../base/argument-values.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
@@ -30,9 +31,9 @@ export const refund: Command = {
     "host; only the host can reduce that debt, with 'gridnode billing ledger forgive'.",
   async run(context) {
     const [job = '', credits, ...more] = context.args.words
-    if (!/^[0-9a-f]{4,12}$/.test(job) || more.length > 0) {
+    if (!jobWordPattern.test(job) || more.length > 0) {
       throw usageFailure(
-        'expected 4 to 12 digits of a job id, optionally followed by credits, got ' +
+        'expected a job number or 4 to 12 digits of a job id, optionally followed by credits, got ' +
           `'${context.args.words.join(' ')}'`,
       )
     }

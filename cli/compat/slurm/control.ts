@@ -30,6 +30,7 @@ import {
   exitCode,
   partition,
   partitionDefault,
+  plainId,
   qos,
   reason,
   sacctTime,
@@ -285,7 +286,7 @@ function jobBlock(line: Line, now: number): string {
     path === '' || isAbsolute(path) ? path : join(directoryOf(line), path)
   const [ran, limit] = [elapsedSeconds(line, now), row.walltimeSeconds].map(sacctTime)
   return [
-    `JobId=${id}${array} JobName=${row.name}`,
+    `JobId=${plainId(line)}${array} JobName=${row.name}`,
     `UserId=${row.user}(${uid()}) GroupId=${row.user}(${process.getgid?.() ?? 0}) MCS_label=N/A`,
     `Priority=${row.effectivePriority ?? row.priority} Nice=0 Account=${row.project || '(null)'} QOS=normal`,
     `JobState=${slurmStates[line.state].long} Reason=${reason(line)} Dependency=(null)`,

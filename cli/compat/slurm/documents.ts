@@ -1,6 +1,7 @@
 // Builds the JSON output of `squeue --json` and `sacct --json`, with the keys of Slurm 22.05. Times
 // are in seconds since the epoch, or 0 if not yet known.
 
+import { taskNumberOf } from '../../../protocol/base/decimal-id.ts'
 import { directoryOf, elapsedSeconds, filesOf, type Line } from '../batch/rows.ts'
 import {
   account,
@@ -48,7 +49,7 @@ export function squeueDocument(lines: readonly Line[], now: number): string {
         end_time: seconds(line.endedEpochMs),
         exit_code: line.exitCode,
         group_id: process.getgid?.() ?? 0,
-        job_id: Number(line.id),
+        job_id: jsonId(line),
         job_state: slurmStates[line.state].long,
         memory_per_node: row.memoryMib,
         name: row.name,
@@ -96,7 +97,7 @@ export function sacctDocument(lines: readonly Line[], now: number): string {
         account: account(line),
         cluster: 'gridnode',
         name: row.name,
-        job_id: Number(line.id),
+        job_id: jsonId(line),
         array: {
           job_id: row.array ? Number(line.id) : 0,
           task_id: task ?? null,
@@ -129,4 +130,9 @@ export function sacctDocument(lines: readonly Line[], now: number): string {
       }
     }),
   )
+}
+
+/** The long id of a task without a number is not exact in JSON, so it has the id of its array. */
+function jsonId({ row, id, task }: Line): number {
+  return (task === undefined ? undefined : taskNumberOf(row, task)) ?? Number(id)
 }

@@ -286,7 +286,7 @@ function taskId({ id, task, waiting }: Line): string {
 }
 
 /** Returns the raw id, which is distinct for each array task. */
-function plainId({ row, id, task, waiting }: Line): string {
+export function plainId({ row, id, task, waiting }: Line): string {
   return task === undefined || waiting !== '' ? id : shownTaskId(row, task)
 }
 

@@ -1,6 +1,7 @@
 // Emulates `seff`: prints the CPU and memory efficiency of a job or an array task, with the labels
 // and exit codes that scripts expect from Slurm's command.
 
+import { jobLabel } from '../../../protocol/base/decimal-id.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import type { TaskMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import type { Context } from '../../base/command.ts'
@@ -34,7 +35,7 @@ export async function seff(context: Context, args: readonly string[]): Promise<n
   }
   const now = terminal.nowEpochMs()
   const field = (name: string): string => findField(name)!.value(line, now)
-  const { user, cores, nodes, array, job } = line.row
+  const { user, cores, nodes, array } = line.row
   const values = debugFields.split(' ').map((name) => field(name) || '-')
   const report = [
     ...(parsed.has('debug')
@@ -54,7 +55,9 @@ export async function seff(context: Context, args: readonly string[]): Promise<n
   ]
   await terminal.out.write(`${report.join('\n')}\n`)
   if (lines.length > 1) {
-    await terminal.err.write(`seff: this is one task; for all: ${context.suggest('status', job)}\n`)
+    await terminal.err.write(
+      `seff: this is one task; for all: ${context.suggest('status', jobLabel(line.row))}\n`,
+    )
   }
   return exitCodes.done
 }

@@ -117,10 +117,10 @@ async function selectTasks(
   const assigned = formatRanges(rangesOf(assignedMachines(context.terminal, home.detail)))
   // A session would be refused only once the task runs and the user's server listens.
   if (home.detail.isOthers && home.detail.user !== userName(context.terminal) && assigned === '') {
-    throw failure('not_found', `job ${home.job} not found, or not accessible to you`)
+    throw failure('not_found', `job ${home.label} not found, or not accessible to you`)
   }
   const find = tasksOfJob(home, task?.toString() ?? home.name.tasks ?? (assigned || undefined))
-  return { find, selection: { job: home.job }, title: `job ${home.job}` }
+  return { find, selection: { job: home.job }, title: `job ${home.label}` }
 }
 
 /** Returns when the job has finished. Throws if one job is selected and all its tasks are refused. */
@@ -130,7 +130,7 @@ async function forwardAll(context: Context, forwarding: Forwarding): Promise<num
   /** A refused task is tried again only at another host. */
   let refusals = new Map<string, unknown>()
   let code: number = exitCodes.done
-  const nameOf = ({ home, task }: RunningTask): string => `${home.job}[${task}]`
+  const nameOf = ({ home, task }: RunningTask): string => `${home.label}[${task}]`
   const placeOf = (one: RunningTask): string => `${nameOf(one)} at ${one.host}`
   const serve = async (one: RunningTask): Promise<void> => {
     served.add(nameOf(one))

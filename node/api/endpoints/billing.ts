@@ -1,6 +1,7 @@
 // Local API endpoints for billing: invoice settings, refunds and top-ups.
 
 import type { AdjustmentResponse } from '../../../protocol/api/report.ts'
+import { jobWordPattern, parseJobNumber } from '../../../protocol/base/decimal-id.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
@@ -9,6 +10,7 @@ import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
+import { jobWithNumber } from '../../views/jobs/archived-jobs.ts'
 import { chargedJobs } from '../ledger/job-usage-records.ts'
 import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
@@ -44,16 +46,26 @@ export const billingEndpoints = [
     },
     json(
       record({
-        job: text({ bytesMax: 12, pattern: /^[0-9a-f]{4,12}$/ }),
+        job: text({ bytesMax: 12, pattern: jobWordPattern }),
         amount: optional(amount()),
         reason,
       }),
     ),
     async (node, { reason: _, ...params }) => {
-      const [job = params.job, other] = await chargedJobs(node.tables, params.job)
+      const number = parseJobNumber(params.job)
+      const numbered = number === undefined ? undefined : await jobWithNumber(node.tables, number)
+      const [job, other] = new Set([
+        ...(numbered && numbered.number === number ? [numbered.id] : []),
+        ...(params.job.length < 4 ? [] : await chargedJobs(node.tables, params.job)),
+      ])
+      if (job === undefined && params.job.length < 4)
+        return refused('not_found', `job ${params.job} not found`)
       return other === undefined
-        ? adjust(node, { verb: 'refund', ...params, job })
-        : refused('conflict', `several jobs start with ${params.job}; add more digits`)
+        ? adjust(node, { verb: 'refund', ...params, job: job ?? params.job })
+        : refused(
+            'conflict',
+            `several jobs start with ${params.job} or have this number; add more digits`,
+          )
     },
   ),
 

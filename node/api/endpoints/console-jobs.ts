@@ -15,6 +15,7 @@ import {
   unshape,
   type Shaped,
 } from '../../../protocol/base/shape.ts'
+import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { isDataPath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { summarizeList } from '../../../protocol/rules/jobs/data/list-summary.ts'
 import {
@@ -172,7 +173,7 @@ export const consoleJobEndpoints = [
     ofJob(async (node, job, _, caller) => {
       // The response includes the job's variables, which may be secrets.
       if (!maySee(node.tables, job.id, strictReaderOf(node, caller), 'control')) {
-        return refused('not_owner', `only the owner of job ${job.id} can resubmit it`)
+        return refused('not_owner', `only the owner of job ${shownJob(job)} can resubmit it`)
       }
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const { data } = document
@@ -181,7 +182,7 @@ export const consoleJobEndpoints = [
       if (needsUser && caller.via === 'browser') {
         return refused(
           'conflict',
-          `job ${job.id} uses credentials, a URL with a query, --out-to or thousands of remote ` +
+          `job ${shownJob(job)} uses credentials, a URL with a query, --out-to or thousands of remote ` +
             'inputs, which the console cannot copy; resubmit it with gridnode resubmit',
         )
       }

@@ -1,6 +1,7 @@
 // The endpoint at which the owner of a job reports the progress of its copy-back.
 
 import { ok } from '../../../protocol/base/outcome.ts'
+import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { copyBackReportShape } from '../../../protocol/rules/jobs/data/copy-back-report.ts'
 import { json } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
@@ -18,7 +19,10 @@ export const copyBackEndpoints = [
     ofJob(async (node, job, { id: _, ...report }, caller) => {
       const reader = strictReaderOf(node, caller)
       if (reader !== 'unrestricted' && !isOwn(node.tables, job.id, reader.key)) {
-        return refused('not_owner', `only ${job.user} may report the copy-back of job ${job.id}`)
+        return refused(
+          'not_owner',
+          `only ${job.user} may report the copy-back of job ${shownJob(job)}`,
+        )
       }
       const event = { kind: 'copyBackReported', job: job.id, report } as const
       const response = await node.watchers.request(node.loop, event)

@@ -1,6 +1,7 @@
 // Helpers for defining the entries of the endpoint table (table.ts).
 
 import { limits } from '../../../protocol/base/limits.ts'
+import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { readCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import type { Caller, SocketCaller, Viewer } from '../../http/caller.ts'
@@ -139,7 +140,7 @@ function checkJobAccess(
     ? undefined
     : refused(
         'not_owner',
-        `job ${job.id} belongs to ${job.user}; only its owner and operators may read its contents`,
+        `job ${shownJob(job)} belongs to ${job.user}; only its owner and operators may read its contents`,
       )
 }
 

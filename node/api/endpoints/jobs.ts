@@ -16,6 +16,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { list, record, text } from '../../../protocol/base/shape.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf } from '../../http/caller.ts'
 import { wholeFile } from '../../http/endpoint.ts'
@@ -295,7 +296,7 @@ export const jobEndpoints = [
     }),
     ofJob(async ({ tables, chunks }, job, { path }) => {
       const found = await resultNamed(tables, chunks, job, path)
-      if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
+      if (!found) return refused('not_found', `job ${shownJob(job)} has no result ${path}`)
       return ok(resultDownload(chunks, found))
     }, 'contents'),
   ),
@@ -326,7 +327,7 @@ export const jobEndpoints = [
       const hashes: Hash[] = []
       for (const path of paths) {
         const found = await resultNamed(tables, chunks, job, path)
-        if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
+        if (!found) return refused('not_found', `job ${shownJob(job)} has no result ${path}`)
         const [hash] = found.chunks
         if (!hash || found.sizeBytes > bundledBytesMax) {
           return refused('malformed', `${path} cannot be bundled; request it separately`)

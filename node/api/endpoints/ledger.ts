@@ -2,6 +2,7 @@
 // statements that an operator issues.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
+import { jobWordPattern } from '../../../protocol/base/decimal-id.ts'
 import { parseHash, parseSiteName, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { root } from '../../../protocol/base/merkle.ts'
@@ -173,7 +174,7 @@ export const ledgerEndpoints = [
     'GET /v1/ledger/documents',
     { socket: 'admin', browser: 'none', remote: 'admin' },
     query({
-      job: required('with 4 to 12 hexadecimal digits', matching(/^[0-9a-f]{4,12}$/)),
+      job: required('with a number, or 4 to 12 hexadecimal digits', matching(jobWordPattern)),
     }),
     async ({ tables, store }, { job }) => jobDocuments(tables, store, job),
   ),

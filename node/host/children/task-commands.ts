@@ -50,7 +50,7 @@ export function submitFiles(commands: SubmitCommands | undefined): (readonly [st
   const dispatcher = `gn_command=\${0##*/} gn_own=$(CDPATH= cd "\${0%/*}/.." && pwd) || exit
 if [ -r "$gn_own/commands" ]; then
   . "$gn_own/commands"
-  case " $* " in *"$gn_id"* | *" \${SLURM_JOB_ID:-$gn_id} "* | *' show host'*)
+  case " $* " in *[!0-9]"$gn_id"[!0-9]* | *[!0-9]"$gn_raw_id"[!0-9]* | *" \${SLURM_JOB_ID:-$gn_id} "* | *' show host'*)
     ! command -v "command_$gn_command" >/dev/null || { "command_$gn_command" "$@"; exit; } ;;
   esac
 fi

@@ -49,7 +49,7 @@ const scontrol = `show_job() {
   requeue=1
   [ -z "$gn_no_requeue" ] || requeue=0
   cat <<END
-JobId=$gn_id\${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn_name
+JobId=$gn_raw_id\${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn_name
    UserId=$gn_user($(id -u)) Account=\${gn_project:-(null)}
    JobState=RUNNING Reason=None Dependency=(null)
    Requeue=$requeue Restarts=$gn_restarts BatchFlag=1 Reboot=0 ExitCode=0:0
@@ -93,7 +93,7 @@ command_scontrol() {
 const squeue = `field() {
   case $1 in
     i | jobarrayid) title=JOBID value=$gn_id\${gn_task:+_$gn_task} ;;
-    A | jobid) title=JOBID value=$gn_id ;;
+    A | jobid) title=JOBID value=$gn_raw_id ;;
     F | arrayjobid) title=ARRAY_JOB_ID value=$gn_id ;;
     K | arraytaskid) title=ARRAY_TASK_ID value=\${gn_task:-N/A} ;;
     j | name) title=NAME value=$gn_name ;;

@@ -4,7 +4,7 @@
 // no connection to the daemon: a request is a marker file, which the daemon reads after the task
 // has finished.
 
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { shownId, shownTaskId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { OwnCommands } from './own-commands.ts'
@@ -14,9 +14,8 @@ import { slurmCommands } from './own-job-slurm.ts'
 /** Names of the marker files in `.gridnode/`. Each is the final state that it requests. */
 export const endMarkers = ['cancelled', 'requeued'] as const
 
-interface OwnJob {
+interface OwnJob extends NumberedJob {
   readonly document: JobDocument
-  readonly job: string
   readonly task: number
   /** Number of restarts. Absent if the home does not accept checkpoints. */
   readonly restarts?: number | undefined
@@ -45,7 +44,7 @@ gn_left=$((gn_used < gn_walltime ? gn_walltime - gn_used : 0))
 require_own() {
   case $1 in
     '') fail 'no job id given' ;;
-    "$gn_id" | "$gn_id"[_.]"$gn_task" | "$gn_id[$gn_task]") ;;
+    "$gn_id" | "$gn_raw_id" | "$gn_id"[_.]"$gn_task" | "$gn_id[$gn_task]") ;;
     "$SLURM_JOB_ID" | "$PBS_JOBID" | "$LSB_JOBID" | "$JOB_ID") ;;
     *) fail "job $1 is not this job ($gn_id); a gridnode job can query and control only itself" ;;
   esac
@@ -100,10 +99,11 @@ PATH=$PWD/.gridnode/bin:$PATH`
  * removed.
  */
 export function ownJobCommands(own: OwnJob): string {
-  const { document, job, task, restarts } = own
+  const { document, task, restarts } = own
   const { names = [], functions = '' } = document.dialect ? commandsOf[document.dialect] : {}
   const facts = {
-    id: decimalOf(job),
+    id: shownId(own),
+    raw_id: ownId(own),
     task: document.array === 1 ? String(task) : '',
     name: document.name,
     user: document.user,
@@ -137,6 +137,11 @@ for gn_name in ${handlers.join(' ')}; do
 done
 chmod 700 .gridnode/bin/*
 export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
+}
+
+/** Returns the id that only this task has. It is long if the home assigns no numbers. */
+export function ownId(own: OwnJob): string {
+  return own.document.array === 1 ? shownTaskId(own, own.task) : shownId(own)
 }
 
 function requeueBlocker({ document, restarts }: OwnJob): string {

@@ -2,7 +2,7 @@
 // The result is the preface: a POSIX shell script that runs in the task's directory before the job
 // script.
 
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { shownId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
@@ -12,15 +12,13 @@ import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { jsrunProgram } from './jsrun.ts'
 import { joined, manyNames, nodeFile, nodesSetup, slotsSetup } from './node-list.ts'
-import { ownJobCommands } from './own-job.ts'
+import { ownId, ownJobCommands } from './own-job.ts'
 import { processSetup } from './process-setup.ts'
 import { tasksPerNode } from './processes.ts'
 import { srunProgram } from './srun.ts'
 
-interface TaskFacts {
+interface TaskFacts extends NumberedJob {
   readonly document: JobDocument
-  /** 12 hexadecimal digits. */
-  readonly job: string
   /** The task numbers of the entire array. */
   readonly tasks: Ranges
   readonly task: number
@@ -259,8 +257,9 @@ function variablesOf(facts: TaskFacts, dialect: Dialect): Assigned[] {
   }
 }
 
-function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts): Assigned[] {
-  const id = decimalOf(job)
+function slurm(facts: TaskFacts): Assigned[] {
+  const { document, tasks, task, home, site, restarts } = facts
+  const id = shownId(facts)
   const [chunk] = document.chunks ?? []
   const perNode = chunk?.memory_mib ?? document.memory_mib
   const array: Assigned[] =
@@ -280,8 +279,8 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
           ['SLURM_GPUS_ON_NODE', String(chunk?.gpus ?? document.gpus)],
         ]
   return [
-    ['SLURM_JOB_ID', id],
-    ['SLURM_JOBID', id],
+    ['SLURM_JOB_ID', ownId(facts)],
+    ['SLURM_JOBID', ownId(facts)],
     ['SLURM_JOB_NAME', singleQuoted(document.name)],
     ['SLURM_JOB_USER', singleQuoted(document.user)],
     ['SLURM_CLUSTER_NAME', singleQuoted(site)],
@@ -312,8 +311,9 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
   ]
 }
 
-function pbs({ document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
-  const id = decimalOf(job)
+function pbs(facts: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
+  const { document, task, home } = facts
+  const id = shownId(facts)
   const isArray = document.array === 1
   const [chunk] = document.chunks ?? []
   const cores = String(chunk?.cores ?? document.cores)
@@ -364,8 +364,9 @@ function pbs({ document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque')
 
 const temporary: Assigned = ['TMPDIR', '"$PWD/.gridnode/tmp"; mkdir -p "$TMPDIR"']
 
-function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] {
-  const id = decimalOf(job)
+function lsf(facts: TaskFacts): Assigned[] {
+  const { document, tasks, task, home, site } = facts
+  const id = shownId(facts)
   const isArray = document.array === 1
   return [
     ['LSB_JOBID', id],
@@ -388,13 +389,14 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
   ]
 }
 
-function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): Assigned[] {
+function gridEngine(facts: TaskFacts): Assigned[] {
+  const { document, tasks, task, home, restarts } = facts
   const isArray = document.array === 1
   const ofArray = (value: number | string): string => (isArray ? String(value) : 'undefined')
   const queue = singleQuoted(document.queue ?? 'gridnode')
   const line = `{ print $1, $2, "${document.queue ?? 'gridnode'}@" $1, "UNDEFINED" }`
   return [
-    ['JOB_ID', decimalOf(job)],
+    ['JOB_ID', shownId(facts)],
     ['JOB_NAME', singleQuoted(document.name)],
     ['REQUEST', singleQuoted(document.name)],
     ['JOB_SCRIPT', '"$PWD/.gridnode/script"'],

@@ -9,10 +9,13 @@ import { viewOf } from '../../loop/tables.ts'
 export function familyOf(
   tables: Tables,
   job: JobId,
-): Pick<JobDetail, 'parent' | 'children' | 'token'> {
+): Pick<JobDetail, 'parent' | 'parentNumber' | 'children' | 'token'> {
   const view = viewOf(tables)
   const parent = parentOf(view, job)
-  if (parent) return { parent }
+  if (parent) {
+    const parentNumber = view.get('jobs', parent)?.number
+    return { parent, ...(parentNumber && { parentNumber }) }
+  }
   const token = view.get('keys', view.get('jobNotes', job)?.document.key ?? '')?.token
   if (token) return { token: token.name }
   const budget = childBudgetOf(view, job)

@@ -11,25 +11,27 @@ import { trancheDocument } from '../../../protocol/rules/market/contract.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
-import { jobsWithPrefix } from './archived-jobs.ts'
+import { jobsCalled } from './archived-jobs.ts'
 
 interface Found {
   readonly lines: Set<string>
   readonly missing: string[]
 }
 
-/** `name` is a job id or a prefix of one. */
+/** `name` is a job's number, its id or a prefix of it. */
 export async function jobDocuments(
   tables: Tables,
   store: Pick<Store, 'range'>,
   name: string,
 ): Reply<DocumentsResponse> {
+  // A short number is no prefix.
+  const prefix = name.length < 4 ? '-' : name
   const ids = new Set<string>([
-    ...(await jobsWithPrefix(tables, name)).map(({ id }) => id),
-    ...sorted(tables, 'hostJobs').flatMap(([, { job }]) => (job.startsWith(name) ? [job] : [])),
+    ...(await jobsCalled(tables, name)).map(({ id }) => id),
+    ...sorted(tables, 'hostJobs').flatMap(([, { job }]) => (job.startsWith(prefix) ? [job] : [])),
   ])
   const stored: string[] = []
-  for await (const [key, lines] of store.range('documentLines', name, `${name}~`)) {
+  for await (const [key, lines] of store.range('documentLines', prefix, `${prefix}~`)) {
     if (ids.add(key.slice(0, key.indexOf('/'))).size > 1) break
     stored.push(...(lines as readonly string[]))
   }

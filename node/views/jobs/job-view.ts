@@ -299,7 +299,6 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
       ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
       : rowsOf(firstTasks(tables, job.id), taskRowsMax),
     contracts: contractsOf(tables, job).map((contract) => contractRow(tables, contract, document)),
-    ...(job.firstTaskNumber !== undefined && { taskIndices: document.tasks }),
     ...(document.dialect !== undefined && { streams: streamsOf(document, document.dialect) }),
     ...(used && used.tasks > 0 && { used: usedRow(used, document.cores) }),
     ...(usage && { usage }),

@@ -27,6 +27,7 @@ const header = [
   'queue',
   'project',
   'time_zone',
+  'number',
 ]
 const rowsPerBatch = 500
 
@@ -64,6 +65,7 @@ function cellsOf({ tasks, ...job }: JobSummary): readonly Cell[] {
     job.queue ?? '',
     job.project ?? '',
     'UTC',
+    job.number ?? '',
   ]
 }
 

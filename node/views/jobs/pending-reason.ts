@@ -3,10 +3,11 @@
 
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { labelOf } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { QueuedTranche } from '../../../protocol/machine/model/queue-records.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
-import { get } from '../../loop/tables.ts'
+import { get, viewOf } from '../../loop/tables.ts'
 
 /** Returns the job with the `note` and `wait` of its class, unless its own are newer. */
 export function withCurrentReason(tables: Tables, job: Job): Job {
@@ -17,7 +18,7 @@ export function withCurrentReason(tables: Tables, job: Job): Job {
   // A class has no reason while it places its jobs, oldest first.
   if (!why) {
     if (first === job.id) return job
-    const note = `job ${first} is ahead in the queue`
+    const note = `job ${labelOf(viewOf(tables), first)} is ahead in the queue`
     return { ...job, note, wait: { reason: 'priority', jobs: [first] } }
   }
   // A note without a reason reports a later event, such as the return of tasks.

@@ -1,5 +1,6 @@
 // Describes the copy-back of a job for `gridnode status` and the console.
 
+import { jobLabel } from '../../base/decimal-id.ts'
 import { plural } from '../../base/units.ts'
 import type { JobDetail, JobSummary } from '../jobs.ts'
 
@@ -13,14 +14,14 @@ function hasUncopiedResults({ copyBack, isPurged }: JobSummary): boolean {
 
 /** Returns '' if no file was deleted or replaced. */
 export function changedFilesText(
-  { job, copyBack, isPurged }: JobSummary,
+  { copyBack, isPurged, ...job }: JobSummary,
   suggest: Suggest,
 ): string {
   const counts = (['deleted', 'replaced'] as const).flatMap((kind) =>
     copyBack?.[kind] ? `${plural(copyBack[kind], 'file')} ${kind}` : [],
   )
   if (counts.length === 0 || isPurged) return counts.join(', ')
-  return `${counts.join(', ')}; undo with '${suggest('job restore', job)}'`
+  return `${counts.join(', ')}; undo with '${suggest('job restore', jobLabel(job))}'`
 }
 
 export function copyBackWarnings(
@@ -28,7 +29,8 @@ export function copyBackWarnings(
   suggest: Suggest,
   timeText: (epochMs: number) => string,
 ): string[] {
-  const { job, copyBack, isPurged, expiresEpochMs } = detail
+  const job = jobLabel(detail)
+  const { copyBack, isPurged, expiresEpochMs } = detail
   if (!copyBack) return []
   const { tasksPending, unapplied, reason, notes = [], notesOmitted } = copyBack
   const lines: string[] = []

@@ -72,6 +72,7 @@ export const submitResponse = named(
 const summaryFields = {
   job: string('The job id.'),
   ...numberFields,
+  home: optional(string('Added by the command line if the job was submitted at another site.')),
   name: string(),
   user: string(),
   state: oneOf(jobStates, 'The last four states are final.'),
@@ -350,11 +351,14 @@ export const jobDetail = named(
     startByEpochMs: optional(integer('Time by which every task must have started.')),
     token: optional(string('The name of the token that submitted this job.')),
     parent: optional(string('The job whose task submitted this job.')),
+    parentNumber: optional(integer()),
+    rerunOfNumber: optional(integer()),
     rerunOf: optional(string('The job from which this one was resubmitted.')),
     reruns: optional(
       list(
         object({
           job: string(),
+          number: optional(integer()),
           tasks: integer(),
           done: integer(),
           failed: integer(),
@@ -421,7 +425,6 @@ export const jobDetail = named(
     endsAboutEpochMs: optional(integer('Estimated completion time. Absent if unknown.')),
     costsAbout: optional(amount('Estimated final cost. Absent if unknown.')),
     heldTasks: optional(string('Tasks under a job hold by the owner, as ranges.')),
-    taskIndices: optional(string('With `firstTaskNumber`: the indices of all tasks, as ranges.')),
     streams: optional(
       object(
         {

@@ -26,6 +26,7 @@ import {
   type SiteKeys,
 } from '../../rules/ledger/statement.ts'
 import { openHead, publicKey } from '../../rules/ledger/tables.ts'
+import { skipLostNumbers } from '../home/archive/job-numbers.ts'
 import { taskKey, type CoreTables } from '../model/tables.ts'
 
 /** More would exceed the statement size limit. Further peers are simply not listed. */
@@ -116,6 +117,7 @@ export function endWork(
   { now, keepResultsMs }: { now: number; keepResultsMs: number },
 ): Ended {
   const jobs = endJobs(view, { now, keepResultsMs })
+  skipLostNumbers(view, now)
   endChecks(view)
   const tranches = endHosting(view)
   for (const table of lost) clear(view, table)

@@ -10,6 +10,7 @@ import { compileRequirement } from '../../rules/jobs/requirements.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
+import { labelOf, shownJob } from './archive/job-numbers.ts'
 import { checkConstraints } from './constraints.ts'
 import { tooLate } from './deadlines.ts'
 import { inheritAgain } from './inherited-inputs.ts'
@@ -103,7 +104,7 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
   }
   // [INHERIT-5] No host would accept the tasks.
   if (constraint.inputs !== undefined && documentOf(turn, job.id).inherits !== 1) {
-    const detail = `the inputs of job ${job.id} cannot be replaced, because it does not set inherits`
+    const detail = `the inputs of job ${shownJob(job)} cannot be replaced, because it does not set inherits`
     return { reason: 'state', detail }
   }
   const forWaiting = (
@@ -113,7 +114,7 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
     return {
       reason: 'state',
       detail:
-        `all tasks of job ${job.id} are already placed and keep their awarded terms; use ` +
+        `all tasks of job ${shownJob(job)} are already placed and keep their awarded terms; use ` +
         'gridnode job requeue to place them again',
     }
   }
@@ -155,7 +156,10 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
   if (wait !== undefined) return { reason: 'malformed', detail: wait }
   const cycle = after.find((one) => one.job !== '' && waitsFor(turn, one.job as JobId, job.id))
   if (!cycle) return undefined
-  return { reason: 'state', detail: `${cycle.kind}: job ${cycle.job} waits for job ${job.id}` }
+  return {
+    reason: 'state',
+    detail: `${cycle.kind}: job ${labelOf(turn.view, cycle.job)} waits for job ${shownJob(job)}`,
+  }
 }
 
 /** Returns whether `job` is `other` or depends on it, directly or indirectly [JOB-12]. */

@@ -28,6 +28,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { answer, change, type Turn } from '../model/turn.ts'
 import { alter } from './alter.ts'
+import { shownJob } from './archive/job-numbers.ts'
 import { purgeResults, whyRetained } from './archive/purge.ts'
 import { cancelJob } from './jobs.ts'
 import { wakeJob } from './queue/classes.ts'
@@ -95,7 +96,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     if (params.tasks !== undefined) return refused('malformed', 'purge applies to whole jobs only')
     const why =
       job.state.kind === 'ended' ? whyRetained(turn, job) : 'is still active; cancel it first'
-    if (why !== undefined) return refused('state', `job ${job.id} ${why}`)
+    if (why !== undefined) return refused('state', `job ${shownJob(job)} ${why}`)
     purgeResults(turn, job)
     return answer(turn, caller, { kind: 'done', detail: 'results purged' })
   }
@@ -103,7 +104,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     const how =
       job.state.kind === 'ended' ? `has already ended (${job.state.how})` : 'is being cancelled'
     if (action === 'cancel') return answer(turn, caller, { kind: 'done', detail: how })
-    return refused('state', `job ${job.id} ${how} and can no longer be changed`)
+    return refused('state', `job ${shownJob(job)} ${how} and can no longer be changed`)
   }
   const fixed = whyRentalUnchanged(job, action, params)
   if (fixed !== undefined) return refused('state', fixed)
@@ -116,7 +117,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   if (params.tasks !== undefined && (!named || rangesSize(tasks) < rangesSize(named))) {
     return refused(
       'not_found',
-      `invalid tasks ${params.tasks}: job ${job.id} has tasks ${formatRanges(all)}`,
+      `invalid tasks ${params.tasks}: job ${shownJob(job)} has tasks ${formatRanges(all)}`,
     )
   }
   // The first request creates the job's control record. Until then, no task was parked.
@@ -255,7 +256,7 @@ function controlRunning(
   if (sent.value.length === 0) {
     return reject(
       'state',
-      `${command.verb}: none of these tasks of job ${job.id} is running; ` +
+      `${command.verb}: none of these tasks of job ${shownJob(job)} is running; ` +
         `run 'gridnode status ${job.id}'`,
     )
   }
@@ -277,7 +278,7 @@ function requeue(turn: Turn, { job }: Pick<RequestParams, 'job'>, tasks: Ranges)
   if (documentOf(turn, job.id).rerun === 0 && starts.length > 0) {
     return reject(
       'state',
-      `job ${job.id} was submitted as not rerunnable; cancel it or let it finish`,
+      `job ${shownJob(job)} was submitted as not rerunnable; cancel it or let it finish`,
     )
   }
   const sent = sendCommand(turn, { job, tasks }, states, { verb: 'requeue' })
@@ -285,7 +286,7 @@ function requeue(turn: Turn, { job }: Pick<RequestParams, 'job'>, tasks: Ranges)
   if (sent.value.length === 0) {
     return reject(
       'state',
-      `none of these tasks of job ${job.id} is at a host; run 'gridnode status ${job.id}'`,
+      `none of these tasks of job ${shownJob(job)} is at a host; run 'gridnode status ${job.id}'`,
     )
   }
   const again = sent.value.reduce<Ranges>(
@@ -312,7 +313,7 @@ function move(turn: Turn, { job, tasks, request }: RequestParams): RequestResult
   if (to.length === 0 && at.length === 0) {
     return reject(
       'state',
-      `nothing to move: none of these tasks of job ${job.id} is at a host; specify the sites ` +
+      `nothing to move: none of these tasks of job ${shownJob(job)} is at a host; specify the sites ` +
         'where the job may run',
     )
   }

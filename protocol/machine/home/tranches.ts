@@ -230,6 +230,7 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
   const document = trancheDocument(tranche)
   const { contract, restarts = 0 } = tranche
   const checkpoint = turn.view.get('jobOrders', tranche.job)?.changed.checkpoint
+  const { number, firstTaskNumber } = turn.view.get('jobs', tranche.job) ?? {}
   sendBehind(turn, tranche.host, {
     kind: 'documents',
     contract,
@@ -239,6 +240,8 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
     restarts,
     ...(checkpoint && { checkpoint }),
     ...(childBudgetOf(turn.view, tranche.job) && { children: 1 }),
+    ...(number && { number }),
+    ...(firstTaskNumber && { first_task_number: firstTaskNumber }),
   })
 }
 

@@ -23,6 +23,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { labelOf } from './archive/job-numbers.ts'
 import { inherits, noteFailure, noteInputs, requestInputs } from './inherited-inputs.ts'
 import { wakeJob } from './queue/classes.ts'
 import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
@@ -52,12 +53,12 @@ export function checkWait(
       )
     }
     if (parent.isPurged && document.inherits === 1) {
-      return `${kind}: the results of job ${job} were purged, so this job cannot receive its files`
+      return `${kind}: the results of job ${labelOf(turn.view, job)} were purged, so this job cannot receive its files`
     }
     if (kind !== 'aftercorr') continue
     const rest = subtractRanges(tasksIn(document), tasksIn(notes.document))
     if (rest.length > 0) {
-      return `aftercorr: job ${job} has no task ${rest[0]![0]}; both jobs must have the same tasks`
+      return `aftercorr: job ${labelOf(turn.view, job)} has no task ${rest[0]![0]}; both jobs must have the same tasks`
     }
   }
   return undefined
@@ -219,6 +220,7 @@ function waitStateNow(
   const state = waitStateOf(pending, document, {
     nowMs: turn.now,
     parent: (parent) => parentOf(turn, parent as JobId),
+    label: (id) => labelOf(turn.view, id),
     earlier,
   })
   const wait = state.jobs && ({ reason: 'dependency', jobs: state.jobs } as const)

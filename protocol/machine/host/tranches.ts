@@ -102,6 +102,8 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(restarts !== undefined && { restarts }),
     ...(message.checkpoint && { checkpoint: message.checkpoint }),
     ...(message.children === 1 && { maySubmit: true }),
+    ...(message.number && { number: message.number }),
+    ...(message.first_task_number && { firstTaskNumber: message.first_task_number }),
   })
   const received = view.get('hostTranches', tranche.id)!
   if (!isStored) {

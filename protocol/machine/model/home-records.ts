@@ -88,12 +88,6 @@ export interface Job {
   readonly refusedBy?: readonly ReturnedBy[]
 }
 
-/** [JOB-19] The next number, and when the previous one was assigned. */
-export interface JobCounter {
-  readonly next: number
-  readonly epochMs: number
-}
-
 /** [ASSIGN-1] `user` may enter this machine of a rental. The owner's `key` has signed `note`. */
 export interface StoredAssignment {
   readonly task: number

@@ -85,6 +85,9 @@ export interface HostTranche {
   readonly checkpoint?: readonly string[]
   /** [CHILD-2] Set if the tasks may submit jobs. */
   readonly maySubmit?: true
+  /** [JOB-19] Absent if the home has sent none. */
+  readonly number?: number
+  readonly firstTaskNumber?: number
   readonly phase: HostPhase
   readonly directive: 'none' | 'go' | 'stop' | 'lapsed'
   readonly leaseUntilEpochMs: number

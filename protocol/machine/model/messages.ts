@@ -3,6 +3,7 @@
 // so that third parties can verify them. A message may be lost, duplicated or delayed. Every
 // handler therefore accepts every message at any time, and every request has a retry.
 
+import { jobNumberMax } from '../../base/decimal-id.ts'
 import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
 import type { Outcome } from '../../base/outcome.ts'
@@ -198,6 +199,9 @@ export const messageShape = union('kind', {
     checkpoint: optional(checkpointPatternsShape),
     /** [CHILD-2] 1: the tasks may submit jobs, so the host requests a token for them. */
     children: optional(integer({ min: 0, max: 1 })),
+    /** [JOB-19] The numbers of the job and of the first task of the entire array. */
+    number: optional(integer({ min: 1, max: jobNumberMax })),
+    first_task_number: optional(integer({ min: 1, max: jobNumberMax })),
   }),
   /** Requests the documents of a tranche. */
   documents_wanted: openRecord({ tranche: trancheId() }),

@@ -16,6 +16,7 @@ export interface JobNotice {
   readonly kind: NoticeKind | 'lost'
   readonly epochMs: number
   readonly job: JobId
+  readonly number?: number
   readonly name: string
   readonly user: string
   /** Comma-separated email addresses; '' for the address that the site has for this user. */

@@ -34,14 +34,7 @@ import type { AccountTables } from './account-records.ts'
 import type { JobArchiveTables } from './archive-records.ts'
 import type { CalendarRecord } from './calendar-records.ts'
 import type { ControlTables } from './control-records.ts'
-import type {
-  Auction,
-  HomeContract,
-  HomeTask,
-  HomeTranche,
-  Job,
-  JobCounter,
-} from './home-records.ts'
+import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
   AnsweredCall,
   GuestLoss,
@@ -260,7 +253,10 @@ export interface CoreTables
   outbox: string
   /** By peer: why its statements are refused. */
   troubles: { readonly detail: string; readonly epochMs: number }
-  /** Key 'own'. */
+  /**
+   * Key 'own' for offers. It also has the counter of job numbers, because released versions reject
+   * a database with a table that they do not know.
+   */
   offerSequence: number
   /** By sid: the signed notes of tariffs, which are sent with bids. */
   tariffNotes: string
@@ -270,8 +266,6 @@ export interface CoreTables
   /** Volatile. Key 'own': the on-demand tariffs published in the last hour [PRICE-3]. */
   tariffsAsked: readonly { readonly home: SiteName; readonly epochMs: number }[]
   jobs: Job
-  /** Key 'own'. */
-  jobCounter: JobCounter
   /** By job. Written once. */
   jobNotes: { readonly note: string; readonly document: JobDocument }
   /** By job: the inputs that the home has merged for jobs that inherit files. */

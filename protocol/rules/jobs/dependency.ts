@@ -32,6 +32,8 @@ interface KnownJobs {
   readonly nowMs: number
   /** Returns undefined if the job is unknown or was purged. */
   parent(job: string): Parent | undefined
+  /** Returns the id of a job for messages. */
+  label?(job: string): string
   /** An earlier open job with the same owner and name, or ''. */
   readonly earlier: string
 }
@@ -89,16 +91,16 @@ function evaluateDependency(
   dependency: Dependency,
   knownJobs: KnownJobs,
 ): WaitState {
-  const { kind, job, delay_seconds: delay } = dependency
+  const { kind, delay_seconds: delay } = dependency
+  const id = kind === 'singleton' ? knownJobs.earlier : dependency.job
+  const job = knownJobs.label?.(id) ?? id
   const all = { ready: tasks, dead: emptyRanges, untilMs: undefined, words: '' }
   const waits = (message: string): WaitState => ({ ...all, ready: emptyRanges, words: message })
   const never = (message: string): WaitState => ({ ...waits(message), dead: tasks })
   if (kind === 'singleton') {
-    return knownJobs.earlier === ''
-      ? all
-      : waits(`for job ${knownJobs.earlier} with the same name to finish`)
+    return knownJobs.earlier === '' ? all : waits(`for job ${job} with the same name to finish`)
   }
-  const parent = knownJobs.parent(job)
+  const parent = knownJobs.parent(id)
   if (!parent) return never(`dependency ${kind}:${job} can never be satisfied: job not found`)
   const from = (sinceMs: number): WaitState => {
     const untilMs = sinceMs + delay * 1000

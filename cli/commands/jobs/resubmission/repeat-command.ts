@@ -3,6 +3,7 @@
 
 import { relative } from 'node:path'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import type { NumberedJob } from '../../../../protocol/base/decimal-id.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import type { Arguments } from '../../../base/arguments.ts'
 import type { Context } from '../../../base/command.ts'
@@ -32,7 +33,7 @@ interface Repetition {
   readonly isHeld: boolean
   /** Options of the stored job that override the recorded ones. */
   readonly altered: Arguments['given']
-  readonly onSubmitted: (job: string, document: JobDocument) => Promise<void>
+  readonly onSubmitted: (job: NumberedJob, document: JobDocument) => Promise<void>
 }
 
 /** These applied only to the first run. */
@@ -101,8 +102,8 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
     waits: true,
   })
   await printSubmitted(context, response, document)
-  await onSubmitted(response.job, document)
-  return waitOnRequest(context, response.job, finishCopyBack)
+  await onSubmitted(response, document)
+  return waitOnRequest(context, response, finishCopyBack)
 }
 
 /** Returns the record of the new job, its script, and notes that state what is used. */

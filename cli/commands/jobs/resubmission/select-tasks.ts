@@ -35,7 +35,7 @@ export interface Selection {
 
 export async function selectTasks(
   context: Context,
-  { job, name, detail }: JobHome,
+  { label: job, name, detail }: JobHome,
 ): Promise<Selection> {
   const { args } = context
   const ways = ['all', 'tasks', 'array', 'each']

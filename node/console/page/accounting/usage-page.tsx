@@ -1,12 +1,12 @@
 // The Usage page: a user's spending, allocations and projects, and the usage report.
 
 import type { LostRow, MoneyResponse } from '../../../../protocol/api/console.ts'
-import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import { type JobSummary } from '../../../../protocol/api/jobs.ts'
 import { monthOf } from '../../../../protocol/base/months.ts'
 import { Project } from '../admin/project-page.tsx'
 import { JobBadge } from '../jobs/job-badge.tsx'
 import { Ago, JobLink, Money, MoneyStat, Table, type Column } from '../shared/components.tsx'
-import { grouped, message, totalAmount } from '../shared/format.ts'
+import { briefId, grouped, message, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stats } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -109,9 +109,9 @@ function OwnCosts({ money: { days, lostBy, dearest } }: { money: MoneyResponse }
   )
 }
 
-const jobLink = ({ job, name }: { readonly job: string; readonly name: string }): Rendered => (
+const jobLink = ({ name, ...job }: Pick<JobSummary, 'job' | 'number' | 'name'>): Rendered => (
   <>
-    <JobLink job={job} name={name} /> <span class="id">{job.slice(0, 4)}</span>
+    <JobLink job={job.job} name={name} /> <span class="id">{briefId(job)}</span>
   </>
 )
 

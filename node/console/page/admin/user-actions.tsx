@@ -14,7 +14,7 @@ export const refund: Action = {
         Returns the cost of a job to the allocation that paid for it. The host keeps its payment.
       </p>
       <Field label="Job ID">
-        <input name="job" required pattern="[0-9a-f]{4,12}" autocapitalize="none" />
+        <input name="job" required pattern="[0-9a-f]{1,12}" autocapitalize="none" />
       </Field>
       <Field label="Amount (cr)" hint="Leave empty to refund the entire cost.">
         <input name="amount" inputmode="decimal" />

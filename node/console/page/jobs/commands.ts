@@ -1,6 +1,7 @@
 // Builds the command lines that are equivalent to the tabs of a job's page.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
+import { jobLabel } from '../../../../protocol/base/decimal-id.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
 /**
@@ -17,11 +18,11 @@ const endedStates: readonly string[] = ['done', 'failed', 'cancelled']
 export function jobCommand(job: JobDetail, tab: string, query: URLSearchParams): string {
   switch (tab) {
     case 'why':
-      return `gridnode why ${job.job}`
+      return `gridnode why ${jobLabel(job)}`
     case 'results':
-      return `gridnode fetch ${job.job}`
+      return `gridnode fetch ${jobLabel(job)}`
     case 'script':
-      return `gridnode status --json ${job.job} | jq -r .script`
+      return `gridnode status --json ${jobLabel(job)} | jq -r .script`
     case 'log': {
       const task = logTask(job, query.get('task'))
       const row = job.taskRows.find((one) => String(one.task) === task)
@@ -33,10 +34,10 @@ export function jobCommand(job: JobDetail, tab: string, query: URLSearchParams):
         ...(task === '' ? [] : [`--task ${commandWord(task)}`]),
         ...(isError ? ['--stream stderr'] : []),
         ...(isOver ? [] : ['--follow']),
-        job.job,
+        jobLabel(job),
       ].join(' ')
     }
     default:
-      return `gridnode status ${job.job}`
+      return `gridnode status ${jobLabel(job)}`
   }
 }

@@ -4,7 +4,7 @@
 import { useState } from 'preact/hooks'
 import type { JobDetail, JobSummary } from '../../../../protocol/api/jobs.ts'
 import { ActionMenu, Button, Dialog, type MenuItem } from '../shared/controls.tsx'
-import { capitalized, plain, plural } from '../shared/format.ts'
+import { briefId, capitalized, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Refused } from '../shared/session.ts'
 import { Banner } from '../shared/status.tsx'
@@ -135,7 +135,7 @@ async function sendToAll(
       done++
     } catch (cause) {
       const why = cause instanceof Refused ? cause.message : 'the site is not responding'
-      refused.push(jobs.length > 1 ? `${job.job.slice(0, 4)}: ${why}` : why)
+      refused.push(jobs.length > 1 ? `${briefId(job)}: ${why}` : why)
     }
   }
   return {

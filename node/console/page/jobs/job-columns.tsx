@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import { Ago, JobLink, Money, type Column } from '../shared/components.tsx'
-import { capitalized, jobName, plain } from '../shared/format.ts'
+import { briefId, capitalized, jobName, plain } from '../shared/format.ts'
 import type { Inside, Rendered } from '../shared/html.ts'
 import { isExact, preferenceOf, setPreference } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
@@ -20,7 +20,7 @@ const first: Column<JobSummary> = {
   sort: 'name',
   cell: (job) => (
     <>
-      <JobLink job={job.job} name={job.name} /> <span class="id">{job.job.slice(0, 4)}</span>{' '}
+      <JobLink job={job.job} name={job.name} /> <span class="id">{briefId(job)}</span>{' '}
       <KindBadge job={job} />
     </>
   ),

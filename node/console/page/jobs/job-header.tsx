@@ -4,6 +4,7 @@
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { rerunText, shownState } from '../../../../protocol/api/shown-state.ts'
 import { freeSiteText, shortageText, startText } from '../../../../protocol/api/start-text.ts'
+import { jobLabel } from '../../../../protocol/base/decimal-id.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'
@@ -56,7 +57,7 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
         back={{ href: '#/jobs', label: 'Jobs' }}
         title={
           <>
-            {jobName(job)} <span class="id">{job.job}</span>
+            {jobName(job)} <span class="id">{jobLabel(job)}</span>
           </>
         }
         subtitle={`Submitted by ${plain(job.user)}, ${clockText(job.submittedEpochMs)} (${age(job.submittedEpochMs)} ago)`}
@@ -94,13 +95,14 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
       )}
       {job.rerunOf !== undefined && (
         <p class="start">
-          <b>Rerun of:</b> <a href={linkTo(`jobs/${job.rerunOf}`)}>job {job.rerunOf}</a>, which
+          <b>Rerun of:</b>{' '}
+          <a href={linkTo(`jobs/${job.rerunOf}`)}>job {job.rerunOfNumber ?? job.rerunOf}</a>, which
           keeps <a href={linkTo(`jobs/${job.rerunOf}/results`)}>its own results</a>
         </p>
       )}
       {job.reruns?.map((rerun) => (
         <p class="start" key={rerun.job}>
-          <b>Rerun as:</b> <a href={linkTo(`jobs/${rerun.job}`)}>job {rerun.job}</a>,{' '}
+          <b>Rerun as:</b> <a href={linkTo(`jobs/${rerun.job}`)}>job {jobLabel(rerun)}</a>,{' '}
           {rerunText(rerun)}
         </p>
       ))}

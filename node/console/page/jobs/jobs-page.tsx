@@ -4,9 +4,10 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobsPage } from '../../../../protocol/api/console.ts'
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../../../protocol/api/route-request.ts'
+import { jobLabel, jobWordPattern } from '../../../../protocol/base/decimal-id.ts'
 import { Command, Table, type Column, type Order } from '../shared/components.tsx'
 import { Button, CsvButton, LinkButton } from '../shared/controls.tsx'
-import { grouped, jobName, plural } from '../shared/format.ts'
+import { briefId, grouped, jobName, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader, Tabs } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
@@ -154,18 +155,17 @@ export function Jobs({
   )
 }
 
-/** Replaces the full job IDs in dependency notes with job names from this list. */
+/** Adds the job names from this list to the IDs in dependency notes, and shortens long IDs. */
 function withNames(rows: readonly JobSummary[]): readonly JobSummary[] {
-  const names = new Map(rows.map(({ job, name }) => [job, name]))
+  const listed = new Map(rows.map((row) => [row.job, row]))
   return rows.map((row) => ({
     ...row,
-    note: (row.wait?.jobs ?? []).reduce(
-      (note, id) =>
-        note.replaceAll(id, () =>
-          names.get(id) ? `${names.get(id)} (${id.slice(0, 4)})` : id.slice(0, 4),
-        ),
-      row.note,
-    ),
+    note: (row.wait?.jobs ?? []).reduce((note, job) => {
+      const parent = listed.get(job) ?? { job, name: '' }
+      return note.replaceAll(new RegExp(`(?<=job |:)${jobLabel(parent)}\\b`, 'g'), () =>
+        parent.name ? `${parent.name} (${briefId(parent)})` : briefId(parent),
+      )
+    }, row.note),
   }))
 }
 
@@ -225,7 +225,7 @@ function EmptyList({
   like: string
   unfiltered: string
 }): Rendered {
-  const isId = /^[0-9a-f]{4,12}$/.test(like)
+  const isId = jobWordPattern.test(like)
   const actions = (
     <>
       {isId && <LinkButton href={linkTo(`jobs/${like}`)}>Search for job ID {like}</LinkButton>}

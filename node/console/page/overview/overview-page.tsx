@@ -9,7 +9,7 @@ import { reasonText } from '../jobs/job-state.ts'
 import { TaskBar } from '../jobs/task-bar.tsx'
 import { Ago, JobLink, Money, NameLink, Table, type Column } from '../shared/components.tsx'
 import { LinkButton } from '../shared/controls.tsx'
-import { grouped, hundredths, plain, plural, totalAmount } from '../shared/format.ts'
+import { briefId, grouped, hundredths, plain, plural, totalAmount } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { later } from '../shared/lazy-page.tsx'
@@ -125,10 +125,10 @@ function JobStats({ counts }: Pick<JobsPage, 'counts'>): Rendered {
   )
 }
 
-function JobWithId({ job, name }: JobSummary): Rendered {
+function JobWithId({ name, ...job }: JobSummary): Rendered {
   return (
     <span>
-      <JobLink job={job} name={name} /> <span class="id">{job.slice(0, 4)}</span>
+      <JobLink job={job.job} name={name} /> <span class="id">{briefId(job)}</span>
     </span>
   )
 }

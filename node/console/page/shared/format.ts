@@ -48,9 +48,14 @@ export function totalAmount(rows: readonly { readonly amount: string }[]): strin
   return String(rows.reduce((sum, { amount }) => sum + BigInt(amount), 0n))
 }
 
-/** Returns a job's name, or the start of its id if it has none. */
-export function jobName({ job, name }: Pick<JobSummary, 'job' | 'name'>): string {
-  return plain(name) || job.slice(0, 4)
+/** Returns a job's number, or the start of its id if it has none. */
+export function briefId({ job, number }: Pick<JobSummary, 'job' | 'number'>): string {
+  return number === undefined ? job.slice(0, 4) : String(number)
+}
+
+/** Returns a job's name, or its brief id if it has none. */
+export function jobName(job: Pick<JobSummary, 'job' | 'number' | 'name'>): string {
+  return plain(job.name) || briefId(job)
 }
 
 export function capitalized(text: string): string {

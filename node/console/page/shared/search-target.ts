@@ -1,5 +1,7 @@
 // Resolves text typed into the console's search to a route.
 
+import { jobWordPattern } from '../../../../protocol/base/decimal-id.ts'
+
 interface SearchTarget {
   readonly path: string
   /** Part of a job name. */
@@ -20,7 +22,7 @@ export function searchTarget(
   if (named) return { path: named[1] }
   const page = pages.find((one) => one === word) ?? pages.find((one) => one === `${word}s`)
   if (page !== undefined) return { path: page }
-  if (/^[0-9a-f]{4,12}$/.test(word) && pages.includes('jobs')) return { path: `jobs/${word}` }
+  if (jobWordPattern.test(word) && pages.includes('jobs')) return { path: `jobs/${word}` }
   if (/^[a-z0-9-]+(\.[a-z0-9-]+)+$/.test(word) || !pages.includes('jobs')) {
     return { path: `sites/${encodeURIComponent(word)}` }
   }

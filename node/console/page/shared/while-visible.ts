@@ -39,7 +39,9 @@ export function isConcerned(path: string, jobs: ChangedJobs | undefined): boolea
   if (!jobs) return true
   const [, job] = /jobs\/([0-9a-f]+)/.exec(path) ?? []
   if (job === undefined) return jobs.own.length > 0 || path.includes('whose=all')
-  return [...jobs.own, ...jobs.others].some((one) => one.startsWith(job))
+  // The changes name no numbers, so any of them may concern a job that is requested by number.
+  const isNumber = /^[0-9]{1,10}$/.test(job)
+  return [...jobs.own, ...jobs.others].some((one) => isNumber || one.startsWith(job))
 }
 
 /** The part of `document` that is used here. */

@@ -13,11 +13,12 @@ import { overviewOf } from '../overview.ts'
 export function rerunsOf(
   tables: Tables,
   job: Job,
-): Pick<JobDetail, 'rerunOf' | 'reruns' | 'isResubmitted'> {
+): Pick<JobDetail, 'rerunOf' | 'rerunOfNumber' | 'reruns' | 'isResubmitted'> {
   const earlier = job.rerunOf && get(tables, 'jobs', job.rerunOf)
   const later = job.reruns?.flatMap((id) => get(tables, 'jobs', id) ?? []) ?? []
-  const reruns = later.map(({ id, total, done, failed, cancelled }) => ({
+  const reruns = later.map(({ id, number, total, done, failed, cancelled }) => ({
     job: id,
+    ...(number && { number }),
     tasks: total,
     done,
     failed,
@@ -25,6 +26,7 @@ export function rerunsOf(
   }))
   return {
     ...(earlier && { rerunOf: earlier.id }),
+    ...(earlier?.number && { rerunOfNumber: earlier.number }),
     ...(reruns.length > 0 && { reruns }),
     ...(coversFailures(tables, job, later) && { isResubmitted: true }),
   }

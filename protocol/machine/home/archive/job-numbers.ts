@@ -2,15 +2,18 @@
 //
 // Invariant: the counter repeats no number until it wraps.
 
-import { jobNumberMax } from '../../../base/decimal-id.ts'
+import { jobLabel, jobNumberMax } from '../../../base/decimal-id.ts'
 import { limits } from '../../../base/limits.ts'
-import type { Job, JobCounter } from '../../model/home-records.ts'
+import type { View } from '../../../base/tables.ts'
+import type { Job } from '../../model/home-records.ts'
+import type { CoreTables } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 
 export type JobNumbers = Pick<Job, 'number' | 'firstTaskNumber'>
 
 /** Above the ids of Slurm (at most 67,043,328), and of Grid Engine, PBS and LSF by default. */
 export const firstJobNumber = 100_000_001
+const [nextKey, usedKey] = ['nextJob', 'jobEpochMs']
 const restoreGap = { min: 1_000_000, perSecond: 10, max: 500_000_000 }
 
 /** @param given the id of the job in the site's own scheduler, which becomes its number */
@@ -19,9 +22,9 @@ export function assignNumbers(
   { arrayTasks, given }: { readonly arrayTasks: number; readonly given: number | undefined },
 ): JobNumbers {
   const count = (given === undefined ? 1 : 0) + arrayTasks
-  const next = view.get('jobCounter', 'own')?.next ?? firstJobNumber
+  const next = view.get('offerSequence', nextKey) ?? firstJobNumber
   const first = next + count - 1 > jobNumberMax ? firstJobNumber : next
-  if (count > 0) view.put('jobCounter', 'own', { next: first + count, epochMs: now })
+  if (count > 0) setCounter(view, { next: first + count, now })
   return {
     number: given ?? first,
     ...(arrayTasks > 0 && { firstTaskNumber: first + count - arrayTasks }),
@@ -29,11 +32,29 @@ export function assignNumbers(
 }
 
 /** Skips the numbers that the site may have assigned after its backup was taken. */
-export function counterAfterRestore(saved: JobCounter | undefined, epochMs: number): JobCounter {
-  const seconds = Math.max(0, Math.floor((epochMs - (saved?.epochMs ?? epochMs)) / 1_000))
+export function skipLostNumbers(view: View<CoreTables>, now: number): void {
+  const seconds = Math.floor(Math.max(0, now - (view.get('offerSequence', usedKey) ?? now)) / 1_000)
   const gap = Math.min(restoreGap.max, restoreGap.min + restoreGap.perSecond * seconds)
-  const offset = (saved?.next ?? firstJobNumber) - firstJobNumber + gap
-  return { next: firstJobNumber + (offset % (jobNumberMax - firstJobNumber)), epochMs }
+  const offset = (view.get('offerSequence', nextKey) ?? firstJobNumber) - firstJobNumber + gap
+  setCounter(view, { next: firstJobNumber + (offset % (jobNumberMax - firstJobNumber)), now })
+}
+
+function setCounter(view: View<CoreTables>, { next, now }: { next: number; now: number }): void {
+  view.put('offerSequence', nextKey, next)
+  view.put('offerSequence', usedKey, now)
+}
+
+/**
+ * Returns the id of a job for a message. A command in a message has the hexadecimal id instead,
+ * because the user may run it at another site.
+ */
+export function shownJob({ id, number }: Pick<Job, 'id' | 'number'>): string {
+  return jobLabel({ job: id, number })
+}
+
+/** Like `shownJob`, for a job that may no longer exist. */
+export function labelOf(view: Pick<View<CoreTables>, 'get'>, id: string): string {
+  return jobLabel({ job: id, number: view.get('jobs', id)?.number })
 }
 
 export function jobNumbers({ number, firstTaskNumber }: JobNumbers): JobNumbers {

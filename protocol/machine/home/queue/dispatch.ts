@@ -10,6 +10,7 @@ import type { Job } from '../../model/home-records.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import { auctionKey } from '../../model/tables.ts'
 import { change, setTimer, type Turn } from '../../model/turn.ts'
+import { labelOf } from '../archive/job-numbers.ts'
 import { notifyLosers, openAuction } from '../auction.ts'
 import { followsPlan, wantsPlan } from '../job-plan.ts'
 import { placeMarked } from '../placing.ts'
@@ -359,7 +360,10 @@ function whyBarred(
   if (before !== undefined) return waitsBehind(before, tier)
   const first = limitedBy === undefined ? undefined : pass.limitsInUse.get(limitedBy)
   if (first === undefined || first === job.id) return undefined
-  return { ...waitsBehind(first, tier), note: `job ${first} in the same queue has higher priority` }
+  return {
+    ...waitsBehind(first, tier),
+    note: `job ${labelOf(turn.view, first)} in the same queue has higher priority`,
+  }
 }
 
 /** The view derives a wait for a budget from the current amounts. */

@@ -5,6 +5,7 @@ import type { JobId } from '../../../base/ids.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import { change, type Turn } from '../../model/turn.ts'
+import { labelOf } from '../archive/job-numbers.ts'
 import { obstacleOf } from '../obstacle.ts'
 import { changeJob, openContracts } from '../records.ts'
 import { classOf, jobsOf } from './classes.ts'
@@ -22,8 +23,8 @@ export const waitsForSlot: Why = {
 export function waitsBehind(first: JobId, tier: number): Why {
   const note =
     tier < 0
-      ? `job ${first} has priority: this job's allocation is exhausted`
-      : `job ${first} has higher priority`
+      ? `job ${labelOf(turn.view, first)} has priority: this job's allocation is exhausted`
+      : `job ${labelOf(turn.view, first)} has higher priority`
   return { note, wait: { reason: 'priority', jobs: [first] } }
 }
 

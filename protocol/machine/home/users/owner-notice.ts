@@ -79,6 +79,7 @@ export function noticeOf(
     kind,
     epochMs: now,
     job: id,
+    ...(job.number && { number: job.number }),
     name,
     user,
     to,

@@ -21,6 +21,7 @@ import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { PriorityInputs } from '../../model/queue-records.ts'
 import type { Turn } from '../../model/turn.ts'
+import { labelOf } from '../archive/job-numbers.ts'
 import { countShares, isUrgent, priorityInputsOf } from '../queue/priority.ts'
 import { termBarrier } from './terms.ts'
 
@@ -120,7 +121,7 @@ export function queueCapacity(turn: Turn, job: Job): QueueHeadroom {
   const urgent = view.get('dispatcher', 'own')?.urgent
   if (urgent !== undefined && view.get('pendingJobs', urgent) && !isUrgent(turn, job, inputs)) {
     const wait = { reason: 'priority', jobs: [urgent] } as const
-    return { tasks: 0, why: `urgent job ${urgent} has higher priority`, wait }
+    return { tasks: 0, why: `urgent job ${labelOf(turn.view, urgent)} has higher priority`, wait }
   }
   return ownQueueCapacity(turn, inputs)
 }

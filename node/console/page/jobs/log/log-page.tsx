@@ -6,7 +6,7 @@ import type { JobDetail } from '../../../../../protocol/api/jobs.ts'
 import { formatBytes } from '../../../../../protocol/base/units.ts'
 import { Ago, Refusal, Typed } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
-import { capitalized, grouped } from '../../shared/format.ts'
+import { briefId, capitalized, grouped } from '../../shared/format.ts'
 import type { Rendered } from '../../shared/html.ts'
 import { useResponse } from '../../shared/live.ts'
 import { preferenceOf, setPreference } from '../../shared/preferences.ts'
@@ -40,7 +40,7 @@ export function Log({ job, query }: { job: JobDetail; query: PageRoute['query'] 
     setWrapped(checked)
   }
   const save = (one: (typeof streams)[number]): void => {
-    const name = `${job.job.slice(0, 4)}${task === '' ? '' : `-${task}`}.${one}.txt`
+    const name = `${briefId(job)}${task === '' ? '' : `-${task}`}.${one}.txt`
     void download(
       downloadOf('GET /v1/jobs/:id/log', { id: job.job, query: { task, stream: one } }),
       name,
