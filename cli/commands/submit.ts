@@ -60,7 +60,7 @@ async function runSubmit(context: Context): Promise<number> {
   const prepared = await prepareJob(context, { work, layers, command: { name: 'submit', options } })
   const { given, words, rest } = context.args
   const command = { kind: 'submit', words, rest } as const
-  return submitPrepared(context, prepared, (job) =>
+  return submitPrepared(context, prepared, ({ job }) =>
     recordSubmission(
       context.terminal,
       job,

@@ -11,11 +11,10 @@ export const compatSummary = [
 ].join('\n\n')
 
 export const compatNotes = [
-  'Job ids. A job id is a decimal number of up to 15 digits, and is the same at every site and ' +
-    'in every task. A finished job can be queried as long as the site retains its record. For ' +
-    'programs that store ids in 32 bits, set GRIDNODE_SHORT_IDS=on; each submission then takes ' +
-    'up to a few seconds of CPU time. Jobs larger than 16 KiB, including their environment, ' +
-    'still get long ids.',
+  'Job ids. The site numbers its jobs from 100000001, above the ids of its own scheduler, and ' +
+    'below 2^31. Each array task has a number of its own, which is SLURM_JOB_ID, JobIDRaw and %j. ' +
+    'A finished job can be queried as long as the site retains its record. Jobs from version ' +
+    '0.4.0 or earlier keep their long ids. GRIDNODE_SHORT_IDS no longer has an effect.',
   'Working directory. The submission directory is sent with the job, and tasks see it under ' +
     'the same path; this requires bubblewrap at the host. The directory is rescanned one or two seconds ' +
     'after submission, and the job starts with its contents at that time. If that fails, it ' +

@@ -157,7 +157,7 @@ export async function openWhenRunning(
     const state = detail?.taskRows.find((row) => row.task === task)?.state ?? ''
     if (finishedStates.includes(state) || detail?.endedEpochMs !== undefined) {
       const how = finishedStates.includes(state) ? state : detail!.state
-      throw failure('task_finished', `task ${task} of job ${home.label} has finished (${how})`)
+      throw failure('task_finished', `task ${task} of job ${home.job} has finished (${how})`)
     }
     // The first failure is usually the end of the task, which the home has yet to learn.
     if (delayMs > 4 * retryFirstMs) options.onWaiting(reason)

@@ -63,9 +63,8 @@ t('a checkpoint file survives scontrol requeue by the user, and a subsequent sca
     'echo x >>checkpoint; echo "run ${SLURM_RESTART_COUNT:-0}"; sleep 600',
   )
   const id = (await work.run('sbatch --parsable job.sh')).trim()
-  const job = BigInt(id).toString(16).padStart(12, '0')
   const prints = (text: string) =>
-    eventually(async () => (await work.attempt(`gridnode logs ${job}`)).out.includes(text))
+    eventually(async () => (await work.attempt(`gridnode logs ${id}`)).out.includes(text))
   await prints('run 0')
   await work.run(`scontrol requeue ${id}`)
   await prints('run 1')

@@ -5,7 +5,6 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { openClient } from '../../cli/base/client.ts'
 import type { Terminal } from '../../cli/base/terminal.ts'
-import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { editScript, submittedScript, type Case } from './case.ts'
 import { armCleaner, type Host } from './cleaner.ts'
 import { taskVariables, type Shell } from './direct.ts'
@@ -87,8 +86,7 @@ export async function runThroughGridnode(
   const { tree: after, output } = readFiles(home)
   const forEachJob = async (...args: string[]): Promise<string> => {
     let all = ''
-    for (const id of ids.toReversed())
-      all += (await site.command([...args, jobOfDecimal(id)!], place)).text
+    for (const id of ids.toReversed()) all += (await site.command([...args, id], place)).text
     return all
   }
   return {
@@ -119,7 +117,7 @@ function environmentOf(site: Site, home: string): Record<string, string> {
 
 /** Uses the API, because the commands that wait also copy results back. */
 async function awaitEnd(site: Site, id: string): Promise<void> {
-  const request = { id: jobOfDecimal(id)!, query: { wait: waitSeconds } }
+  const request = { id, query: { wait: waitSeconds } }
   for (let waits = 1; ; waits++) {
     const job = await openClient(site.directory).call('GET /v1/jobs/:id', request)
     if (job.endedEpochMs !== undefined) return

@@ -256,6 +256,8 @@ function rareMessages(sites: readonly Site[]): Message[] {
       contract: 'ab'.repeat(8) as never,
       tranche: tranche as never,
       job: notes[0] ?? '',
+      number: 100_000_001,
+      first_task_number: 100_000_002,
       document: {
         salt: 'ab'.repeat(16),
         tasks: '1-4',

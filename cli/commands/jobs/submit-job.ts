@@ -152,12 +152,15 @@ function submittedText(
   if (deadline !== undefined) parts.push(`done by ${clockText(deadline, now)}`)
   if (document.late === 'finish') parts.push('or later')
   const columns = context.terminal.out.columns()
+  // Scripts extract the hexadecimal id from this line.
+  const id = context.terminal.out.tty ? jobLabel(submitted) : submitted.job
+  if (id !== jobLabel(submitted)) parts.push(`number ${submitted.number}`)
   const summary = [document.name, ...parts].join(', ')
   const plan = choice
     ? `  ${document.sites.join(' + ')}, done by ` + `${clockText(now + choice.doneInMs, now)}\n`
     : ''
   return (
-    hangingText(`job ${context.style.bold(jobLabel(submitted))} submitted: ${summary}`, columns) +
+    hangingText(`job ${context.style.bold(id)} submitted: ${summary}`, columns) +
     plan +
     inputs +
     (allowance ? hangingText(`  ${allowanceText(allowance, document.user)}`, columns) : '')

@@ -130,7 +130,7 @@ async function forwardAll(context: Context, forwarding: Forwarding): Promise<num
   /** A refused task is tried again only at another host. */
   let refusals = new Map<string, unknown>()
   let code: number = exitCodes.done
-  const nameOf = ({ home, task }: RunningTask): string => `${home.label}[${task}]`
+  const nameOf = ({ home, task }: RunningTask): string => `${home.job}[${task}]`
   const placeOf = (one: RunningTask): string => `${nameOf(one)} at ${one.host}`
   const serve = async (one: RunningTask): Promise<void> => {
     served.add(nameOf(one))

@@ -125,8 +125,7 @@ t('every file that is not copied back is reported, even if no command is waiting
   const { err } = await work.attempt(`sacct -j ${id}`)
   for (const text of expected) for (const told of [work.read('out'), err]) assert.match(told, text)
   assert.equal((await work.attempt(`sacct -j ${id}`)).err, '')
-  const job = BigInt(id).toString(16).padStart(12, '0')
-  assert.match(await work.run(`gridnode status ${job}`), /warning: h was not returned/)
+  assert.match(await work.run(`gridnode status ${id}`), /warning: h was not returned/)
 })
 
 t('a script with directives returns its new and changed files by default', async () => {

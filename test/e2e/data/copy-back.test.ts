@@ -36,8 +36,7 @@ function openDirectory(name: string) {
     gridnode: (...args: string[]) => attempt(here, [program, ...args]),
     status: (...args: string[]) => run(here, [program, 'status', ...args]).replaceAll(/\s+/g, ' '),
     submit(script: string): string {
-      const id = run(here, ['sbatch', '--parsable', '-o', 'out', '--wrap', script])
-      return Number(id).toString(16).padStart(12, '0')
+      return run(here, ['sbatch', '--parsable', '-o', 'out', '--wrap', script]).trim()
     },
     until: (job: string, isReached: (detail: JobDetail) => boolean) =>
       eventually(async () => isReached(await client.get<JobDetail>(`/v1/jobs/${job}`))),

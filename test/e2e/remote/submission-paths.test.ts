@@ -10,8 +10,8 @@ import { json } from 'node:stream/consumers'
 import { databaseName } from '../../../node/site/open-site.ts'
 import { openStore } from '../../../node/store/level.ts'
 import type { DraftResponse } from '../../../protocol/api/drafts.ts'
-import type { ApiError, SubmitResponse } from '../../../protocol/api/jobs.ts'
-import { decimalOf, jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
+import { type ApiError, type JobDetail, type SubmitResponse } from '../../../protocol/api/jobs.ts'
+import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
@@ -200,7 +200,7 @@ t.before(async (ctx) => {
   const command = async (program: string, ...words: string[]): Promise<Submitted> => {
     const { code, out, err } = await run(program, words, { env, cwd })
     const id = out.trim().split('.')[0]!
-    return code !== 0 ? err : { id: program === site.program ? id : jobOfDecimal(id)! }
+    return code !== 0 ? err : { id: (await site.client.get<JobDetail>(`/v1/jobs/${id}`)).job }
   }
   const bin = join(folder, 'bin')
   for (const flavor of ['slurm', 'grid_engine']) {

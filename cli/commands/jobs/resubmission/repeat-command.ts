@@ -69,7 +69,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
       command: { name: 'resubmit', options: {} },
     })
     return submitPrepared(context, { ...prepared, rerunOf }, (job, document) => {
-      recordSubmission(earlier.terminal, job, record, prepared)
+      recordSubmission(earlier.terminal, job.job, record, prepared)
       return onSubmitted(job, document)
     })
   }

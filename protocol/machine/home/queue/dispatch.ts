@@ -340,7 +340,7 @@ function serve(pass: Pass, known: JobClass, rank: Rank, isRetry: boolean): boole
     dueAt(pass, known.notBeforeEpochMs)
   } else if (isWoken) {
     const { blocker } = prospects
-    park(turn, known, blocker ? waitsBehind(blocker, rank.tier) : whyNoMoreTasks(turn, job))
+    park(turn, known, blocker ? waitsBehind(turn, blocker, rank.tier) : whyNoMoreTasks(turn, job))
   }
   return false
 }
@@ -357,12 +357,12 @@ function whyBarred(
   const { tasks, why: note, wait } = queueCapacity(pass.turn, job)
   if (tasks === 0) return { note, wait: wait! }
   const before = tier < 0 ? pass.contenders.find(({ isActive }) => isActive)?.job.id : undefined
-  if (before !== undefined) return waitsBehind(before, tier)
+  if (before !== undefined) return waitsBehind(pass.turn, before, tier)
   const first = limitedBy === undefined ? undefined : pass.limitsInUse.get(limitedBy)
   if (first === undefined || first === job.id) return undefined
   return {
-    ...waitsBehind(first, tier),
-    note: `job ${labelOf(turn.view, first)} in the same queue has higher priority`,
+    ...waitsBehind(pass.turn, first, tier),
+    note: `job ${labelOf(pass.turn.view, first)} in the same queue has higher priority`,
   }
 }
 

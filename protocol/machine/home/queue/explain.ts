@@ -20,7 +20,7 @@ export const waitsForSlot: Why = {
   wait: { reason: 'resources' },
 }
 
-export function waitsBehind(first: JobId, tier: number): Why {
+export function waitsBehind(turn: Turn, first: JobId, tier: number): Why {
   const note =
     tier < 0
       ? `job ${labelOf(turn.view, first)} has priority: this job's allocation is exhausted`

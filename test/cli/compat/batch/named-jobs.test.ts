@@ -12,6 +12,7 @@ const t = suite('job ids and names in batch commands')
 
 t("selects a subset of array tasks in each scheduler's syntax", async (ctx) => {
   const rig = await openRig(ctx)
+  rig.jobs.push(named('0000000003ef', 'array'))
   const forms: readonly (readonly [command: string, tasks: string | undefined])[] = [
     ['slurm/scancel 1007', undefined],
     ['slurm/scancel 1007_[2-3]', '2-3'],
@@ -155,18 +156,4 @@ t(
 t('bjobs and bkill accept * in a job name', async (ctx) => {
   const { out } = await call(ctx, 'lsf/bjobs', ['-noheader', '-o', 'jobid', '-J', 'w*s'])
   assert.equal(out, `${decimalOf('0000000003e9')}\n`)
-})
-
-t('job ids fit in 32 bits with GRIDNODE_SHORT_IDS', async (ctx) => {
-  const rig = await openRig(ctx)
-  rig.env['GRIDNODE_SHORT_IDS'] = 'on'
-  put(rig, { 'job.sh': '#!/bin/sh\ntrue\n' })
-  const ran = await rig.call('slurm/sbatch', '--parsable', 'job.sh')
-  assert.equal([ran.code, ran.err, ran.out.trim()], [0, '', decimalOf(rig.job().id)])
-  assert.ok(Number(ran.out) < 2 ** 31, ran.out)
-  assert.equal(String(rig.job().body['nonce']).length, 32)
-  put(rig, { 'job.sh': `#!/bin/sh\n# ${'x'.repeat(20_000)}\ntrue\n` })
-  const large = await rig.call('slurm/sbatch', '--parsable', 'job.sh')
-  assert.equal([large.code, large.out.trim()], [0, decimalOf(rig.job().id)])
-  assert.match(large.err, /too large for a short id/)
 })

@@ -85,7 +85,12 @@ export async function openRig(
   }
   const trees = {
     ...(policy && { 'POST /v1/preflight/share': () => ({ json: policy }) }),
-    'GET /v1/batch': () => ({ json: rowsOf() }),
+    'GET /v1/batch': ({ query }: { query: Record<string, string> }) => ({
+      json: [
+        ...rowsOf(),
+        ...rig.jobs.flatMap((one) => (query['numbers'] ? { ...one, taskRows: [] } : [])),
+      ],
+    }),
     'GET /v1/info': () => ({ json: { site: 'a.example', acceptsData: true } }),
   }
   const leftBy = (task: string | undefined): Files => [rig.left ?? []].flat()[Number(task)] ?? {}
