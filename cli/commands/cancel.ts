@@ -1,7 +1,7 @@
 // `gridnode cancel`: cancels jobs with a request signed by their owner.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'

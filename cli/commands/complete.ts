@@ -1,8 +1,7 @@
 // `gridnode complete`: lists the most recent jobs for the scripts of `gridnode completion`. Errors
 // are suppressed, because they would disrupt the user's command line.
 
-import { shownState } from '../../protocol/api/shown-state.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownState } from '../../protocol/api/shown-state.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { siteClient } from '../base/client.ts'
 import { selectSite } from '../base/site-selection.ts'

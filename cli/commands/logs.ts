@@ -2,8 +2,8 @@
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { PeekResponse } from '../../protocol/api/requests.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { fromBase64 } from '../../protocol/base/crypto.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { taskIndex } from '../base/argument-values.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'

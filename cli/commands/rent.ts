@@ -2,8 +2,8 @@
 
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { RentalPlan } from '../../protocol/api/quotes.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { rentalMachinesMax, rentalSitesMax } from '../../protocol/rules/jobs/constraints.ts'

@@ -2,8 +2,7 @@
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../protocol/api/route-request.ts'
-import { shownStates } from '../../protocol/api/shown-state.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownStates } from '../../protocol/api/shown-state.ts'
 import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'

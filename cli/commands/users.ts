@@ -1,8 +1,8 @@
 // `gridnode users`: lets the administrator list the site's users and manage their keys.
 
 import type { Done } from '../../protocol/api/routes.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import type { ForgetResponse } from '../../protocol/api/users.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'

@@ -11,9 +11,9 @@ import {
   revisionText,
   schedulingFacts,
 } from '../../protocol/api/scheduling-text.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { startText } from '../../protocol/api/start-text.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
 import { formatDuration, plural } from '../../protocol/base/units.ts'

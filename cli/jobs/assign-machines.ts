@@ -1,7 +1,7 @@
 // `gridnode job alter --assign`: lets other users enter the machines of a rental [ASSIGN-1].
 
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { rangesSize, rangesValues, takeRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'

@@ -2,7 +2,7 @@
 // signed requests, and waits a limited time for the hosts to respond.
 
 import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import type { JobAction } from '../../protocol/rules/jobs/request.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
 import { printResult, wrap, type Context } from '../base/command.ts'

@@ -2,7 +2,7 @@
 // cause, followed by the commands that show a log and rerun the tasks.
 
 import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { formatRanges, rangesOf, shortRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'

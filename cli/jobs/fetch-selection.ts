@@ -1,7 +1,7 @@
 // Selects the results that `gridnode fetch` downloads, by task and by pattern.
 
 import type { ResultFile } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { formatRanges, rangesHave, subtractRanges } from '../../protocol/base/ranges.ts'
 import { describeStageRefusal } from '../../protocol/rules/jobs/manifest.ts'
 import {

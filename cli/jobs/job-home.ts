@@ -17,8 +17,9 @@ import type {
   Located,
 } from '../../protocol/api/requests.ts'
 import type { QueryOf, RouteArgs } from '../../protocol/api/route-request.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
-import { jobLabel, parseJobNumber, taskWithNumber } from '../../protocol/base/decimal-id.ts'
+import { parseJobNumber, taskWithNumber } from '../../protocol/base/decimal-id.ts'
 import { seal } from '../../protocol/base/envelope.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'

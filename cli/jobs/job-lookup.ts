@@ -2,8 +2,7 @@
 // newest of that name; all others refuse a name that could mean several jobs.
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
-import { shownState } from '../../protocol/api/shown-state.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel, shownState } from '../../protocol/api/shown-state.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { hasCode, usageFailure } from '../base/failure.ts'

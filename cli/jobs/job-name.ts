@@ -24,7 +24,7 @@ export function jobArgument(arg: string | undefined): string {
   if (decimal) return decimal
   const got = arg === undefined || arg === '' ? 'none' : `'${arg}'`
   throw usageFailure(
-    `expected a job number or id (12 hexadecimal digits, or at least the first 4), got ${got}. Run ` +
+    `expected a job id (a number, 12 hexadecimal digits, or at least the first 4), got ${got}. Run ` +
       "'gridnode status' to list jobs.",
   )
 }

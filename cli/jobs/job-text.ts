@@ -1,10 +1,10 @@
 // Formats the job descriptions that several commands share.
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../protocol/api/jobs.ts'
-import { stateText } from '../../protocol/api/shown-state.ts'
+import { jobLabel, stateText } from '../../protocol/api/shown-state.ts'
 import { freeSiteText, shortageText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
-import { jobLabel, type NumberedJob } from '../../protocol/base/decimal-id.ts'
+import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'

@@ -1,9 +1,8 @@
 // Formats the job list of `gridnode status`.
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
-import { briefCopyBack, shownReason, shownState } from '../../protocol/api/shown-state.ts'
+import { briefCopyBack, jobLabel, shownReason, shownState } from '../../protocol/api/shown-state.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { wrap, type Context } from '../base/command.ts'
 import {

@@ -1,7 +1,7 @@
 // Selects the task that a command applies to: the specified task, or the only candidate.
 
 import type { JobDetail, JobSummary } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { taskIndex } from '../base/argument-values.ts'
 import type { Context } from '../base/command.ts'

@@ -8,10 +8,10 @@ import {
   type TaskRow,
 } from '../../protocol/api/jobs.ts'
 import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
-import { rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
+import { jobLabel, rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
 import { startText } from '../../protocol/api/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
-import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'

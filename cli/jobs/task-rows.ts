@@ -2,7 +2,7 @@
 // rows per response, so several requests may be needed.
 
 import { namedRowsMax, taskRowsMax, type JobDetail, type TaskRow } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   commonRanges,

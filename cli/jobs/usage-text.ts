@@ -1,6 +1,7 @@
 // Formats what a job used of its request, and what to request next time.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import {
   adviceLine,
   adviceText,
@@ -8,7 +9,6 @@ import {
   withRunning,
   type UsageSection,
 } from '../../protocol/api/usage-text.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'

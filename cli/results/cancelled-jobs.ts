@@ -5,7 +5,8 @@
 // their directory. They remain available to `gridnode fetch`.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { rangesHave, type Ranges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
 import { isUnreachable } from '../base/failure.ts'

@@ -6,7 +6,8 @@
 // home has the final report before the job's record is closed.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'

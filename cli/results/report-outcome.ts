@@ -4,8 +4,9 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { codeOf } from '../../node/system/failure.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { clip } from '../../protocol/base/clip.ts'
-import { jobLabel, shownId } from '../../protocol/base/decimal-id.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import {
   reportNoteBytesMax,
   reportNotesMax,

@@ -2,7 +2,7 @@
 
 import { basename, normalize } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'

@@ -2,8 +2,8 @@
 // as a separate request that is submitted with the job and is visible only to the home.
 
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'

@@ -4,7 +4,7 @@
 
 import { buffer } from 'node:stream/consumers'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
-import { jobLabel } from '../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { overflowText, unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, isUnreachable, messageOf } from '../base/failure.ts'

@@ -133,7 +133,7 @@ const pathParsers: {
   ]
 } = {
   id: [
-    'a job number, or a job id of 4 to 12 hexadecimal digits',
+    'a job number or an id of 4 to 12 hexadecimal digits',
     (text) => (jobWordPattern.test(text) ? text : undefined),
   ],
   hash: ['a hash of 64 hexadecimal digits', parseHash],

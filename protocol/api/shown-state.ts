@@ -1,6 +1,7 @@
-// Derives the state and the reason that the command line and the console display for a job or task.
+// Derives the id, state and reason that the command line and the console display for a job or task.
 // The API has fewer states (job-states.ts), and its values never change.
 
+import type { NumberedJob } from '../base/decimal-id.ts'
 import { plural } from '../base/units.ts'
 import { isCountsNote } from '../rules/jobs/legacy-reasons.ts'
 import { stagingText } from '../rules/market/locality/transfer-text.ts'
@@ -23,6 +24,12 @@ export const shownStates = [
 ] as const
 
 export type ShownState = (typeof shownStates)[number]
+
+/** Returns the id for gridnode's own commands and the console. */
+export function jobLabel({ job, number, home }: NumberedJob): string {
+  if (number === undefined) return job
+  return home === undefined ? String(number) : `${number}@${home}`
+}
 
 /** Returns the displayed name of an API state. For a job, prefer `shownState`. */
 export function stateText(state: JobStateName | TaskRow['state'] | ShownState): ShownState {

@@ -33,12 +33,6 @@ export function shownId({ job, number }: NumberedJob): string {
   return number === undefined ? decimalOf(job) : String(number)
 }
 
-/** Returns the id for gridnode's own commands and the console. */
-export function jobLabel({ job, number, home }: NumberedJob): string {
-  if (number === undefined) return job
-  return home === undefined ? String(number) : `${number}@${home}`
-}
-
 /** Returns the decimal id of an array task, which no other task or job has. */
 export function shownTaskId(job: NumberedJob, index: number): string {
   const number = taskNumberOf(job, index)

@@ -1,8 +1,9 @@
 // Uploads, signs and submits a prepared job, prints the result, and waits for the job on request.
 
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
+import { jobLabel } from '../../../protocol/api/shown-state.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
-import { jobLabel, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
+import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'

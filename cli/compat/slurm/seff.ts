@@ -1,7 +1,7 @@
 // Emulates `seff`: prints the CPU and memory efficiency of a job or an array task, with the labels
 // and exit codes that scripts expect from Slurm's command.
 
-import { jobLabel } from '../../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../../protocol/api/shown-state.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import type { TaskMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import type { Context } from '../../base/command.ts'

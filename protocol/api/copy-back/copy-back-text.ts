@@ -1,8 +1,8 @@
 // Describes the copy-back of a job for `gridnode status` and the console.
 
-import { jobLabel } from '../../base/decimal-id.ts'
 import { plural } from '../../base/units.ts'
 import type { JobDetail, JobSummary } from '../jobs.ts'
+import { jobLabel } from '../shown-state.ts'
 
 /** Formats a command line for the reader's site. */
 type Suggest = (command: string, ...words: readonly string[]) => string

@@ -31,7 +31,7 @@ The following applies to all schedulers:
 - \`processes\` is the number of processes that \`srun\` starts by default.
 - A script need not be UTF-8; it is passed to the task byte for byte. A directive that contains a
   typographic dash (\`–\`) is rejected.
-- A job can be referenced by its gridnode id, by the decimal id of the batch commands, or by its name.
+- A job can be referenced by its number, by its hexadecimal id, or by its name.
 - \`rerun: no\` means that a task lost by its host is not restarted at another site.
 - \`variables: entire environment\` excludes session-specific and machine-specific variables, such as
   \`HOME\`, \`PWD\`, \`SSH_…\` and \`SLURM_…\`.
@@ -40,7 +40,7 @@ The following applies to all schedulers:
   pattern ends with \`/\` or names a directory, the default file name is appended. A path outside the
   results directory is reduced to its last component.
 - A script sees the variables that its own scheduler would set, and none from the host's scheduler.
-  They contain the decimal job id, which is the same for all tasks of an array. The submission
+  They contain the job's number. As in Slurm, each array task has its own \`SLURM_JOB_ID\`. The submission
   directory is the task's working directory.
 - gridnode provides \`srun\`, \`jsrun\` and \`aprun\` at hosts that lack them. They start processes on the
   script's node: with \`mpiexec\` if it is installed, so that MPI ranks can communicate, and otherwise

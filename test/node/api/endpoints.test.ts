@@ -69,6 +69,7 @@ t('parse query parameters, and apply defaults for missing ones', () => {
     state: 'open',
     user: undefined,
     limit: 1_000,
+    numbers: undefined,
   })
   const chosen = read('GET /v1/view/jobs?state=done,failed&-name=a*,b&shown=abcdef012345') as object
   assert.equal(
@@ -111,7 +112,12 @@ t('parse request bodies', () => {
 
 t('reject invalid input with a message that states what was expected', () => {
   for (const [route, place, body, detail] of [
-    ['GET /v1/jobs/:id', 'xyz1', '', 'expected a job id of 4 to 12 hexadecimal digits, got "xyz1"'],
+    [
+      'GET /v1/jobs/:id',
+      'xyz1',
+      '',
+      'expected a job number or an id of 4 to 12 hexadecimal digits, got "xyz1"',
+    ],
     ['PUT /v1/chunks/:hash', 'AB', '', 'expected a hash of 64 hexadecimal digits, got "AB"'],
     ['GET /v1/sites/:site/pair', 'A B', '', 'expected a site name, got "A B"'],
     ['GET /v1/jobs?limit=0', '', '', 'expected limit to be an integer from 1 to 1000, got "0"'],

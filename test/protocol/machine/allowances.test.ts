@@ -431,7 +431,7 @@ t(
     assert.ok(before > 0 && before < 20, `${before} placed`)
     submitJob(world, home!, slow)
     assert.equal([placed(home!, stopped), placed(home!, slow)], [0, 0])
-    assert.match(noteOf(home!, slow), `job ${other.id} has priority: this job's allocation`)
+    assert.match(noteOf(home!, slow), `job 100000001 has priority: this job's allocation`)
     dispatch(world, home!, { kind: 'cancelRequested', request: 'c', job: other.id })
     carry(world)
     pass(world, 120_000)

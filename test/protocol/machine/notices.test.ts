@@ -277,7 +277,7 @@ t(
     pass(world, 200_000)
     assert.equal(kept(home), [`fail/${expiring}`, `fail/${child}`].toSorted())
     const notice = view(home).get('notices', `fail/${child}`)!
-    assert.match('detail' in notice ? notice.detail : '', new RegExp(parent))
+    assert.match('detail' in notice ? notice.detail : '', 'afterok:100000002 ')
   },
 )
 

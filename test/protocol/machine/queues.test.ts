@@ -69,7 +69,7 @@ t('[QUEUE-7] a pending urgent job delays lower-priority jobs only for a limited 
   submitJob(world, home!, urgent)
   submitJob(world, home!, other)
   assert.equal(placed(home!, other), 0)
-  assert.match(noteOf(home!, other), `urgent job ${urgent.id} has higher priority`)
+  assert.match(noteOf(home!, other), `urgent job 100000001 has higher priority`)
   pass(world, 200_000)
   assert.equal(placed(home!, other), 1)
 })

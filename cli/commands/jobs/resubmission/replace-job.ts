@@ -2,7 +2,8 @@
 // Otherwise the cancellation would end those with `afterok`, and start those with `afterany`.
 
 import type { Dependent } from '../../../../protocol/api/drafts.ts'
-import { jobLabel, type NumberedJob } from '../../../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../../../protocol/api/shown-state.ts'
+import type { NumberedJob } from '../../../../protocol/base/decimal-id.ts'
 import { plural } from '../../../../protocol/base/units.ts'
 import type { Context } from '../../../base/command.ts'
 import { failure, messageOf } from '../../../base/failure.ts'

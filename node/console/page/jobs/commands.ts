@@ -1,7 +1,7 @@
 // Builds the command lines that are equivalent to the tabs of a job's page.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
-import { jobLabel } from '../../../../protocol/base/decimal-id.ts'
+import { jobLabel } from '../../../../protocol/api/shown-state.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 
 /**

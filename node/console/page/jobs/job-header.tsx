@@ -2,9 +2,8 @@
 // with the other actions.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
-import { rerunText, shownState } from '../../../../protocol/api/shown-state.ts'
+import { jobLabel, rerunText, shownState } from '../../../../protocol/api/shown-state.ts'
 import { freeSiteText, shortageText, startText } from '../../../../protocol/api/start-text.ts'
-import { jobLabel } from '../../../../protocol/base/decimal-id.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'

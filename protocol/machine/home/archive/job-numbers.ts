@@ -2,7 +2,7 @@
 //
 // Invariant: the counter repeats no number until it wraps.
 
-import { jobLabel, jobNumberMax } from '../../../base/decimal-id.ts'
+import { jobNumberMax } from '../../../base/decimal-id.ts'
 import { limits } from '../../../base/limits.ts'
 import type { View } from '../../../base/tables.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -49,12 +49,12 @@ function setCounter(view: View<CoreTables>, { next, now }: { next: number; now: 
  * because the user may run it at another site.
  */
 export function shownJob({ id, number }: Pick<Job, 'id' | 'number'>): string {
-  return jobLabel({ job: id, number })
+  return String(number ?? id)
 }
 
 /** Like `shownJob`, for a job that may no longer exist. */
 export function labelOf(view: Pick<View<CoreTables>, 'get'>, id: string): string {
-  return jobLabel({ job: id, number: view.get('jobs', id)?.number })
+  return String(view.get('jobs', id)?.number ?? id)
 }
 
 export function jobNumbers({ number, firstTaskNumber }: JobNumbers): JobNumbers {

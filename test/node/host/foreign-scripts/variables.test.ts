@@ -93,7 +93,8 @@ t(
   (ctx) => {
     const { variables, directory } = run(ctx, 'slurm')
     const expected = {
-      SLURM_JOB_ID: id,
+      // The home has sent no numbers.
+      SLURM_JOB_ID: `${id}000000003`,
       SLURM_JOB_NAME: "it's a $job",
       SLURM_ARRAY_JOB_ID: id,
       SLURM_ARRAY_TASK_ID: '3',

@@ -66,7 +66,7 @@ t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done
   submitJob(world, home!, parent)
   submitJob(world, home!, child)
   assert.equal([jobOf(home!, child).round, rangesSize(jobOf(home!, child).waiting)], [0, 0])
-  assert.match(jobOf(home!, child).note, `waits for job ${parent.id} to succeed`)
+  assert.match(jobOf(home!, child).note, `waits for job ${jobOf(home!, parent).number} to succeed`)
   const circle = request({
     verb: 'alter',
     change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
@@ -183,7 +183,7 @@ t('[JOB-9] a job whose dependency can never be satisfied ends, and names that de
   assert.equal([ok!.state.kind, corr!.state.kind], ['ended', 'ended'])
   assert.match(
     ok!.note,
-    `4 cancelled: dependency afterok:${parent.id} can never be satisfied: ` +
+    `4 cancelled: dependency afterok:${jobOf(home!, parent).number} can never be satisfied: ` +
       `the job's final state is cancelled`,
   )
   assert.match(corr!.note, 'its task 1 did not succeed')
