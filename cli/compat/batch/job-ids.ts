@@ -71,7 +71,7 @@ export async function resolveIds(
   return named
 }
 
-/** Queries the jobs with these ids. `named` omits the texts that match no job. */
+/** Queries the jobs with these ids. `named` omits the ids that match no job. */
 export async function rowsOfIds(
   context: Context,
   texts: readonly string[],

@@ -38,11 +38,7 @@ import { metricFields } from './task-metrics.ts'
 import { chargeRow, jobUsage } from './usage.ts'
 
 const numberFields = {
-  number: optional(
-    integer(
-      'The id that users see. It is valid only at the home. Absent if 0.4.0 or earlier accepted the job.',
-    ),
-  ),
+  number: optional(integer('The id that users see, valid only at the home. Old jobs have none.')),
   firstTaskNumber: optional(
     integer('The tasks of an array have consecutive numbers from this one, in order of index.'),
   ),

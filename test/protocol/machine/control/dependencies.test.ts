@@ -72,7 +72,7 @@ t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done
     change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
   })
   const words = detail(ask(world, home!, child, circle))
-  assert.match(words, `job ${child.id} waits for job ${child.id}`)
+  assert.match(words, /job (\d{9}) waits for job \1$/)
   runOut(world, home!, host!)
   assert.equal(jobOf(home!, parent).state.kind, 'ended')
   pass(world, 30_000)

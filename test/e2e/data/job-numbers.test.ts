@@ -4,12 +4,12 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobDetail } from '../../protocol/api/jobs.ts'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
-import { assert, suite } from '../harness.ts'
-import { attempt, place, run, siteFor, type Place } from './batch-place.ts'
-import { openFederation, type Federation } from './federation.ts'
-import { program } from './site.ts'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { assert, suite } from '../../harness.ts'
+import { attempt, place, run, siteFor, type Place } from '../batch-place.ts'
+import { openFederation, type Federation } from '../federation.ts'
+import { program } from '../site.ts'
 
 const t = suite('job numbers in commands and tasks')
 let federation: Federation
