@@ -142,6 +142,8 @@ export interface SharePolicy {
 export interface PreflightResponse {
   /** The job's own budget if it sets one, otherwise its default budget, in microcredits. */
   readonly budget: string
+  /** [NATIVE-1] The site's queues or allocations keep the job from going straight to the scheduler. */
+  readonly needsHomeQueue?: true
   /** For a task's token: the settings of its job, which replace those of this job. */
   readonly parent?: {
     readonly project?: string

@@ -90,6 +90,7 @@ const repeatablePosts: ReadonlySet<Route> = new Set([
   'POST /v1/jobs',
   'POST /v1/jobs/:id/cancel',
   'POST /v1/jobs/:id/results/files',
+  'POST /v1/native-jobs',
   'POST /v1/preflight',
   'POST /v1/preflight/mail',
   'POST /v1/quotes',

@@ -8,6 +8,7 @@
 
 import type { ReportScope } from '../accounting/report.ts'
 import type { CopyBackReport } from '../rules/jobs/data/copy-back-report.ts'
+import type { NativeRegistration, NativeUpdate } from '../rules/jobs/native/native-job.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
 import type { BatchRow, ResultTree } from './batch.ts'
 import type { BidsResponse } from './bids.ts'
@@ -77,6 +78,7 @@ import type {
   SnapshotResponse,
 } from './ledger.ts'
 import type { LogLine } from './log-lines.ts'
+import type { NativeJobs } from './native-jobs.ts'
 import type { PricesResponse } from './prices.ts'
 import type {
   PreflightNote,
@@ -291,6 +293,9 @@ export interface Routes {
   }
   'GET /v1/jobs/:id/results': { query: { directories?: Flag }; response: readonly ResultFile[] }
   'GET /v1/jobs/:id/results/file': { query: { path: string }; response: Uint8Array }
+  'POST /v1/native-jobs': { body: NativeRegistration; response: SubmitResponse }
+  'GET /v1/native-jobs': { query: { user?: string }; response: NativeJobs }
+  'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }

@@ -23,6 +23,8 @@ import { onEstimateRequested } from './home/estimate.ts'
 import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
 import { onHeartbeat } from './home/leases.ts'
 import { onInputsServed } from './home/locality/staging.ts'
+import { onNativeObserved } from './home/native/observation.ts'
+import { onNativeUpdated } from './home/native/updates.ts'
 import { onHeadShown, proveMarked } from './home/proofs.ts'
 import { dispatch as dispatchJobs } from './home/queue/dispatch.ts'
 import { onQuoteRequested } from './home/quotes.ts'
@@ -216,6 +218,10 @@ function route(turn: Turn, event: Event): void {
       return onCancelRequested(turn, event)
     case 'copyBackReported':
       return onCopyBackReported(turn, event)
+    case 'nativeObserved':
+      return onNativeObserved(turn, event)
+    case 'nativeUpdated':
+      return onNativeUpdated(turn, event)
     case 'verbRequested':
       return onVerbRequested(turn, event)
     case 'inviteRequested':

@@ -89,6 +89,8 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     userErased: { pseudonym: 'erased' },
     cancelRequested: {},
     copyBackReported: { report: sampleReport },
+    nativeObserved: { rows: [], isIncomplete: false },
+    nativeUpdated: { update: { recall: 1 } },
     verbRequested: { asked: { verb: 'alter', job, nonce: 'n', priority: 1 } },
     inviteRequested: { secretHash: hash, expiresEpochMs: later },
     inviteRevoked: { secretHash: hash },

@@ -12,6 +12,7 @@ export const nativeJob = named(
         'The tasks that have left for other sites, as ranges. The scheduler lists them as held, ' +
           'and later as cancelled.',
       ),
+      idAtHosts: optional(string('The job id that its tasks have at other sites.')),
       isTranslated: flag('The script was written for another scheduler.'),
       staysBecause: optional(string('Why the job cannot run at another site, if that is known.')),
     },

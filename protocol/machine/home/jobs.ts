@@ -3,6 +3,7 @@
 import { emptyRanges, rangesSize } from '../../base/ranges.ts'
 import { earlierJobIn } from '../../base/rerun-nonce.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
+import type { CommandDelivery } from '../model/control-records.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { answer, type Turn } from '../model/turn.ts'
@@ -12,6 +13,8 @@ import { checkCheckpoint, checkSubmitConstraints, storeConstraints } from './con
 import { enforceDeadlines, tooLate } from './deadlines.ts'
 import { whyNotInterruptible } from './interruptible/preemption.ts'
 import { setJobPieces } from './locality/site-pieces.ts'
+import { queueCommand } from './native/commands.ts'
+import { beginNative } from './native/native-tasks.ts'
 import { obstacleOf, overAllowance, whyRetired } from './obstacle.ts'
 import { nextSequence } from './queue/priority.ts'
 import { changeJob, dropWaiting } from './records.ts'
@@ -57,6 +60,10 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
       "or use --project for a project's allocation"
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
+  if (event.native && (document.inputs || (document.after ?? document.hold ?? document.begin_ms))) {
+    const detail = 'a job in the scheduler has no inputs or start conditions of its own'
+    return answer(turn, request, { kind: 'refused', code: 'malformed', detail })
+  }
   const wait = checkWait(turn, document)
   if (wait !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'bad_dependency', detail: wait })
@@ -79,7 +86,8 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   if (retired !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: retired })
   }
-  const full = queueRefusal(turn, document, rangesSize(signed.tasks))
+  // [NATIVE-1] A job that the scheduler already has must at least be accounted for.
+  const full = !event.native && queueRefusal(turn, document, rangesSize(signed.tasks))
   if (full) {
     return answer(turn, request, { kind: 'refused', code: full.reason, detail: full.detail })
   }
@@ -92,7 +100,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   }
   const constrained = { ...document, ...event.alter?.change }
   const excess = whyOutsideTerm(turn, constrained) ?? overAllowance(turn, constrained)
-  if (excess !== undefined) {
+  if (excess !== undefined && !event.native) {
     return answer(turn, request, { kind: 'refused', code: 'over_allowance', detail: excess })
   }
   // Nothing below can fail.
@@ -133,6 +141,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   linkRerun(turn, signed)
   countJob(turn, undefined, view.get('jobs', signed.id))
   countTokenJob(turn, undefined, view.get('jobs', signed.id)!)
+  if (event.native) beginNative(turn, signed.id, event.native)
   answerSubmitted(turn, request, view.get('jobs', signed.id)!, false)
   beginWaiting(turn, signed.id)
   enforceDeadlines(turn, signed.id)
@@ -169,10 +178,12 @@ export function onCancelRequested(turn: Turn, event: EventOf<'cancelRequested'>)
   answer(turn, event.request, { kind: 'done', detail: 'cancelled' })
 }
 
-export function cancelJob(turn: Turn, job: Job): void {
+/** Returns the command for the tasks in the home's scheduler, if there are any. */
+export function cancelJob(turn: Turn, job: Job): readonly CommandDelivery[] {
   const note = 'cancelling: waiting for the hosts to stop its tasks'
   changeJob(turn, job.id, { state: { kind: 'cancelling' }, note })
   dropWaiting(turn, turn.view.get('jobs', job.id)!, 'cancelled before placement')
   stopTranches(turn, job)
   turn.toPlace.add(job.id)
+  return queueCommand(turn, job.id, job.native?.here ?? [], { verb: 'cancel' })
 }

@@ -16,6 +16,7 @@ import {
 import { isJobAction, type JobAction, type JobRequest } from '../../rules/jobs/request.ts'
 import { noMemberText } from '../links/directory.ts'
 import {
+  commandsOpenMax,
   deliveriesMax,
   emptyJobControl,
   requestHistoryMax,
@@ -31,6 +32,7 @@ import { alter } from './alter.ts'
 import { shownJob } from './archive/job-numbers.ts'
 import { purgeResults, whyRetained } from './archive/purge.ts'
 import { cancelJob } from './jobs.ts'
+import { nativeTasksIn, queueCommand, whyNativeUnchanged } from './native/commands.ts'
 import { wakeJob } from './queue/classes.ts'
 import {
   changeJob,
@@ -106,7 +108,7 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     if (action === 'cancel') return answer(turn, caller, { kind: 'done', detail: how })
     return refused('state', `job ${shownJob(job)} ${how} and can no longer be changed`)
   }
-  const fixed = whyRentalUnchanged(job, action, params)
+  const fixed = whyRentalUnchanged(job, action, params) ?? whyNativeUnchanged(job, params)
   if (fixed !== undefined) return refused('state', fixed)
   const named =
     params.tasks === undefined
@@ -198,7 +200,15 @@ function sendCommand(
     const detail = `${full} has not acknowledged earlier commands; try again later`
     return refuse({ reason: 'busy', detail })
   }
-  return ok(at.map((one) => sendControl(turn, one.tranche, { ...command, tasks: one.tasks })))
+  const native = nativeTasksIn(turn, job.id, tasks, states)
+  if (native.length > 0 && job.native!.commands.length >= commandsOpenMax) {
+    const detail = `earlier commands have not reached the scheduler; they need a command of ${job.user}`
+    return refuse({ reason: 'busy', detail })
+  }
+  return ok([
+    ...at.map((one) => sendControl(turn, one.tranche, { ...command, tasks: one.tasks })),
+    ...queueCommand(turn, job.id, native, command),
+  ])
 }
 
 function notifiedText(sent: readonly CommandDelivery[]): string {
@@ -211,7 +221,9 @@ function hold(turn: Turn, { job, tasks }: RequestParams): RequestResult {
   const sent = sendCommand(turn, { job, tasks }, ['queued'], { verb: 'hold' })
   if (!sent.ok) return sent
   const { held } = turn.view.get('jobOrders', job.id)!
-  change(turn, 'jobOrders', job.id, { held: addRanges(held, tasks) })
+  // The scheduler keeps the holds of its tasks, because its own commands release them too.
+  const native = job.native?.here ?? []
+  change(turn, 'jobOrders', job.id, { held: addRanges(held, subtractRanges(tasks, native)) })
   const here = rangesSize(commonRanges(unplaced(job), tasks))
   const rest = rangesSize(tasks) - here - sentSize(sent.value)
   const others = rest === 0 ? '' : `; ${rest} not currently pending`
@@ -237,12 +249,13 @@ function release(turn: Turn, { job, tasks }: RequestParams): RequestResult {
   const { held, recalled } = turn.view.get('jobOrders', job.id)!
   // [RECALL-4] A task that is being recalled stays held, or it could start before its requeue.
   const atHosts = subtractRanges(commonRanges(held, tasks), recalled?.tasks ?? [])
-  const sent = sendCommand(turn, { job, tasks: atHosts }, ['queued'], {
+  const native = nativeTasksIn(turn, job.id, tasks, ['queued'])
+  const sent = sendCommand(turn, { job, tasks: addRanges(atHosts, native) }, ['queued'], {
     verb: 'release',
   })
   if (!sent.ok) return sent
   change(turn, 'jobOrders', job.id, { held: subtractRanges(held, tasks) })
-  const size = sizeOf(commonRanges(held, tasks))
+  const size = sizeOf(addRanges(commonRanges(held, tasks), native))
   return ok({ detail: `released: ${size}${notifiedText(sent.value)}`, told: sent.value })
 }
 
@@ -289,10 +302,11 @@ function requeue(turn: Turn, { job }: Pick<RequestParams, 'job'>, tasks: Ranges)
       `none of these tasks of job ${shownJob(job)} is at a host; run 'gridnode status ${job.id}'`,
     )
   }
-  const again = sent.value.reduce<Ranges>(
+  const requeued = sent.value.reduce<Ranges>(
     (sum, one) => addRanges(sum, parseRanges(one.tasks, { last: limits.taskNumberMax }) ?? []),
     turn.view.get('jobOrders', job.id)!.again,
   )
+  const again = subtractRanges(requeued, job.native?.here ?? [])
   change(turn, 'jobOrders', job.id, { again })
   return ok({ detail: `requeued${notifiedText(sent.value)}`, told: sent.value })
 }
@@ -355,10 +369,13 @@ function ruleOut(
 }
 
 function cancel(turn: Turn, { job, tasks, isAll }: RequestParams): RequestResult {
-  if (isAll) {
-    cancelJob(turn, job)
-    return ok({ detail: 'cancelled', told: [] })
-  }
+  return isAll
+    ? ok({ detail: 'cancelled', told: cancelJob(turn, job) })
+    : cancelTasks(turn, job, tasks)
+}
+
+/** The job must have a control record. */
+export function cancelTasks(turn: Turn, job: Job, tasks: Ranges): RequestResult {
   const sent = sendCommand(turn, { job, tasks }, ['queued', 'running'], { verb: 'cancel' })
   if (!sent.ok) return sent
   const { dropped } = turn.view.get('jobOrders', job.id)!

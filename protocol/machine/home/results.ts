@@ -17,6 +17,7 @@ import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
 import { noteResultRate } from './locality/staging.ts'
+import { returnsHome } from './native/native-tasks.ts'
 import { noteUsed } from './queue/priority.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
 import { isStalled } from './stall-timeout.ts'
@@ -41,6 +42,10 @@ function verdictFor({ view }: Turn, { job, report }: HomeTask): Verdict {
 /** Completes a task once its results have arrived, or if it has none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, task)): void {
   if (verdict.kind === 'again') return restart(turn, task, verdict.detail)
+  if (verdict.kind === 'failed' && returnsHome(turn, task, verdict.reason)) {
+    closeRun(turn, task)
+    return releaseTranche(turn, task)
+  }
   const why =
     verdict.kind === 'failed' ? { reason: verdict.reason, detail: verdict.detail } : { detail: '' }
   const key = taskKey(task.job, task.task)

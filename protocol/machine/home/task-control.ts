@@ -184,7 +184,7 @@ function unmarkRequeued(
   change(turn, 'jobOrders', job, { again })
 }
 
-function noteDelivery(
+export function noteDelivery(
   turn: Turn,
   job: JobId,
   delivery: Pick<CommandDelivery, 'tranche' | 'n' | 'state' | 'words'>,

@@ -6,6 +6,7 @@
 
 import { trancheIdOf, type JobId, type Sid, type SiteName } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
+import { rangesSize } from '../../base/ranges.ts'
 import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
 import {
   longestPeriodMonths,
@@ -86,6 +87,10 @@ export function countSpending(turn: Turn): void {
   for (const [, tranche] of view.entries('homeTranches')) {
     if (tranche.state.kind !== 'settled') noteHeld(turn, tranche, heldFor(turn, tranche))
   }
+  for (const [, { id, native }] of view.entries('jobs')) {
+    if (!native?.price) continue
+    noteHeld(turn, { job: id }, native.price.taskCap * BigInt(rangesSize(native.here)))
+  }
 }
 
 /** Returns the part of a tranche's cap that has not been accepted yet. */
@@ -95,7 +100,7 @@ export function heldFor({ view }: Turn, { cap, hold, ended }: HomeTranche): bigi
 }
 
 /** Adjusts the amount reserved by a tranche. `amount` may be negative. */
-export function noteHeld(turn: Turn, { job }: HomeTranche, amount: bigint): void {
+export function noteHeld(turn: Turn, { job }: Pick<HomeTranche, 'job'>, amount: bigint): void {
   const document = hasUserRules(turn) && documentNow(turn.view, job)
   if (document) add(turn, document, heldNow, amount)
 }

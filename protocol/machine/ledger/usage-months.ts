@@ -114,11 +114,16 @@ export function countingTransfers<Logged>(
   return logged
 }
 
-/** Counts a local user's task that has finished at any site. */
+/**
+ * Counts a local user's task that has finished at any site.
+ *
+ * @param isFailed by default, what the report implies for a task that returns results
+ */
 export function countOwnTask(
   turn: Turn,
   task: { readonly job: string; readonly host: SiteName },
   report: TaskReport,
+  isFailed?: boolean,
 ): void {
   const { site: home } = turn.self
   const job = turn.view.get('jobs', task.job as JobId)
@@ -137,7 +142,7 @@ export function countOwnTask(
       startedEpochMs,
     ),
   }
-  const isFailed = hasFailed(report, job?.rental !== undefined, documentNow(turn.view, task.job))
+  isFailed ??= hasFailed(report, job?.rental !== undefined, documentNow(turn.view, task.job))
   if (countTask(turn, group, report, { isNew, isFailed, job: counted, details }) && isNew) {
     turn.view.put('jobs', job.id, { ...job, counted: 1 })
   }

@@ -11,6 +11,7 @@ import type { UploadReport } from '../../rules/jobs/data/upload-report.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
 import type { TaskMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
+import type { NativeRow, NativeUpdate } from '../../rules/jobs/native/native-job.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
@@ -22,6 +23,7 @@ import type { StoredOffer } from '../../rules/market/offer.ts'
 import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
 import type { Message } from './messages.ts'
+import type { NativeJob } from './native-records.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
@@ -146,6 +148,8 @@ export type Event = { readonly at: number } & (
       readonly usual?: NoticeConstraints
       /** The job's id in the site's own scheduler, which becomes its number [JOB-19]. */
       readonly number?: number
+      /** [NATIVE-1] The job is in that scheduler already. */
+      readonly native?: Pick<NativeJob, 'id' | 'scheduler' | 'isTranslated' | 'staysBecause'>
       readonly pieces?: JobPieces
     }
   /** Requests a quote for a job. Its document is validated but unsigned. */
@@ -236,6 +240,23 @@ export type Event = { readonly at: number } & (
       readonly request: string
       readonly job: JobId
       readonly report: CopyBackReport
+    }
+  /** `isIncomplete`: the rows lack some of the tasks that the scheduler should have. */
+  | {
+      readonly kind: 'nativeObserved'
+      readonly job: JobId
+      readonly rows: readonly NativeRow[]
+      readonly isIncomplete: boolean
+    }
+  /** From the job's owner. `signed` and `alter` are the verified notes of `update.leave`. */
+  | {
+      readonly kind: 'nativeUpdated'
+      readonly request: string
+      readonly job: JobId
+      readonly update: NativeUpdate
+      readonly signed?: SignedJob
+      readonly alter?: JobRequest
+      readonly pieces?: JobPieces
     }
   | { readonly kind: 'cancelRequested'; readonly request: string; readonly job: JobId }
   /**

@@ -17,6 +17,7 @@ import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { LossReason, LostWork } from '../../rules/market/lost-work.ts'
 import type { BidPrices } from '../../rules/market/price-limits.ts'
+import type { NativeJob } from './native-records.ts'
 
 export interface Job {
   readonly id: JobId
@@ -80,6 +81,8 @@ export interface Job {
   /** [PLACE-4] What the finished tasks have uploaded to `out_to`. */
   readonly uploads?: UploadTotals
   readonly rental?: RentalState
+  /** [NATIVE-1] Present if its owner has submitted the job to the home's scheduler. */
+  readonly native?: NativeJob
   /** The preemptions of all its tasks together; absent if there are none. */
   readonly preempted?: Preempted
   /** [PEERS-2] The addresses of a rental's machines, and who reported them; '' if unknown. */
@@ -379,6 +382,8 @@ export interface HomeTask {
   readonly tranche: TrancheId
   readonly contract: ContractId
   readonly host: SiteName
+  /** The home's scheduler runs the task for its owner, so `tranche` and `contract` are ''. */
+  readonly isNative?: true
   readonly attempts: number
   readonly state: 'queued' | 'running' | 'returning' | 'done' | 'failed' | 'cancelled' | 'waiting'
   readonly detail: string

@@ -10,11 +10,13 @@ import type { OwnPrice } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
 import { taskCapOf } from './task-cap.ts'
 
+type Reader = Pick<Turn, 'view' | 'self' | 'now'>
+
 /**
  * Returns undefined for free work, including work on an allocation: a site cannot owe itself
  * [SLICE-4].
  */
-export function ownPrice({ view, self, now }: Turn, document: JobDocument): OwnPrice | undefined {
+export function ownPrice({ view, self, now }: Reader, document: JobDocument): OwnPrice | undefined {
   const factorPermille = self.people?.ownWorkPermille ?? 0
   const offer = view.get('offers', self.site)?.offer
   const isGranted = allocationNamed(self.people, document) !== undefined
@@ -26,7 +28,7 @@ export function ownPrice({ view, self, now }: Turn, document: JobDocument): OwnP
 }
 
 /** Returns the maximum cost of one task at the home. */
-export function ownTaskCap(turn: Turn, document: JobDocument): Microcredits {
+export function ownTaskCap(turn: Reader, document: JobDocument): Microcredits {
   const own = ownPrice(turn, document)
   return own ? taskCapOf(document, own.rates, own.factorPermille) : zeroMicrocredits
 }

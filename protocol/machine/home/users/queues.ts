@@ -37,7 +37,7 @@ function userKey(queue: string, user: string): string {
 
 /** Returns why the queue rejects a job, or undefined if it accepts it. */
 export function queueRefusal(
-  turn: Turn,
+  turn: Pick<Turn, 'view' | 'self'>,
   document: JobDocument,
   tasks: number,
 ): QueueRefusal | undefined {
@@ -71,7 +71,7 @@ export function whyNoQueueCapacity(
     : `the task limits of queue ${queue.name} allow ${left.tasks} more, but the rental has ${tasks}`
 }
 
-function useOf({ view }: Turn, key: string): QueueUse {
+function useOf({ view }: Pick<Turn, 'view'>, key: string): QueueUse {
   return view.get('queueUse', key) ?? noUse
 }
 

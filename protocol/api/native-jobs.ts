@@ -1,0 +1,40 @@
+// Response types of the local API for jobs that their owners have submitted to the home's scheduler.
+
+import type { HostVerb } from '../machine/model/control-records.ts'
+
+/** A job that needs its owner's process. All tasks are ranges. */
+export interface NativeWork {
+  readonly job: string
+  /** The job's ID in the scheduler. */
+  readonly id: number
+  readonly user: string
+  readonly array: boolean
+  readonly submittedEpochMs: number
+  /** The unfinished tasks in the scheduler, and those of them that may leave now. */
+  readonly here: string
+  readonly ready: string
+  /** The tasks that have left, and those of them that no site has taken. */
+  readonly away: string
+  readonly waiting: string
+  /** When tasks last left or made progress. */
+  readonly progressEpochMs: number
+  /** A site has received the job, so its inputs can no longer be replaced. */
+  readonly isSent: boolean
+  /** The daemon cannot see the job in the scheduler. */
+  readonly isHidden: boolean
+  readonly commands: readonly {
+    readonly n: number
+    readonly verb: HostVerb
+    readonly signal: string
+    readonly tasks: string
+  }[]
+}
+
+export interface NativeJobs {
+  /** The value of `scheduler.kind`. */
+  readonly scheduler: string
+  /** The ids of all unfinished native jobs of the owner. */
+  readonly open: readonly string[]
+  /** Oldest first. Only the first jobs that merely have `ready` tasks are included. */
+  readonly work: readonly NativeWork[]
+}

@@ -1,0 +1,94 @@
+// Moves tasks into and out of the set that the home's scheduler holds for their owner.
+
+import type { ContractId, JobId, TrancheId } from '../../../base/ids.ts'
+import {
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  type Ranges,
+} from '../../../base/ranges.ts'
+import { clampMicrocredits } from '../../../base/units.ts'
+import { noteHeld } from '../../ledger/spending.ts'
+import type { EventOf } from '../../model/events.ts'
+import type { HomeTask } from '../../model/home-records.ts'
+import type { NativeJob } from '../../model/native-records.ts'
+import { taskKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+import { ownPrice, ownTaskCap } from '../prices/local-price.ts'
+import { changeJob, documentOf } from '../records.ts'
+
+/** Updates the native part of a job, and the amount reserved for its tasks. */
+export function changeNative(turn: Turn, id: JobId, change: Partial<NativeJob>): void {
+  const job = turn.view.get('jobs', id)!
+  const before = job.native!
+  const merged = { ...before, ...change }
+  const native = { ...merged, ready: commonRanges(merged.ready, merged.here) }
+  const added = BigInt(rangesSize(native.here) - rangesSize(before.here))
+  const amount = added * (native.price?.taskCap ?? 0n)
+  if (amount !== 0n) noteHeld(turn, { job: id }, amount)
+  changeJob(turn, id, { native, reserved: clampMicrocredits(job.reserved + amount) })
+}
+
+/** [NATIVE-1] Records that the scheduler has all tasks of a new job. */
+export function beginNative(
+  turn: Turn,
+  id: JobId,
+  given: NonNullable<EventOf<'jobSubmitted'>['native']>,
+): void {
+  const document = documentOf(turn, id)
+  const own = ownPrice(turn, document)
+  const native: NativeJob = {
+    ...given,
+    site: turn.self.site,
+    here: emptyRanges,
+    ready: emptyRanges,
+    away: emptyRanges,
+    commands: [],
+    lastCommand: 0,
+    ...(own && { price: { ...own, taskCap: ownTaskCap(turn, document) } }),
+  }
+  const job = changeJob(turn, id, { native, note: 'queued in the scheduler of its home' })!
+  takeHome(turn, id, job.waiting)
+}
+
+/** Gives unplaced tasks, or ones whose run has ended, to the home's scheduler. */
+export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): void {
+  for (const task of rangesValues(tasks)) {
+    const record: HomeTask = {
+      job: id,
+      task,
+      tranche: '' as TrancheId,
+      contract: '' as ContractId,
+      host: turn.self.site,
+      isNative: true,
+      attempts: turn.view.get('homeTasks', taskKey(id, task))?.attempts ?? 0,
+      state: 'queued',
+      detail,
+      tries: 0,
+    }
+    turn.view.put('homeTasks', taskKey(id, task), record)
+  }
+  const { waiting, native } = turn.view.get('jobs', id)!
+  changeJob(turn, id, { waiting: subtractRanges(waiting, tasks) })
+  changeNative(turn, id, {
+    here: addRanges(native!.here, tasks),
+    away: subtractRanges(native!.away, tasks),
+  })
+  turn.toPlace.add(id)
+}
+
+/**
+ * [NATIVE-6] Returns a task to the scheduler if another site has killed it at a limit that its owner
+ * did not set. Returns false if the failure stands.
+ */
+export function returnsHome(turn: Turn, { job: id, task, host }: HomeTask, limit: string): boolean {
+  const { state, native } = turn.view.get('jobs', id) ?? {}
+  if (state?.kind !== 'open' || !native?.defaulted?.some((one) => one === limit)) return false
+  const why = `${host} killed it at the default ${limit} limit; request that limit in the script`
+  takeHome(turn, id, [[task, task]], why)
+  changeNative(turn, id, { staysBecause: why })
+  return true
+}

@@ -1,0 +1,39 @@
+// Defines the part of a job's record that describes it in the home's own scheduler.
+//
+// Invariant: `here` and `away` are disjoint. A task in `here` has a task record without a tranche.
+
+import type { JobId, SiteName } from '../../base/ids.ts'
+import type { Ranges } from '../../base/ranges.ts'
+import type { Microcredits } from '../../base/units.ts'
+import type { DefaultedLimits } from '../../rules/jobs/native/native-job.ts'
+import type { Rates } from '../../rules/ledger/tariff.ts'
+import type { ControlCommand } from './control-records.ts'
+
+export interface NativeJob {
+  /** The job's ID in the scheduler. */
+  readonly id: number
+  readonly scheduler: string
+  readonly site: SiteName
+  readonly isTranslated?: true
+  /** The unfinished tasks that the scheduler runs or will run. */
+  readonly here: Ranges
+  /** Those of them that wait only for resources. */
+  readonly ready: Ranges
+  /** The tasks that have left for other sites. */
+  readonly away: Ranges
+  /** [NATIVE-3] The control commands that the owner's process has not executed yet. */
+  readonly commands: readonly ControlCommand[]
+  readonly lastCommand: number
+  /** [NATIVE-2] Since when the daemon has not found some of its tasks. */
+  readonly unseenEpochMs?: number
+  readonly staysBecause?: string
+  readonly defaulted?: DefaultedLimits
+  /** The id that hosts derive from the signed job with its inputs. */
+  readonly idAtHosts?: JobId
+  /** [ALLOW-4] Absent if local work is free. `taskCap` is reserved for each task in `here`. */
+  readonly price?: {
+    readonly rates: Rates
+    readonly factorPermille: number
+    readonly taskCap: Microcredits
+  }
+}

@@ -1,0 +1,88 @@
+// Defines what is exchanged about a native job: one that its owner's command has submitted to the
+// home's scheduler. None of it is sent to another site.
+
+import { jobNumberMax } from '../../../base/decimal-id.ts'
+import { integer, list, oneOf, optional, record, text, type Shaped } from '../../../base/shape.ts'
+import { jobNoteBytesMax } from '../job.ts'
+
+const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
+const ranges = text({ bytesMax: 1024 * 1024, pattern: /^[0-9,-]*$/ })
+export const nativeDetailBytesMax = 500
+const detail = text({ bytesMax: nativeDetailBytesMax })
+
+/** The state of some tasks in the scheduler. */
+export const nativeRowShape = record({
+  /** '' selects all tasks that no earlier row has. */
+  tasks: ranges,
+  /**
+   * `ready`: waits only for resources. `new`: the scheduler has not said why it waits. `blocked`:
+   * waits for a dependency, a time or the array's limit. `gone`: neither the queue nor the
+   * accounting lists it.
+   */
+  state: oneOf(
+    'ready',
+    'new',
+    'blocked',
+    'held',
+    'running',
+    'suspended',
+    'exited',
+    'walltime',
+    'memory',
+    'cancelled',
+    'lost',
+    'gone',
+  ),
+  detail: optional(detail),
+  exit_code: optional(integer({ min: 0, max: 255 })),
+  started_ms: optional(count),
+  ended_ms: optional(count),
+  cpu_ms: optional(count),
+  memory_kib: optional(count),
+})
+export type NativeRow = Shaped<typeof nativeRowShape>
+
+export function isPendingRow({ state }: NativeRow): boolean {
+  return state === 'ready' || state === 'new' || state === 'blocked' || state === 'held'
+}
+
+export function isEndedRow(row: NativeRow): boolean {
+  return !isPendingRow(row) && row.state !== 'running' && row.state !== 'suspended'
+}
+
+export const nativeRegistrationShape = record({
+  /** The signed job, without inputs. */
+  job: text({ bytesMax: jobNoteBytesMax }),
+  id: integer({ min: 1, max: jobNumberMax }),
+  /** Why the job cannot run at another site, if that is known at submission. */
+  stays: optional(detail),
+  /** 1: the script was written for another scheduler. */
+  translated: optional(integer({ min: 1, max: 1 })),
+})
+export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
+
+const defaultedLimits = list(oneOf('walltime', 'memory'), { max: 2 })
+export type DefaultedLimits = Shaped<typeof defaultedLimits>
+
+/** What the owner's process reports. The fields are independent of each other. */
+export const nativeUpdateShape = record({
+  /** [NATIVE-4] These tasks are held in the scheduler, and may run at other sites. */
+  leave: optional(
+    record({
+      tasks: ranges,
+      /** The signed job with its inputs, and its signed constraints. */
+      job: optional(text({ bytesMax: jobNoteBytesMax })),
+      alter: optional(text({ bytesMax: 65_536 })),
+      /** [NATIVE-6] The limits that the script does not set. */
+      defaulted: defaultedLimits,
+    }),
+  ),
+  /** [NATIVE-5] 1: the tasks that no site has taken return to the scheduler. */
+  recall: optional(integer({ min: 1, max: 1 })),
+  stays: optional(detail),
+  /** [NATIVE-3] The outcome of a control command. `error` is the scheduler's message. */
+  executed: optional(record({ n: count, error: optional(detail) })),
+  /** [NATIVE-2] What the owner sees of a job that is hidden from the daemon. */
+  rows: optional(list(nativeRowShape, { max: 100_000 })),
+})
+export type NativeUpdate = Shaped<typeof nativeUpdateShape>
