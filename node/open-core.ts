@@ -20,6 +20,12 @@ import { resultBytesMax } from './config/settings.ts'
 import { taskProgramOf } from './config/task-program.ts'
 import { openHttpClient } from './data/client.ts'
 import type { AddressPolicy } from './data/interface.ts'
+import {
+  nativeSchedulerOf,
+  watchNative,
+  type NativeScheduler,
+  type NativeWatch,
+} from './home/native/watch-native.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { taskTokenIssuer } from './home/task-tokens.ts'
@@ -116,6 +122,7 @@ export interface Core extends Phase {
   readonly ticketService: TicketService
   /** Notified when the state machine has queued notifications for users. */
   readonly noticesQueued: Listeners
+  readonly nativeWatch: NativeWatch
 }
 
 export function openCore(parts: CoreParts): Promise<Core> {
@@ -143,7 +150,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.close(),
   )
   const measures = opened.add(openMeasurements(), (one) => one.stop())
-  const driver = await startDriver(parts, opened, measures)
+  const { driver, native } = await startDriver(parts, opened, measures)
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
   const writing = (writes: readonly Write[]): void => {
@@ -283,6 +290,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     jobsSpace,
     ticketService,
     noticesQueued,
+    nativeWatch: opened.add(watchNative({ loop, logger, scheduler: native }), (one) => one.stop()),
   }
 }
 
@@ -337,15 +345,13 @@ async function startDriver(
   { directory, config, current, logger, tables, self, store }: CoreParts,
   opened: Opened,
   measures: Measurements,
-): Promise<MeasuredDriver> {
+): Promise<{ readonly driver: MeasuredDriver; readonly native: NativeScheduler | undefined }> {
   const rentals = {
     siteId: `${self.federation} ${self.site}`,
     isOffered: () => current.config.rentals !== undefined,
   }
-  const measured = measuredDriver(
-    openDriver(config, { directory, rentals, federation: self.federation }),
-    measures.scheduler,
-  )
+  const plain = openDriver(config, { directory, rentals, federation: self.federation })
+  const measured = measuredDriver(plain, measures.scheduler)
   const driver = opened.add(
     withGuestCores(withHistory(measured, { store, logger }), {
       stateDirectory: join(directory, config.scheduler.kind, 'guests'),
@@ -364,7 +370,7 @@ async function startDriver(
   driver.trackQueues?.(queuesIn(config.prices))
   const why = checkConfigUsable(config, driver, directory)
   if (why !== undefined) throw new Problem('config', why)
-  return driver
+  return { driver, native: nativeSchedulerOf(plain) }
 }
 
 /** Raises the high-water mark, so that an older copy of the database is rejected. */

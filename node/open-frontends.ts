@@ -233,6 +233,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     serving,
     ticketService: core.ticketService,
     pool: core.pool,
+    nativeWatch: core.nativeWatch,
     sourceLookups: sourceLookups(
       () => current.config.data,
       async () =>

@@ -28,14 +28,14 @@ export const orders: Readonly<Record<string, string>> = {
     'views | serving → home | host | site → attachments | config | ledger → ' +
     'loop → data → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
-    'measured-driver → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
+    'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → tranche-store | largest → driver → job-account',
   cli:
     'build | main → command-table → completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
     'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
-  'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → batch',
+  'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → native → batch',
 }
 
 /**
@@ -133,6 +133,7 @@ const lazyForCli = [
   'node/site/restore.ts',
   'node/downgrade/downgrade.ts',
   'node/console/page-build.ts',
+  'node/scheduler/native/observe.ts',
   'node/data/client.ts',
   'node/data/s3.ts',
   'node/data/logins/s3-settings.ts',

@@ -155,6 +155,10 @@ export function runningTask(
     const detail = `task ${task} of job ${shownJob(job)} is not running (state: ${row?.state ?? 'waiting'})`
     return refuse({ reason: 'not_running', detail })
   }
+  if (row.isNative) {
+    const detail = `job ${job.native!.id} runs in the scheduler of its home; enter it with that scheduler's commands`
+    return refused('conflict', detail)
+  }
   const target = { job: job.id, isAtHome: row.host === request.home }
   const { key } = assignment ?? request
   const vouches = request.verb === 'exec' ? entryVouches(tables, key, target) : ok([])

@@ -8,6 +8,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { DataConfig } from '../config/data.ts'
 import type { Reload } from '../config/reload.ts'
 import type { SourceLookups } from '../data/lookups.ts'
+import type { NativeWatch } from '../home/native/watch-native.ts'
 import type { TicketService } from '../home/ticket-service.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { LiveLog } from '../ledger/live-log.ts'
@@ -50,6 +51,7 @@ export interface Services {
   readonly ticketService: TicketService
   readonly sourceLookups: SourceLookups
   readonly pool: Pick<PoolKeeper, 'strays' | 'inspectSoon'>
+  readonly nativeWatch: Pick<NativeWatch, 'isAvailable' | 'pollSoon'>
   readonly watchers: Watchers
   readonly requests: JobRequests
   readonly sessions: SessionRouter

@@ -16,6 +16,7 @@ import { jobMetricsEndpoint } from './job-metrics.ts'
 import { jobEndpoints } from './jobs.ts'
 import { ledgerEndpoints } from './ledger.ts'
 import { logLineEndpoints } from './log-lines.ts'
+import { nativeJobEndpoints } from './native-jobs.ts'
 import { openApiEndpoint, portalEndpoints } from './portal.ts'
 import { quoteEndpoints } from './quotes.ts'
 import { relationEndpoints } from './relations.ts'
@@ -34,6 +35,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   tunnelEndpoint,
   ...inputEndpoints,
   ...copyBackEndpoints,
+  ...nativeJobEndpoints,
   ...jobEndpoints,
   ...sessionEndpoints,
   ...quoteEndpoints,

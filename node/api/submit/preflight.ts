@@ -9,6 +9,7 @@ import { nearest } from '../../../protocol/base/nearest.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { formatCredits } from '../../../protocol/base/units.ts'
 import { inherits, isSameOwner } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { needsHomeQueue } from '../../../protocol/machine/home/native/admission.ts'
 import {
   defaultBudget,
   sitesWithoutPlatform,
@@ -47,12 +48,14 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
   const { hasBudget } = request
   const parent = parentSettings(site, request.job.key)
   const job = asChildOf(parent, request.job)
+  const turn = { self, view: viewOf(tables), now: clock.now() }
   const { budget, needed } = hasBudget
     ? { budget: job.budget, needed: job.budget }
-    : defaultBudget({ self, view: viewOf(tables), now: clock.now() }, job)
+    : defaultBudget(turn, job)
   return {
     budget: String(budget),
     ...(parent && { parent }),
+    ...(self.accounts?.inPlace && needsHomeQueue(turn, job) && { needsHomeQueue: true }),
     notes: [
       ...replacedNotes(request.job, job),
       ...(hasBudget ? [] : budgetNotes({ budget, needed })),
@@ -121,6 +124,10 @@ function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
   const view = viewOf(tables)
   return (inherits(job) ? (job.after ?? []) : []).flatMap(({ job: id }): PreflightNote[] => {
     const parent = view.get('jobs', id)
+    if (parent?.native && job.seen_at === undefined) {
+      const text = `job ${parent.native.id} runs in its own directory, so this job gets none of its files`
+      return [{ code: 'foreign_parent', text }]
+    }
     const text = `job ${id} belongs to another user, so this job waits for it but gets no files`
     return parent && !isSameOwner(view, parent, job) ? [{ code: 'foreign_parent', text }] : []
   })

@@ -2,10 +2,11 @@
 // the state machine relies on, retains the inputs, and passes the job to the state machine.
 
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
-import { parseHash } from '../../../protocol/base/ids.ts'
+import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { noMemberText } from '../../../protocol/machine/links/directory.ts'
+import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob, type JobDocument, type SignedJob } from '../../../protocol/rules/jobs/job.ts'
@@ -62,6 +63,7 @@ export interface Submitted {
 export async function submit(
   parts: SubmissionParts,
   { job: note, alter, secrets = [] }: Submitted,
+  native?: EventOf<'jobSubmitted'>['native'],
 ): Reply<SubmitResponse> {
   const { loop, chunks, uploads, watchers, viewer } = parts
   const job = readJob(note)
@@ -87,36 +89,15 @@ export async function submit(
   const noChildren = constraints.value?.change?.may_submit && (await admitParent(parts, document))
   if (noChildren) return noChildren
   const inputs = parseHash(document.inputs)
-  if (inputs) {
-    const notUploaded = await uploads.checkInputs(viewer, inputs)
-    if (notUploaded) return notUploaded
-    try {
-      const { missing, addedBytes } = await retainInputs(chunks, id, inputs)
-      if (missing > 0) {
-        return refused('conflict', `${missing} input chunks are missing; upload them first`)
-      }
-      const overShare = get(loop.tables, 'jobs', id)
-        ? undefined
-        : whyInputsExceedShare(
-            loop.tables,
-            { ...chunks.usage(), bytes: chunks.retainedBytes() },
-            user,
-            addedBytes,
-          )
-      if (overShare !== undefined) {
-        await chunks.release(inputsOwner(id), { discard: true, skipGrace: true })
-        throw new StagingError('SPOOL_FULL', overShare)
-      }
-    } catch (error) {
-      return stagingRefusal(error)
-    }
-  }
+  const unretained = inputs && (await retain(parts, { id, user, inputs }))
+  if (unretained) return unretained
   const pieces = inputs && (await loadPieces(chunks, inputs, document))
   const push = () =>
     watchers.request(loop, {
       kind: 'jobSubmitted',
       job: job.value,
       ...(pieces && { pieces }),
+      ...(native && { native, number: native.id }),
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
     })
@@ -134,6 +115,62 @@ export async function submit(
     already,
     ...(obstacle && { obstacle }),
     ...(allowance && { allowance }),
+  })
+}
+
+/** [SHARE-3] Returns why the job cannot retain its inputs, if it cannot. */
+async function retain(
+  { loop, chunks, uploads, viewer }: SubmissionParts,
+  { id, user, inputs }: { readonly id: JobId; readonly user: string; readonly inputs: Hash },
+  isNew = !get(loop.tables, 'jobs', id),
+): Promise<ApiRefused | undefined> {
+  const notUploaded = await uploads.checkInputs(viewer, inputs)
+  if (notUploaded) return notUploaded
+  try {
+    const { missing, addedBytes } = await retainInputs(chunks, id, inputs)
+    if (missing > 0) {
+      return refused('conflict', `${missing} input chunks are missing; upload them first`)
+    }
+    const usage = { ...chunks.usage(), bytes: chunks.retainedBytes() }
+    const overShare = isNew ? whyInputsExceedShare(loop.tables, usage, user, addedBytes) : undefined
+    if (overShare === undefined) return undefined
+    await chunks.release(inputsOwner(id), { discard: true, skipGrace: true })
+    throw new StagingError('SPOOL_FULL', overShare)
+  } catch (error) {
+    return stagingRefusal(error)
+  }
+}
+
+/** [NATIVE-4] Verifies the notes with which a native job leaves, and retains their inputs. */
+export async function admitReplacement(
+  parts: SubmissionParts,
+  id: JobId,
+  { job: note, alter }: Partial<Submitted>,
+): Reply<Pick<EventOf<'nativeUpdated'>, 'signed' | 'alter' | 'pieces'>> {
+  if (note === undefined) return ok({})
+  const job = readJob(note)
+  if (!job.ok) return refused('malformed', `${job.refusal.reason}: ${job.refusal.detail}`)
+  const { document } = job.value
+  const refusal =
+    parts.users.checkNotRevoked(document.key) ??
+    (await parts.users.checkMembership(document)) ??
+    checkJobDocument(parts, document)
+  if (refusal) return refusal
+  const constraints =
+    alter === undefined ? ok(undefined) : readConstraints(parts, { ...job.value, id }, alter)
+  if (!constraints.ok) return constraints
+  const { native, state, contracts } = get(parts.loop.tables, 'jobs', id)!
+  if (!native || state.kind !== 'open' || contracts.length > 0) {
+    return refused('conflict', `the inputs of job ${id} can no longer be replaced`)
+  }
+  const inputs = parseHash(document.inputs)
+  const unretained = inputs && (await retain(parts, { id, user: document.user, inputs }, true))
+  if (unretained) return unretained
+  const pieces = inputs && (await loadPieces(parts.chunks, inputs, document))
+  return ok({
+    signed: job.value,
+    ...(constraints.value && { alter: constraints.value }),
+    ...(pieces && { pieces }),
   })
 }
 

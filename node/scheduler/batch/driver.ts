@@ -87,10 +87,10 @@ export class BatchDriver implements Driver {
   readonly kind: DriverKind
   readonly abilities: Abilities
   readonly accountJobs: AccountJobs | undefined
+  readonly shell: BatchShell
   readonly #dialect: SchedulerDialect
   readonly #config: BatchConfig
   readonly #starter = openStarter()
-  readonly #shell: BatchShell
   readonly #scheduler: Scheduler
   readonly #reservations: Reservations | undefined
   readonly #listeners: ((isUrgent: boolean) => void)[] = []
@@ -123,8 +123,8 @@ export class BatchDriver implements Driver {
     }
     this.#dialect = dialect
     this.#config = config
-    this.#shell = batchShell(config, dialect.environment, this.#starter.run)
-    this.#scheduler = { dialect, shell: this.#shell, user: userInfo().username }
+    this.shell = batchShell(config, dialect.environment, this.#starter.run)
+    this.#scheduler = { dialect, shell: this.shell, user: userInfo().username }
     this.accountJobs = dialect.accountJobs && {
       list: async (account, signal) =>
         listAccountJobs(this.#scheduler, this.#ready(signal), account, signal),
@@ -183,7 +183,7 @@ export class BatchDriver implements Driver {
 
   async capacity(signal: AbortSignal): Promise<Capacity> {
     const session = this.#ready(signal)
-    const shell = memoizingShell(this.#shell)
+    const shell = memoizingShell(this.shell)
     const seen = await this.#dialect.capacity(shell, signal)
     const named: NamedQueue[] = []
     for (const { name, dialect } of this.#named) {
@@ -197,7 +197,7 @@ export class BatchDriver implements Driver {
     terms: PreemptionTerms,
     signal: AbortSignal,
   ): Promise<DriverFinding | undefined> {
-    return await this.#dialect.checkPreemption?.(this.#shell, terms, signal)
+    return await this.#dialect.checkPreemption?.(this.shell, terms, signal)
   }
 
   async submit(
@@ -297,7 +297,7 @@ export class BatchDriver implements Driver {
     signal: AbortSignal,
   ): Promise<number[]> {
     if (worklifeSeconds === 0) return requested.map(({ position }) => position)
-    const shell = this.#shell
+    const shell = this.shell
     const locked = await lockTasks(shell, { tasks: requested, state: 'cancelled', account }, signal)
     const others = requested.filter((task) => !locked.includes(task))
     const running = await preventFurtherTasks(shell, { all, tasks: others, account }, signal)
@@ -319,7 +319,7 @@ export class BatchDriver implements Driver {
       return refuse({ reason: 'state', words: 'task not found' })
     }
     const { submission } = tranche
-    const at = { dialect: this.#dialect, shell: this.#shell }
+    const at = { dialect: this.#dialect, shell: this.shell }
     return enterBatchTask(at, { submission, task, jobId }, signal)
   }
 
@@ -358,7 +358,7 @@ export class BatchDriver implements Driver {
     const positions = tasks.map(({ jobPosition }) => jobPosition)
     const bases = tasks.map(({ base }) => base)
     const file = controlFileFor(action)
-    if (file) await writeControlFiles(this.#shell, bases, file, account, signal)
+    if (file) await writeControlFiles(this.shell, bases, file, account, signal)
     const all = [...rowsByPosition].every(
       ([position, { phase }]) => !isAlive(phase) || positions.includes(position),
     )
@@ -368,10 +368,10 @@ export class BatchDriver implements Driver {
     )
     const selected: Target = allApplicable ? { ...target, allApplicable } : target
     for (const command of this.#dialect.control(action, selected)) {
-      const result = await this.#shell.run({ ...command, account }, signal)
+      const result = await this.shell.run({ ...command, account }, signal)
       const rejection = this.#dialect.readControlled(action, result)
       if (!rejection) continue
-      if (file) await removeControlFiles(this.#shell, bases, file, account, signal)
+      if (file) await removeControlFiles(this.shell, bases, file, account, signal)
       return refuse(rejection)
     }
     this.#hint(session)
@@ -388,7 +388,7 @@ export class BatchDriver implements Driver {
     { kind }: ControlAction,
     signal: AbortSignal,
   ): Promise<readonly BatchTask[]> {
-    const shell = this.#shell
+    const shell = this.shell
     if (kind === 'hold') return await lockTasks(shell, { tasks, state: 'held', account }, signal)
     if (kind === 'release') return tasks
     return await preventFurtherTasks(shell, { all, tasks, account }, signal)
@@ -400,7 +400,7 @@ export class BatchDriver implements Driver {
     if (!session || !tranche) return
     // A submission in progress could create its reservation after the deletion.
     if (needsReservation(tranche.submission)) await session.submitting.get(tag)?.catch(() => {})
-    await this.#dialect.containers?.deleteJob(this.#shell, tag, forgetSignal(session))
+    await this.#dialect.containers?.deleteJob(this.shell, tag, forgetSignal(session))
     await this.#discard(session, tag)
   }
 

@@ -14,12 +14,15 @@ import { largestNodes } from '../largest.ts'
 /** Argument of `qstat -F` for `parseQueues`. */
 export const queueResources = 'h_rt,mem_total,mem_free'
 
+/** Returns the tag of a job's rows, or undefined to skip the job. */
+type TagOf = (name: string, owner: string) => string | undefined
+
 /** Parses the gridnode jobs in `qstat -xml`. Returns undefined for malformed output. */
-export function parseJobs(text: string): BatchRow[] | undefined {
+export function parseJobs(text: string, tagOf: TagOf = tagOfName): BatchRow[] | undefined {
   if (!isComplete(text)) return undefined
   const rows: BatchRow[] = []
   for (const block of blocks(text, 'job_list')) {
-    const tag = tagOfName(field(block, 'JB_name') ?? '')
+    const tag = tagOf(field(block, 'JB_name') ?? '', field(block, 'JB_owner') ?? '')
     if (tag === undefined) continue
     const jobId = field(block, 'JB_job_number') ?? ''
     const phase = phaseOf(field(block, 'state') ?? '')
@@ -71,7 +74,7 @@ export function parseSubmitted(text: string): string | undefined {
 }
 
 /** Parses the gridnode jobs in `qacct -j`. The last row of each task takes precedence. */
-export function parseAccounting(text: string): BatchRow[] {
+export function parseAccounting(text: string, tagOf: TagOf = tagOfName): BatchRow[] {
   const rows: BatchRow[] = []
   for (const part of text.split(/^=+$/m)) {
     const values = new Map(
@@ -80,7 +83,7 @@ export function parseAccounting(text: string): BatchRow[] {
         value.trim(),
       ]),
     )
-    const tag = tagOfName(values.get('jobname') ?? '')
+    const tag = tagOf(values.get('jobname') ?? '', values.get('owner') ?? '')
     const jobId = values.get('jobnumber') ?? ''
     if (tag === undefined || !/^\d{1,15}$/.test(jobId)) continue
     const failed = Number.parseInt(values.get('failed') ?? '0', 10)

@@ -28,7 +28,7 @@ export async function querySlurmAccounting(
 ): Promise<readonly BatchRow[]> {
   const tags = new Set(missing.map(({ tag }) => tag))
   const settings = await shell.output(['scontrol', 'show', 'config'], signal)
-  if (!/^AccountingStorageType\s*=\s*accounting_storage\/slurmdbd/m.test(settings)) {
+  if (!usesDatabase(settings)) {
     return parseCompletions(await completionLog(settings), tags)
   }
   const text = await shell.output(['sacct', ...accountingArguments(missing)], signal)
@@ -39,6 +39,11 @@ export async function querySlurmAccounting(
     'malformed',
     `sacct returned none of the ${missing.length} requested jobs`,
   )
+}
+
+/** @param settings the output of `scontrol show config` */
+export function usesDatabase(settings: string): boolean {
+  return /^AccountingStorageType\s*=\s*accounting_storage\/slurmdbd/m.test(settings)
 }
 
 const accountingFields = 'JobID,State,ExitCode,Submit,Start,End,TotalCPU,MaxRSS,JobName,NodeList'
@@ -127,7 +132,7 @@ export function parseAccounting(text: string, tags: ReadonlySet<string>): BatchR
 }
 
 /** Parses `[days-[hours:]]minutes:seconds.milliseconds`. */
-function parseCpuMs(text: string): number {
+export function parseCpuMs(text: string): number {
   const match = /^(?:(?:(\d{1,6})-)?(\d{1,2}):)?(\d{1,2}):(\d{1,2}(?:\.\d{1,6})?)$/.exec(text)
   const parts = match?.slice(1).map((part) => Number(part) || 0)
   const [days = 0, hours = 0, minutes = 0, seconds = 0] = parts ?? []
@@ -135,7 +140,7 @@ function parseCpuMs(text: string): number {
 }
 
 /** Parses a byte count, to which some versions add a unit. Returns 0 if there is no value. */
-function parseBytes(text: string): number {
+export function parseBytes(text: string): number {
   const [, count = '0', unit = ''] = /^(\d{1,15}(?:\.\d{1,6})?)([KMGT]?)$/.exec(text) ?? []
   return Math.round(Number(count) * 1_024 ** ' KMGT'.indexOf(unit || ' '))
 }
@@ -147,7 +152,7 @@ const completionBytesMax = 16 * 1024 * 1024
  * Returns the tail of the log that `JobCompType=jobcomp/filetxt` writes, or an empty string if it
  * is unreadable.
  */
-async function completionLog(settings: string): Promise<string> {
+export async function completionLog(settings: string): Promise<string> {
   const path = /^JobCompLoc\s*=\s*(\/.*)$/m.exec(settings)?.[1]
   if (!/^JobCompType\s*=\s*jobcomp\/filetxt/m.test(settings) || path === undefined) return ''
   try {

@@ -34,9 +34,14 @@ const inputsOfNote = ({ document }: Note): string => document.inputs
 const inputsOfControl = ({ changed }: CoreTables['jobOrders']): string | undefined => changed.inputs
 const userOfKey = ({ user }: CoreTables['keys']): string => user
 
+const idAtHosts = ({ native }: Job): string | undefined => native?.idAtHosts
+
 /** `prefix` has at least four digits. */
 export async function jobsWithPrefix(tables: Tables, prefix: string): Promise<Job[]> {
-  if (prefix.length >= idDigits) return [get(tables, 'jobs', prefix) ?? []].flat()
+  if (prefix.length >= idDigits) {
+    const [[, left] = []] = viewOf(tables).having('jobs', idAtHosts, prefix)
+    return [get(tables, 'jobs', prefix) ?? left ?? []].flat()
+  }
   const resident = viewOf(tables).having('jobs', prefixOfJob, prefix.slice(0, prefixDigits))
   const range = { after: prefix, before: `${prefix}~` }
   const { records } = await archivedRange(tables, 'jobs', range, matchesMax)

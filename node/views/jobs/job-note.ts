@@ -6,6 +6,7 @@ import type { JobControl } from '../../../protocol/machine/model/control-records
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { exitCodeText, signalOf } from '../../../protocol/rules/jobs/task-reason.ts'
 import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
+import { nativeNote } from './native/native-view.ts'
 import { delayOf } from './task-row.ts'
 
 const hostsNamedMax = 3
@@ -40,7 +41,8 @@ export function noteOf(
     // The other tasks may have failed for other reasons.
     return `${job.note}${job.failed > 1 ? `; task ${failed.task}` : ''}: ${cause}`
   }
-  if (job.state.kind === 'cancelling') return job.note
+  const outstanding = nativeNote(job)
+  if (job.state.kind === 'cancelling') return outstanding || job.note
   if (now.running + now.returning + now.queued === 0) return job.note
   if (job.rental) {
     const running = now.running > 0 ? `; ${now.running} of ${job.total} running` : ''
@@ -59,7 +61,7 @@ export function noteOf(
   const parked = rangesSize(job.parked)
   if (parked > 0) parts.push(`${parked} deferred: ${now.parkedFor}`)
   if (now.missed && now.missed.tasks > 0) parts.push(`${now.missed.tasks} ${now.missed.words}`)
-  return parts.join(', ')
+  return [parts.join(', '), outstanding].filter((one) => one !== '').join('; ')
 }
 
 /** Names the hosts of queued tasks, with the scheduler's reason if a host has reported one. */

@@ -54,6 +54,7 @@ import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
 import { noteOf } from './job-note.ts'
 import { chargesOf, jobUsage } from './job-usage.ts'
+import { nativeSummary } from './native/native-view.ts'
 import { otherPolicies } from './other-policies.ts'
 import { countTasks, overviewOf, type JobCounts } from './overview.ts'
 import { queuingHosts, withCurrentReason } from './pending-reason.ts'
@@ -176,6 +177,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
     held: String(job.reserved),
     sites: sitesOf(tables, job),
     ...copyBackSummary(job, states),
+    ...nativeSummary(job),
     ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
     ...(job.lostCheckpoints && { checkpointsLost: job.lostCheckpoints.count }),
     ...(job.lostWork && { lostWork: job.lostWork }),
@@ -194,7 +196,9 @@ function noteRepeatsCounts({ state, cancelled }: Job, control: JobControl | unde
 /** Returns the sites that have or had tasks of the job. */
 export function sitesOf(tables: Tables, job: Job): SiteName[] {
   const worked = contractsOf(tables, job).filter((contract) => contract.committed > 0)
-  return [...new Set(worked.map((contract) => contract.host))]
+  const { site, away } = job.native ?? {}
+  const home = site && rangesSize(away!) < job.total ? [site] : []
+  return [...new Set([...home, ...worked.map((contract) => contract.host)])]
 }
 
 export function stateName(tables: Tables, job: Job): JobStateName {

@@ -31,7 +31,10 @@ export function withCurrentReason(tables: Tables, job: Job): Job {
 
 /** Returns the hosts at which tasks of the job wait to start. */
 export function queuingHosts(tables: Tables, job: Job): SiteName[] {
-  return [...new Set(queuedTranchesOf(tables, job).map(({ host }) => host))].sort(compareBytes)
+  const hosts = queuedTranchesOf(tables, job).map(({ host }) => host)
+  const home =
+    job.native && (hosts.length === 0 || job.native.ready.length > 0) ? [job.native.site] : []
+  return [...new Set([...home, ...hosts])].sort(compareBytes)
 }
 
 export function queuedTranchesOf(tables: Tables, job: Job): QueuedTranche[] {

@@ -16,6 +16,7 @@ export function taskRow(task: HomeTask): TaskRow {
     state: shownState(task),
     site: task.host,
     contract: task.contract,
+    ...(task.isNative && { inPlace: true }),
     ...(report?.state === 'ended' && !isRentalOver && { exitCode: report.exit_code }),
     ...(reason && { reason }),
     ...(detail !== '' && { detail }),

@@ -1,0 +1,71 @@
+// Observes and controls users' own Grid Engine jobs.
+
+import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
+import type { BatchRow } from '../batch/dialect.ts'
+import { failed, unreadable } from '../batch/shell.ts'
+import { isUnreachable, parseAccounting, parseJobs } from '../grid-engine/output.ts'
+import {
+  nativeRowOf,
+  type ListedRow,
+  type NativeDialect,
+  type NativeTarget,
+} from './native-dialect.ts'
+
+/** qacct reads its entire file for each call, and accepts one user. */
+const usersPerRound = 16
+
+export const gridEngineNative: NativeDialect = {
+  environment: { LC_ALL: 'C', TZ: 'UTC0' },
+  async list(shell, jobs, signal) {
+    const users = [...new Set(jobs.map(({ user }) => user))].join(',')
+    const text = await shell.output(['qstat', '-xml', '-s', 'prs', '-u', users], signal)
+    const rows = parseJobs(text, ownerAsTag)
+    if (!rows) throw unreadable('qstat', text)
+    return rows.map(listed)
+  },
+  async history(shell, jobs, signal) {
+    const rows: BatchRow[][] = []
+    for (const [user, own] of [...Map.groupBy(jobs, (one) => one.user)].slice(0, usersPerRound)) {
+      const selection = own.length === 1 ? ['-j', String(own[0]!.id)] : ['-d', '30', '-j']
+      const result = await shell.run({ argv: ['qacct', '-o', user, ...selection] }, signal)
+      if (result.code === 0) rows.push(parseAccounting(result.stdout, ownerAsTag))
+    }
+    return rows.flat().map(listed).toReversed()
+  },
+  async control(shell, command, signal) {
+    if (command.verb === 'signal') return 'Grid Engine cannot send a signal to a job'
+    const program = {
+      cancel: ['qdel'],
+      hold: ['qhold'],
+      release: ['qrls'],
+      requeue: ['qmod', '-rj'],
+      suspend: ['qmod', '-sj'],
+      resume: ['qmod', '-usj'],
+    }[command.verb]
+    const result = await shell.run({ argv: [...program, ...namesOf(command)] }, signal)
+    const output = `${result.stdout}\n${result.stderr}`.trim()
+    if (result.code !== 0 && isUnreachable(output)) throw failed(program[0]!, result)
+    if (/does not exist|is already/.test(output)) return undefined
+    // qmod exits with 0 even if it had no effect.
+    const isRefused = result.code !== 0 || /denied|not restartable|can not be applied/i.test(output)
+    return isRefused ? output : undefined
+  },
+  // A job that depends on another starts however that one has ended.
+  async settle(shell, job, signal) {
+    const error = await this.control(shell, { ...job, verb: 'cancel', signal: '' }, signal)
+    if (error !== undefined) throw new Error(error)
+  },
+}
+
+function ownerAsTag(_name: string, owner: string): string {
+  return owner
+}
+
+function listed(row: BatchRow): ListedRow {
+  const tasks = formatRanges(rangesOf(row.positions?.map((position) => position + 1) ?? []))
+  return { id: Number(row.jobId), user: row.tag, row: nativeRowOf(row, tasks) }
+}
+
+function namesOf({ id, tasks }: NativeTarget): string[] {
+  return tasks ? tasks.map((range) => `${id}.${formatRanges([range])}`) : [String(id)]
+}

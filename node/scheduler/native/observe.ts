@@ -1,0 +1,129 @@
+// [NATIVE-2] Reads the state of users' own jobs from the queue, and from the accounting for the tasks
+// that the queue no longer has.
+
+import { limits } from '../../../protocol/base/limits.ts'
+import {
+  formatRanges,
+  parseRanges,
+  rangesOf,
+  rangesValues,
+  subtractRanges,
+  type Ranges,
+} from '../../../protocol/base/ranges.ts'
+import { isEndedRow, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { requireSuccess } from '../batch/shell.ts'
+import { run } from '../processes/exec.ts'
+import { gridEngineNative } from './grid-engine.ts'
+import type { ListedRow, NativeDialect, NativeName, NativeShell } from './native-dialect.ts'
+import { slurmNative } from './slurm.ts'
+
+export type { NativeDialect, NativeShell }
+
+const dialects: Readonly<Record<string, NativeDialect>> = {
+  slurm: slurmNative,
+  'grid-engine': gridEngineNative,
+}
+
+export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
+  return dialects[scheduler]
+}
+
+/** Returns a shell for the owner's process, which finds the commands itself. */
+export function shellWith(options: {
+  readonly environment: Readonly<Record<string, string>>
+  readonly timeoutMs: number
+  path(program: string): string
+}): NativeShell {
+  const { environment: env, timeoutMs } = options
+  const shell: NativeShell = {
+    run: async ({ argv: [program = '', ...args] }, signal) =>
+      run([options.path(program), ...args], { env, timeoutMs, signal, input: '', cwd: '/' }),
+    output: async (argv, signal) => requireSuccess(argv[0]!, await shell.run({ argv }, signal)),
+  }
+  return shell
+}
+
+export interface WatchedJob extends NativeName {
+  /** The tasks that the scheduler should have. */
+  readonly tasks: Ranges
+  readonly submittedEpochMs: number
+}
+
+export interface Observed {
+  readonly rows: readonly NativeRow[]
+  /** The tasks without a row. */
+  readonly missing: Ranges
+}
+
+/** Allows for the controller's clock and time zone, and for a late registration. */
+const earlierMsMax = 2 * 86_400_000
+
+/** Returns one result for each job, in the same order. */
+export async function observeJobs(
+  { dialect, shell }: { readonly dialect: NativeDialect; readonly shell: NativeShell },
+  jobs: readonly WatchedJob[],
+  { readsHistory, signal }: { readonly readsHistory: boolean; readonly signal: AbortSignal },
+): Promise<Observed[]> {
+  const queued = byName(await dialect.list(shell, jobs, signal))
+  // While a requeued job is in the queue again, its earlier end does not count.
+  const found = jobs.map((job) =>
+    observed(
+      job,
+      (queued.get(keyOf(job)) ?? []).toSorted((a, b) => +isEndedRow(a) - +isEndedRow(b)),
+    ),
+  )
+  const incomplete = jobs.filter((_, at) => found[at]!.missing.length > 0)
+  if (incomplete.length === 0 || !readsHistory) return found
+  const past = byName(await dialect.history(shell, incomplete, signal))
+  return jobs.map((job, at) => {
+    const { rows, missing } = found[at]!
+    // An older job of the same user may have had this ID.
+    const isOwn = ({ ended_ms: ended = Infinity }: NativeRow): boolean =>
+      ended > job.submittedEpochMs - earlierMsMax
+    const ended = (past.get(keyOf(job)) ?? []).filter((row) => isEndedRow(row) && isOwn(row))
+    return missing.length === 0 ? found[at]! : observed(job, [...rows, ...ended])
+  })
+}
+
+function keyOf({ id, user }: NativeName): string {
+  return `${id} ${user}`
+}
+
+function byName(rows: readonly ListedRow[]): Map<string, NativeRow[]> {
+  const groups = Map.groupBy(rows, keyOf)
+  return new Map([...groups].map(([key, group]) => [key, group.map(({ row }) => row)]))
+}
+
+function observed({ tasks }: WatchedJob, rows: readonly NativeRow[]): Observed {
+  const merged = mergeEqual(rows)
+  const missing = merged.reduce(
+    (left, row) => subtractRanges(left, row.tasks === '' ? left : rangesIn(row)),
+    tasks,
+  )
+  return { rows: merged, missing }
+}
+
+function rangesIn({ tasks }: NativeRow): Ranges {
+  return parseRanges(tasks, { last: limits.taskNumberMax }) ?? []
+}
+
+/** The pending tasks of a large array have equal rows. The first row of a task counts. */
+function mergeEqual(rows: readonly NativeRow[]): NativeRow[] {
+  const seen = new Set<number>()
+  const groups = new Map<string, { readonly row: NativeRow; readonly tasks: number[] }>()
+  const whole = rows.find(({ tasks }) => tasks === '')
+  for (const row of rows) {
+    const key = JSON.stringify({ ...row, tasks: '' })
+    const group = groups.get(key) ?? { row, tasks: [] }
+    for (const task of rangesValues(rangesIn(row))) {
+      if (!seen.has(task)) group.tasks.push(task)
+      seen.add(task)
+    }
+    if (group.tasks.length > 0) groups.set(key, group)
+  }
+  const named = [...groups.values()].map(({ row, tasks }) => ({
+    ...row,
+    tasks: formatRanges(rangesOf(tasks)),
+  }))
+  return whole ? [...named, whole] : named
+}

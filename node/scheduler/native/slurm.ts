@@ -1,0 +1,216 @@
+// Observes and controls users' own Slurm jobs.
+
+import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
+import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { parseIndexes } from '../batch/indexes.ts'
+import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
+import { completionLog, parseBytes, parseCpuMs, usesDatabase } from '../slurm/accounting.ts'
+import { parseExit, parseSeconds, phaseOf, reasonOf } from '../slurm/output.ts'
+import {
+  nativeRowOf,
+  type ListedRow,
+  type NativeDialect,
+  type NativeShell,
+  type NativeTarget,
+  type SettledJob,
+} from './native-dialect.ts'
+
+const listFields = ['ArrayJobID', 'ArrayTaskID', 'UserName', 'State', 'StartTime', 'EndTime']
+  .concat('exit_code', 'PriorityLong', 'NodeList', 'HetJobOffset', 'Reason')
+  .map((field) => `${field}:|`)
+  .join(',')
+const historyFields = 'JobID,User,State,ExitCode,Start,End,NodeList,TotalCPU,MaxRSS'
+/** Another site could not start the job either. */
+const blockedReason = /^(Dependency|BeginTime|JobArrayTaskLimit|Cleaning|Prolog)/
+const usualReason = /^(None|Priority|Resources|Nodes required)/
+const finishedText = /invalid job id|already (compl|finished)|job has finished/i
+/** An argument must stay below the kernel's limit of 128 KiB. */
+const idsPerCall = 5_000
+
+export const slurmNative: NativeDialect = {
+  environment: { LC_ALL: 'C', SLURM_TIME_FORMAT: '%s', SLURM_BITSTR_LEN: '0' },
+  async list(shell, jobs, signal) {
+    const rows: ListedRow[][] = []
+    for (const ids of idLists(jobs)) {
+      // Without --array, a held task shares the row of the other pending tasks.
+      const argv = ['squeue', '--all', '--array', '-h', '-t', 'all', '-j', ids, '-O', listFields]
+      const result = await shell.run({ argv }, signal)
+      if (result.code !== 0 && finishedText.test(result.stderr)) continue
+      rows.push(parseQueue(requireSuccess('squeue', result)))
+    }
+    return rows.flat()
+  },
+  async history(shell, jobs, signal) {
+    const settings = await shell.output(['scontrol', 'show', 'config'], signal)
+    if (!usesDatabase(settings)) return parseLog(await completionLog(settings))
+    const rows: ListedRow[][] = []
+    for (const ids of idLists(jobs)) {
+      const options = ['--allusers', '-nP', '--noconvert', `--format=${historyFields}`]
+      rows.push(parseHistory(await shell.output(['sacct', ...options, '-j', ids], signal)))
+    }
+    return rows.flat()
+  },
+  control(shell, command, signal) {
+    const name = nameOf(command)
+    const argv = {
+      cancel: ['scancel', name],
+      hold: ['scontrol', 'uhold', name],
+      release: ['scontrol', 'release', name],
+      requeue: ['scontrol', 'requeue', name],
+      suspend: ['scancel', '--full', '--signal=STOP', name],
+      resume: ['scancel', '--full', '--signal=CONT', name],
+      signal: ['scancel', '--full', `--signal=${command.signal}`, name],
+    }[command.verb]
+    return errorOf(shell, argv, signal)
+  },
+  async settle(shell, job, signal) {
+    await updateDependents(shell, job, signal)
+    // Slurm would otherwise mail the owner that the job was cancelled.
+    await errorOf(shell, ['scontrol', 'update', `JobId=${nameOf(job)}`, 'MailType=NONE'], signal)
+    await runOrThrow(shell, ['scancel', nameOf(job)], signal)
+  },
+}
+
+function idLists(jobs: readonly { readonly id: number }[]): string[] {
+  const groups = Map.groupBy(jobs, (_, at) => Math.floor(at / idsPerCall))
+  return [...groups.values()].map((group) => group.map(({ id }) => id).join(','))
+}
+
+function nameOf({ id, tasks }: NativeTarget): string {
+  return tasks ? `${id}_[${formatRanges(tasks)}]` : String(id)
+}
+
+async function errorOf(
+  shell: NativeShell,
+  argv: readonly string[],
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const result = await shell.run({ argv }, signal)
+  // For a finished job, scancel only sets its exit code.
+  if (result.code === 0 || result.stderr === '' || finishedText.test(result.stderr))
+    return undefined
+  const failure = failed(argv[0]!, result)
+  if (failure.code === 'unreachable') throw failure
+  return failure.message
+}
+
+async function runOrThrow(
+  shell: NativeShell,
+  argv: readonly string[],
+  signal: AbortSignal,
+): Promise<void> {
+  const error = await errorOf(shell, argv, signal)
+  if (error !== undefined) throw new Error(error)
+}
+
+/** Slurm takes a cancelled placeholder for a failure, so the dependencies must be resolved first. */
+async function updateDependents(
+  shell: NativeShell,
+  job: SettledJob,
+  signal: AbortSignal,
+): Promise<void> {
+  const format = 'ArrayJobID:|,ArrayTaskID:|,Dependency:|'
+  const argv = ['squeue', '--all', '-h', '-t', 'pending', `--user=${job.user}`, '-O', format]
+  for (const line of (await shell.output(argv, signal)).split('\n')) {
+    const [id = '', index = '', dependency = ''] = line.split('|')
+    const change = afterParent(dependency, job)
+    if (!change) continue
+    const tasks = tasksOf(index)
+    const name = nameOf({ id: Number(id), tasks })
+    const never = change.never(tasks)
+    if (never === 'all') await runOrThrow(shell, ['scancel', name], signal)
+    else {
+      if (never.length > 0) {
+        await runOrThrow(shell, ['scancel', nameOf({ id: Number(id), tasks: never })], signal)
+      }
+      const update = ['scontrol', 'update', `JobId=${name}`, `Dependency=${change.remaining}`]
+      await runOrThrow(shell, update, signal)
+    }
+  }
+}
+
+function tasksOf(index: string): Ranges | undefined {
+  const indexes = parseIndexes(index.replace(/^\[|\]$/g, ''))
+  return indexes ? rangesOf(indexes) : undefined
+}
+
+interface Fields {
+  readonly id: string
+  readonly index: string
+  readonly user: string
+  readonly state: string
+  readonly exit: string
+  readonly nodes: string
+  readonly start?: string | undefined
+  readonly end?: string | undefined
+  readonly reason?: string | undefined
+  readonly priority?: string | undefined
+}
+
+function rowOf(fields: Fields, usage = {}): ListedRow | undefined {
+  const { id, index, user, state, exit, nodes, start, end, reason = 'None', priority } = fields
+  const phase = phaseOf(state, reason, priority)
+  if (phase === undefined || !/^\d{1,10}$/.test(id)) return undefined
+  // A job that is cancelled in the queue gets that time as its start.
+  const hasRun = phase !== 'cancelled' || !/^(|\(null\)|None assigned)$/.test(nodes.trim())
+  const progress = {
+    phase,
+    startEpochMs: hasRun ? parseSeconds(start) * 1_000 : 0,
+    endEpochMs: parseSeconds(end) * 1_000,
+    exitCode: hasRun ? parseExit(exit) : undefined,
+    reason: phase === 'queued' && usualReason.test(reason) ? '' : reasonOf(state, reason),
+    ...usage,
+  }
+  const pending = blockedReason.test(reason) ? 'blocked' : reason === 'None' ? 'new' : 'ready'
+  const tasks = formatRanges(tasksOf(index) ?? [])
+  return { id: Number(id), user, row: nativeRowOf(progress, tasks, pending) }
+}
+
+export function parseQueue(text: string): ListedRow[] {
+  return text.split('\n').flatMap((line) => {
+    if (line.trim() === '') return []
+    const [id = '', index = '', user = '', state = '', start, end, exit = '', ...rest] =
+      line.split('|')
+    const [priority, nodes = '', component = '', reason] = rest
+    // The script runs in the first component of a heterogeneous job.
+    if (/^[1-9]/.test(component)) return []
+    const row = rowOf({ id, index, user, state, start, end, exit, priority, nodes, reason })
+    if (!row) throw unreadable('squeue', line)
+    return row
+  })
+}
+
+export function parseHistory(text: string): ListedRow[] {
+  const lines = text.split('\n').map((line) => line.split('|'))
+  const peaks = new Map(lines.map((fields) => [fields[0], parseBytes(fields[8] ?? '')]))
+  return lines.flatMap(([name = '', user = '', state = '', exit = '', start, end, ...rest]) => {
+    const [, id = '', index = ''] = /^(\d+)(?:_([^.]+)|\+0)?$/.exec(name) ?? []
+    const [nodes = '', cpu = ''] = rest
+    const usage = { cpuMs: parseCpuMs(cpu), memoryBytesPeak: peaks.get(`${name}.batch`) }
+    return rowOf({ id, index, user, state, exit, start, end, nodes }, usage) ?? []
+  })
+}
+
+/** Parses the log of jobcomp/filetxt, whose times are those of the controller's time zone. */
+export function parseLog(text: string): ListedRow[] {
+  return text
+    .split('\n')
+    .toReversed()
+    .flatMap((line) => {
+      // The job's name is the only field that can imitate another, and it precedes these.
+      const field = (name: string): string => new RegExp(`^.* ${name}=(\\S*)`).exec(line)?.[1] ?? ''
+      const [, own = '', user = ''] = /^JobId=(\d+) UserId=([^\s(]+)/.exec(line) ?? []
+      const seconds = (name: string): string => String(Date.parse(field(name)) / 1_000)
+      const fields = {
+        id: field('ArrayJobId') || own,
+        index: field('ArrayTaskId'),
+        user,
+        state: field('JobState'),
+        exit: field('ExitCode'),
+        nodes: field('NodeList'),
+        start: seconds('StartTime'),
+        end: seconds('EndTime'),
+      }
+      return rowOf(fields) ?? []
+    })
+}

@@ -1,0 +1,80 @@
+// Builds the views of jobs that their owners have submitted to the home's scheduler.
+
+import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { NativeJobs, NativeWork } from '../../../../protocol/api/native-jobs.ts'
+import { formatRanges } from '../../../../protocol/base/ranges.ts'
+import type { Tables } from '../../../../protocol/base/tables.ts'
+import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import { get, viewOf } from '../../../loop/tables.ts'
+
+const readyJobsMax = 256
+
+const userIfOpen = ({ native, state, user }: Job): string | undefined =>
+  native && state.kind !== 'ended' ? user : undefined
+
+export function nativeSummary({ native }: Job): Pick<JobSummary, 'native'> {
+  if (!native) return {}
+  const { id, scheduler, away, idAtHosts, isTranslated, staysBecause } = native
+  return {
+    native: {
+      id: String(id),
+      scheduler,
+      away: formatRanges(away),
+      ...(idAtHosts && { idAtHosts }),
+      ...(isTranslated && { isTranslated }),
+      ...(staysBecause !== undefined && { staysBecause }),
+    },
+  }
+}
+
+/** Returns what a job waits for that only its owner's process can provide, or ''. */
+export function nativeNote({ native, user, state }: Job): string {
+  if (!native || state.kind === 'ended') return ''
+  const advice = `any gridnode command of ${user} on the login node`
+  const [first] = native.commands
+  if (first) return `'${first.verb}' has not reached the scheduler yet; it needs ${advice}`
+  return native.unseenEpochMs === undefined
+    ? ''
+    : `the scheduler hides the job from the daemon, so its state is updated by ${advice}`
+}
+
+export function nativeJobsOf(
+  tables: Tables,
+  user: string,
+  isVisible: (job: Job) => boolean,
+): Omit<NativeJobs, 'scheduler'> {
+  const jobs = viewOf(tables)
+    .having('jobs', userIfOpen, user)
+    .map(([, job]) => job)
+    .filter(isVisible)
+    .toSorted((a, b) => a.submittedEpochMs - b.submittedEpochMs)
+  const ready = new Set(jobs.filter(mayLeave).slice(0, readyJobsMax))
+  const work = jobs.filter((job) => {
+    const { commands, away, unseenEpochMs } = job.native!
+    return ready.has(job) || commands.length > 0 || away.length > 0 || unseenEpochMs !== undefined
+  })
+  return { open: jobs.map(({ id }) => id), work: work.map((job) => workOf(tables, job)) }
+}
+
+function mayLeave({ native, state }: Job): boolean {
+  return state.kind === 'open' && native!.ready.length > 0 && native!.staysBecause === undefined
+}
+
+function workOf(tables: Tables, job: Job): NativeWork {
+  const { id, here, ready, away, commands, unseenEpochMs } = job.native!
+  return {
+    job: job.id,
+    id,
+    user: job.user,
+    array: get(tables, 'jobNotes', job.id)!.document.array === 1,
+    submittedEpochMs: job.submittedEpochMs,
+    here: formatRanges(here),
+    ready: mayLeave(job) ? formatRanges(ready) : '',
+    away: formatRanges(away),
+    waiting: formatRanges(job.waiting),
+    progressEpochMs: job.lastProgressEpochMs,
+    isSent: job.contracts.length > 0,
+    isHidden: unseenEpochMs !== undefined,
+    commands,
+  }
+}
