@@ -68,17 +68,38 @@ export function captureRealCommand(
   return run(place, path, args, 'pipe', input)
 }
 
+/** Like `runRealCommand`, but passes the standard output to a listener. `signal` ends the command. */
+export async function runWithOutput(
+  place: Place,
+  path: string,
+  args: readonly string[],
+  { input, ...listening }: Listening & { readonly input: Uint8Array | undefined },
+): Promise<number> {
+  return (await run(place, path, args, listening, input)).code
+}
+
+interface Listening {
+  onOutput(chunk: Buffer): void
+  readonly signal: AbortSignal
+}
+
 function run(
   { env, cwd }: Place,
   path: string,
   args: readonly string[],
-  output: 'inherit' | 'pipe',
+  output: 'inherit' | 'pipe' | Listening,
   input?: Uint8Array | string,
 ): Promise<RealOutput> {
   const stdin = input === undefined ? 'inherit' : 'pipe'
-  const child = spawn(path, args, { env, cwd, stdio: [stdin, output, output] })
+  const streams = typeof output === 'string' ? [output, output] : (['pipe', 'inherit'] as const)
+  const child = spawn(path, args, { env, cwd, stdio: [stdin, ...streams] })
   const [out, err]: [Buffer[], Buffer[]] = [[], []]
-  child.stdout?.on('data', (chunk: Buffer) => out.push(chunk))
+  if (typeof output === 'string') child.stdout?.on('data', (chunk: Buffer) => out.push(chunk))
+  else {
+    child.stdout?.on('data', output.onOutput)
+    // On other signals, qsub -sync deletes its job.
+    output.signal.addEventListener('abort', () => child.kill('SIGKILL'))
+  }
   child.stderr?.on('data', (chunk: Buffer) => err.push(chunk))
   // A command that rejects its options does not read its input.
   child.stdin?.on('error', () => undefined).end(input)

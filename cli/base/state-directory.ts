@@ -27,9 +27,14 @@ export function stateDirectory(
   return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
 }
 
-/** Returns whether this account has jobs whose copy-back is not complete. It creates nothing. */
+/** Returns whether this account has jobs that need its background process. It creates nothing. */
 export function hasOpenJobs(terminal: Terminal): boolean {
-  return hasOwnFiles(join(stateDirectory(terminal), 'open'))
+  return hasOwnFiles(join(stateDirectory(terminal), 'open')) || hasNativeJobs(terminal)
+}
+
+/** Returns whether it has jobs or placeholders in the scheduler of a home. */
+export function hasNativeJobs(terminal: Terminal): boolean {
+  return ['native', 'native-held'].some((name) => hasOwnFiles(join(stateDirectory(terminal), name)))
 }
 
 export function hasUnreadNotes(terminal: Terminal): boolean {

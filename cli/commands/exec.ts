@@ -214,11 +214,15 @@ async function poll(
       ...(leave && { leave }),
     }
     const args = { offset: at }
-    return requestFromTask(context, home, {
-      verb: 'exec',
-      params: { exec: request },
-      args,
-    })
+    return requestFromTask(
+      context,
+      { ...home, job: home.detail.native?.idAtHosts ?? home.job },
+      {
+        verb: 'exec',
+        params: { exec: request },
+        args,
+      },
+    )
   }
   let isInterrupted = false
   const removeStopListener = terminal.onStop(() => (isInterrupted = true))

@@ -12,7 +12,11 @@ type CommandSet = Readonly<Record<string, () => Promise<Run>>>
 
 /** Internal processes that a command or library starts. `drmaa-posix` parses PBS qsub options. */
 export const ownSet: CommandSet = {
-  bring: async () => (await import('../results/copy-back-helper.ts')).runCopyBackHelper,
+  async bring() {
+    const { runCopyBackHelper } = await import('../results/copy-back-helper.ts')
+    const { nativeCompanion } = await import('./native/tend-jobs.ts')
+    return (context) => runCopyBackHelper(context, nativeCompanion(context))
+  },
   'drmaa-slurm': drmaaOf('slurm'),
   'drmaa-posix': drmaaOf('pbs'),
   'drmaa-torque': drmaaOf('torque'),

@@ -23,11 +23,12 @@ import { parseJobNumber, taskWithNumber } from '../../protocol/base/decimal-id.t
 import { seal } from '../../protocol/base/envelope.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
-import { signRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { isJobAction, signRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Client } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
 import { CommandFailure, exitCodes, failure, hasCode, usageFailure } from '../base/failure.ts'
+import { hasNativeJobs } from '../base/state-directory.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { jobName, type JobName } from './job-name.ts'
 
@@ -199,6 +200,11 @@ export async function requestValue<Verb extends keyof AskValues>(
 ): Promise<AskValues[Verb]> {
   const response = await sendSigned(context, request)
   if (response.kind !== 'value') throw malformed(request.site)
+  if (request.site === '' && isJobAction(request.verb) && hasNativeJobs(context.terminal)) {
+    // [NATIVE-3] The background process repeats this if it fails.
+    const { executeCommands } = await import('./native/owner-scheduler.ts')
+    await executeCommands(context).catch(() => undefined)
+  }
   return response.value as AskValues[Verb]
 }
 

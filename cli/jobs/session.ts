@@ -53,12 +53,19 @@ const { dataBytes, windowBytes, silenceMs } = sessionBounds
 /** @throws TooOld, or a CommandFailure with the code of the refusal */
 export async function openSession(
   context: Context,
-  home: Pick<JobHome, 'job' | 'site'>,
+  home: Pick<JobHome, 'job' | 'site'> & Partial<Pick<JobHome, 'detail'>>,
   start: SessionStart,
   signal: AbortSignal,
 ): Promise<Session> {
   const exec = { ...start, input: '', before: sessionVersion, end: 0 }
-  const { note, via } = await signForHome(context, { ...home, verb: 'exec', params: { exec } })
+  // The host verifies the request, and knows a job that has left a scheduler by another id.
+  const job = home.detail?.native?.idAtHosts ?? home.job
+  const { note, via } = await signForHome(context, {
+    site: home.site,
+    job,
+    verb: 'exec',
+    params: { exec },
+  })
   const connection = await context
     .client()
     .upgrade('GET /v1/jobs/:id/session', { id: home.job, signal })

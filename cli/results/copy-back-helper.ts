@@ -10,6 +10,7 @@ import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
+import { hasNativeJobs } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { followRoundMs, openFollower, type Follower } from './follow-streams.ts'
 import { copyBackOpen } from './open-jobs.ts'
@@ -45,7 +46,7 @@ export async function resumeHelper(
   if (
     helperMayRun(terminal) &&
     !records.helperRuns(directory) &&
-    records.open().some(({ node }) => node === directory)
+    (hasNativeJobs(terminal) || records.open().some(({ node }) => node === directory))
   ) {
     startHelper(context)
   }
@@ -53,7 +54,7 @@ export async function resumeHelper(
   if (notes !== '') await terminal.err.write(notes)
 }
 
-function startHelper(context: Context): void {
+export function startHelper(context: Context): void {
   const { terminal, directory } = context
   if (!helperMayRun(terminal)) return
   if (openRecords(terminal).helperRuns(directory)) return
@@ -85,11 +86,18 @@ function startHelper(context: Context): void {
   child.unref()
 }
 
+/** Further work of the helper. */
+export interface Companion {
+  isNeeded(): boolean
+  run(signal: AbortSignal): Promise<void>
+}
+
 /** Runs the helper until all jobs submitted to this daemon have been copied back. */
-export async function runCopyBackHelper(context: Context): Promise<number> {
+export async function runCopyBackHelper(context: Context, companion?: Companion): Promise<number> {
   const { terminal, directory } = context
   const records = openRecords(terminal)
-  const isOpen = (): boolean => records.open().some(({ node }) => node === directory)
+  const isOpen = (): boolean =>
+    companion?.isNeeded() === true || records.open().some(({ node }) => node === directory)
   while (isOpen()) {
     const release = await records.helperLock(directory)
     if (!release) return exitCodes.done
@@ -98,6 +106,7 @@ export async function runCopyBackHelper(context: Context): Promise<number> {
     const late = listLateFiles(context, records, stop.signal)
     const follower = openFollower(context, records)
     const following = followOutput(context, follower, stop.signal)
+    const accompanying = companion?.run(stop.signal)
     try {
       for (let pauseMs = firstMs; isOpen(); pauseMs = Math.min(lastMs, pauseMs * 1.2)) {
         if (await copyBackOpen(context, records, (rows) => follower.track(rows))) pauseMs = firstMs
@@ -105,7 +114,7 @@ export async function runCopyBackHelper(context: Context): Promise<number> {
       }
     } finally {
       stop.abort()
-      await Promise.all([late, following])
+      await Promise.all([late, following, accompanying])
       release()
     }
   }

@@ -103,7 +103,11 @@ async function copyJobBack(
     if (record.brought.includes(task)) continue
     const receivesOutput = (location: string): boolean => isOutputPath(location, row, taskRow)
     const one: Task = { rules, record, sent, row, task, crowded, receivesOutput }
-    const copy = superseded.has(task) ? copyOnlyStreams : copyTaskBack
+    const copy = taskRow.inPlace
+      ? copyNothing
+      : superseded.has(task)
+        ? copyOnlyStreams
+        : copyTaskBack
     const totals = await copyAndNote(records, one, () => copy(context, one))
     record = { ...record, brought: [...record.brought, task], totals }
     records.put(record)
@@ -134,6 +138,10 @@ async function copyAndNote(
   if (all !== '') await appendToErrorFile(records, one, { key: 'notes', text: all })
   if (text !== '') records.addNotes(one.row.job, text)
   return totalsWith(one, outcome)
+}
+
+async function copyNothing(): Promise<TaskOutcome> {
+  return unchanged([])
 }
 
 /** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */

@@ -68,7 +68,9 @@ export function openFollower(context: Context, records: Records): Follower {
     track(rows) {
       const running = new Map<string, Followed>()
       for (const row of rows) {
-        const tasks = row.taskRows.filter(({ state }) => ['running', 'suspended'].includes(state))
+        const tasks = row.taskRows.filter(
+          ({ state, inPlace }) => !inPlace && ['running', 'suspended'].includes(state),
+        )
         const record = tasks.length > 0 ? records.get(row.job) : undefined
         if (!record || record.whole) continue
         for (const taskRow of tasks) {

@@ -104,6 +104,8 @@ export interface PendingRescan {
   readonly epochMs: number
   /** Earliest start time requested by the owner; 0 for immediately. */
   readonly beginEpochMs: number
+  /** Jobs that write to the directory in place. The rescan waits until their results are there. */
+  readonly afterJobs?: readonly string[]
   /** Only the submitting login node rescans, because another may see outdated files. */
   readonly loginNode?: string
 }
@@ -258,7 +260,8 @@ export function openRecords(terminal: Terminal): Records {
     remove,
     scheduleRescan(rescan, isPending) {
       write(join(scanDirectory, rescan.job), JSON.stringify(rescan))
-      const pending = { ...rescan, loginNode: loginNodeId() }
+      // The login node may be gone by the time that other jobs have ended.
+      const pending = rescan.afterJobs ? rescan : { ...rescan, loginNode: loginNodeId() }
       if (isPending) write(join(rescanDirectory, rescan.job), JSON.stringify(pending))
     },
     rescanOf: (job) => read<PendingRescan>(join(scanDirectory, job)),

@@ -17,6 +17,7 @@ import { digestOf } from '../submit/share/file-hashes.ts'
 import { listShare, selectAgain, type Listing } from '../submit/share/list-share.ts'
 import { credentialLines } from '../submit/share/share-text.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
+import { rowsOf } from './open-jobs.ts'
 import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
 
 /** Time that a program has after submission to write the job's files. */
@@ -24,6 +25,9 @@ export const rescanDelayMs = 1_000
 const rescanDelayMsMax = 2_000
 /** Delay after which a job starts if its directory is not rescanned. */
 export const startDelayMs = 10_000
+/** A job with `afterJobs` would lack their files, so it does not start without its rescan. */
+export const afterJobsDelayMs = 365 * 86_400_000
+const parentsPollMs = 2_000
 const concurrentRequests = 8
 const staleText = 'does not see the changes to its directory since it was sent'
 
@@ -49,10 +53,9 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
 
 /** Rescans the job directories that are due. Returns the number of jobs that are not yet due. */
 export async function rescanDue(context: Context, records: Records): Promise<number> {
+  const pending = await afterParents(context, records, records.pendingRescans(context.directory))
   // Jobs from the same directory share one scan.
-  const groups = Map.groupBy(records.pendingRescans(context.directory), ({ share, archives }) =>
-    JSON.stringify([share, archives]),
-  )
+  const groups = Map.groupBy(pending, ({ share, archives }) => JSON.stringify([share, archives]))
   let waiting = 0
   for (const group of groups.values()) {
     const due = dueOf(group, context.terminal.nowEpochMs())
@@ -60,6 +63,31 @@ export async function rescanDue(context: Context, records: Records): Promise<num
     waiting += group.length - due.length
   }
   return waiting
+}
+
+const parentsDue = new WeakMap<Records, number>()
+
+/** Omits the rescans whose jobs still wait. The others become ordinary ones, as of now. */
+async function afterParents(
+  context: Context,
+  records: Records,
+  rescans: readonly PendingRescan[],
+): Promise<readonly PendingRescan[]> {
+  const parents = [...new Set(rescans.flatMap(({ afterJobs = [] }) => afterJobs))]
+  const epochMs = context.terminal.nowEpochMs()
+  if (parents.length > 0 && epochMs >= (parentsDue.get(records) ?? 0)) {
+    parentsDue.set(records, epochMs + parentsPollMs)
+    const open = new Set(parents.filter((job) => records.get(job)?.whole === false))
+    for (const row of await rowsOf(context, parents)) {
+      if (row.endedEpochMs === undefined) open.add(row.job)
+    }
+    for (const { afterJobs, ...rescan } of rescans) {
+      if (afterJobs?.every((job) => !open.has(job))) {
+        records.scheduleRescan({ ...rescan, epochMs }, true)
+      }
+    }
+  }
+  return rescans.filter(({ afterJobs }) => !afterJobs)
 }
 
 /** While submissions continue, jobs wait a little for the next ones, so that each needs no scan of its own. */
@@ -78,7 +106,7 @@ export async function rescanHeld(context: Context, job: string): Promise<void> {
   if (records.get(job)?.whole !== false) return
   const query = { jobs: job, state: 'all' } as const
   const [row] = await context.client().call('GET /v1/batch', { query })
-  if (!row?.onHold) return
+  if (!row?.onHold || records.rescanOf(job)?.afterJobs) return
   const rescan = row.taskRows.length === 0 && row.waiting === '' && records.rescanOf(job)
   // An earlier rescan may have replaced the tree, and the owner may have changed the begin time.
   const again = rescan && { ...rescan, tree: '', epochMs: 0 }

@@ -76,8 +76,22 @@ async function post(
   }
   const extra = secrets.length > 0 ? { secrets } : undefined
   const plain = extra ? { job: note, ...extra } : note
-  if (!constraints) return client.call('POST /v1/jobs', { body: plain })
-  const info = await client.call('GET /v1/info')
+  const alter = await signedConstraints(context, { job: jobIdOf(sid), user, constraints, isSilent })
+  return client.call('POST /v1/jobs', { body: alter ? { job: note, alter, ...extra } : plain })
+}
+
+/** Returns the request that carries the constraints, or undefined if this site applies none. */
+export async function signedConstraints(
+  context: Context,
+  {
+    job,
+    user,
+    constraints,
+    isSilent,
+  }: Pick<Posted, 'user' | 'constraints' | 'isSilent'> & { readonly job: string },
+): Promise<string | undefined> {
+  if (!constraints) return undefined
+  const info = await context.client().call('GET /v1/info')
   const site = info.site as SiteName
   const supported =
     info.tellsOwners === true || !constraints.notify
@@ -89,11 +103,11 @@ async function post(
       'note: this site does not send notifications; use gridnode status to check the job',
     )
   }
-  if (Object.keys(supported).length === 0) return client.call('POST /v1/jobs', { body: plain })
-  const alter = signRequest(
+  if (Object.keys(supported).length === 0) return undefined
+  return signRequest(
     {
       verb: 'alter',
-      job: jobIdOf(sid),
+      job,
       user: user.name,
       key: toHex(user.signer.key.publicKey),
       home: site,
@@ -104,7 +118,6 @@ async function post(
     },
     user.signer,
   )
-  return client.call('POST /v1/jobs', { body: { job: note, alter, ...extra } })
 }
 
 function withoutNotifications({ notify: _, notify_to: __, ...others }: JobChange): JobChange {

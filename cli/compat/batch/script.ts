@@ -48,7 +48,7 @@ interface Repetition {
   readonly overrides?: JobOptions
 }
 
-interface BatchScript {
+export interface BatchScript {
   readonly job: BatchJob
   readonly directives: Directives
 }

@@ -34,7 +34,7 @@ import { jobDocument } from '../../submit/job-request.ts'
 import { printNote } from '../../submit/notes.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
-import { planJobShare } from '../../submit/share/job-share.ts'
+import { planJobShare, type JobShare } from '../../submit/share/job-share.ts'
 import { sendLayers, withShellSetup } from '../../submit/share/send-layers.ts'
 import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
 import { destinationOf } from '../../submit/share/share.ts'
@@ -91,7 +91,26 @@ export interface Submitted {
 /** Maximum number of attempts if the directory changes during the upload. */
 const triesMax = 6
 
-export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
+/** What differs for a job that is prepared long after its command has exited. */
+interface Deferred {
+  /** The result of `variableOptions` at submission. */
+  readonly variables: JobOptions
+  /** Throws if the job must not be sent. It is called before anything is uploaded. */
+  check(planned: JobShare): void
+}
+
+export type PreparedBatch = Awaited<ReturnType<typeof prepareOnce>>
+
+/** Uploads the files of a job and signs it, but does not submit it. */
+export async function prepareBatch(
+  context: Context,
+  batch: BatchJob,
+  deferred: Deferred,
+): Promise<PreparedBatch> {
+  return prepareOnce(context, batch, await inputsOf(context, batch), deferred)
+}
+
+async function inputsOf(context: Context, batch: BatchJob): Promise<JobInputs> {
   const { merged } = await withSiteNames(
     context,
     optionLayers({
@@ -100,11 +119,15 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
       script: batch.options,
     }),
   )
-  const inputs = await resolveInputs(context, {
+  return resolveInputs(context, {
     options: merged,
     script: batch.script,
     directoryOf: () => realpathSync(batch.directory),
   })
+}
+
+export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
+  const inputs = await inputsOf(context, batch)
   try {
     return await submitWithRetries(context, batch, inputs)
   } finally {
@@ -131,11 +154,12 @@ async function submitWithRetries(
   }
 }
 
-async function submitOnce(
+async function prepareOnce(
   context: Context,
   batch: BatchJob,
   inputs: JobInputs,
-): Promise<Submitted> {
+  deferred?: Deferred,
+) {
   const { terminal } = context
   const directory = realpathSync(batch.directory)
   const { data } = inputs
@@ -145,7 +169,7 @@ async function submitOnce(
     directory,
     options: overrideJobOptions(
       inputs.options,
-      variableOptions(batch, { directory, env: terminal.env }),
+      deferred?.variables ?? variableOptions(batch, { directory, env: terminal.env }),
     ),
     inheritsEnvironment: batch.wholeEnvironment,
     sends: 'directory',
@@ -154,6 +178,7 @@ async function submitOnce(
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
+  deferred?.check(planned)
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   const line = liveLine(terminal)
@@ -239,7 +264,35 @@ async function submitOnce(
     brought: [],
     whole: false,
   }
-  records.put(record, listingOf({ manifest }))
+  const listing = listingOf({ manifest })
+  const signed = { document, note, sid, user, constraints, notes }
+  return {
+    ...signed,
+    planned,
+    options,
+    record,
+    listing,
+    share,
+    archives,
+    snapshot,
+    now,
+    begins,
+    isLate,
+  }
+}
+
+async function submitOnce(
+  context: Context,
+  batch: BatchJob,
+  inputs: JobInputs,
+): Promise<Submitted> {
+  const { terminal } = context
+  const { data } = inputs
+  const prepared = await prepareOnce(context, batch, inputs)
+  const { document, note, sid, user, constraints, notes, planned, options, record } = prepared
+  const { share, archives, snapshot, now, begins, isLate } = prepared
+  const records = openRecords(terminal)
+  records.put(record, prepared.listing)
   if (!data) {
     records.scheduleRescan(
       {

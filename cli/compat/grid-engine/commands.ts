@@ -21,15 +21,18 @@ import {
   type Line,
   type LineState,
 } from '../batch/rows.ts'
-import { readBatchScript, refused } from '../batch/script.ts'
+import { refused } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { cell, ctime, escaped, slurmInstant, usInstant } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { submitNative } from '../native/submit-native.ts'
 
 const queueName = 'gridnode'
 
 export async function qsub(context: Context, args: readonly string[]): Promise<number> {
-  const { job, directives } = await readBatchScript(context, 'grid_engine', args)
+  const read = await submitNative(context, 'grid_engine', args)
+  if (typeof read === 'number') return read
+  const { job, directives } = read
   const { out } = context.terminal
   const { parsable: terse, testOnly } = directives.switches
   if (testOnly) {

@@ -2,13 +2,15 @@
 
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
-import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { submitNative } from '../native/submit-native.ts'
 import { federationCluster, sitesOfClusters } from './clusters.ts'
 
 export async function sbatch(context: Context, args: readonly string[]): Promise<number> {
-  const { job, directives } = await readBatchScript(context, 'slurm', args)
+  const read = await submitNative(context, 'slurm', args)
+  if (typeof read === 'number') return read
+  const { job, directives } = read
   const { switches } = directives
   const { out, err } = context.terminal
   if (switches.testOnly) {

@@ -1,0 +1,157 @@
+// [NATIVE-4] Sends tasks that wait in the home's scheduler to sites that can start them now. The
+// snapshot is taken only here, so the job sees its files as they are when it starts.
+//
+// Invariant: the daemon gets a task only after the scheduler has confirmed that it is held.
+
+import type { NativeWork } from '../../../protocol/api/native-jobs.ts'
+import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
+import {
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  formatRanges,
+  rangesSize,
+  subtractRanges,
+  takeRanges,
+  type Ranges,
+} from '../../../protocol/base/ranges.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
+import { updateNative, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
+import { openRecords } from '../../results/records.ts'
+import { signedConstraints } from '../../submit/constraints.ts'
+import type { JobShare } from '../../submit/share/job-share.ts'
+import { obstacleText } from '../../submit/share/share-text.ts'
+import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
+import { openNativeRecords, type TravelPlan } from './native-records.ts'
+
+export interface Departure {
+  readonly context: Context
+  readonly scheduler: OwnerScheduler
+  readonly work: NativeWork
+  readonly plan: TravelPlan
+}
+
+/** What is quoted, without the script and the variables. */
+export interface Request {
+  readonly document: JobDocument
+  readonly constraints: JobChange | undefined
+}
+
+/**
+ * Returns the number of tasks that have left.
+ *
+ * @param sent the job as a site has received it; its inputs then remain the same
+ * @throws CommandFailure if the job cannot run at another site
+ */
+export async function depart(
+  departure: Departure,
+  sent: Request | undefined,
+): Promise<{ readonly tasks: number; readonly request: Request }> {
+  const { context, work } = departure
+  const isFixed = work.isSent || work.away !== ''
+  const prepared = isFixed && sent ? undefined : await prepare(departure)
+  const request = prepared ? requestOf(prepared) : sent!
+  const ready = taskRanges(work.ready)
+  const slots = await slotsFor(context, request, ready)
+  // The scheduler starts the first tasks next, so the last ones leave.
+  const wanted = takeRanges(ready, Math.max(0, rangesSize(ready) - slots)).rest
+  const tasks = wanted.length > 0 ? await hold(departure, wanted) : emptyRanges
+  if (tasks.length === 0) return { tasks: 0, request }
+  const notes = prepared && !isFixed && (await replace(departure, prepared))
+  const defaulted = prepared ? defaultedLimits(prepared.options) : []
+  await updateNative(context, work.job, {
+    leave: { tasks: formatRanges(tasks), defaulted, ...notes },
+  })
+  return { tasks: rangesSize(tasks), request }
+}
+
+function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
+  const { batch, env, cwd, variables } = plan
+  const silent = { ...context.terminal.err, write: async () => undefined }
+  const terminal = { ...context.terminal, env, cwd, err: silent }
+  // The scheduler has applied these, and its partitions are not queues of the daemon.
+  const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
+  return prepareBatch(
+    { ...context, terminal },
+    { ...batch, options: { ...options, place: 'remote' }, waits: true },
+    { variables, check: requirePortable },
+  )
+}
+
+/** The job works at its home, so it leaves only if nothing is expected to be missing elsewhere. */
+function requirePortable({ draft }: JobShare): void {
+  const [first] = [...draft.obstacles, ...draft.warnings]
+  if (first) throw failure('not_portable', obstacleText(draft, first))
+}
+
+function requestOf({ document, constraints }: PreparedBatch): Request {
+  return { document: { ...document, script: '', args: [], environment: [] }, constraints }
+}
+
+async function slotsFor(context: Context, request: Request, ready: Ranges): Promise<number> {
+  const job = unshape({ ...request.document, tasks: formatRanges(ready) })
+  const wishes = unshape(request.constraints ?? {})
+  const quote: QuoteResponse = await context
+    .client()
+    .call('POST /v1/quotes', { body: { job, wishes } })
+  if (quote.plans.length === 0 && rangesSize(ready) === 1) return 0
+  return quote.sites
+    .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
+    .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
+}
+
+/** Returns those of the tasks that are now held and have not started. */
+async function hold({ context, scheduler, work }: Departure, wanted: Ranges): Promise<Ranges> {
+  const { dialect, shell, signal, observeJobs } = scheduler
+  const { job, id, user, array, submittedEpochMs } = work
+  const inState = async (tasks: Ranges, states: readonly string[]): Promise<Ranges> => {
+    const watched = [{ id, user, tasks, submittedEpochMs }]
+    const [seen] = await observeJobs(scheduler, watched, { readsHistory: false, signal })
+    let [left, found] = [tasks, emptyRanges]
+    for (const row of seen!.rows) {
+      const own = array && row.tasks !== '' ? commonRanges(left, taskRanges(row.tasks)) : left
+      if (states.includes(row.state)) found = addRanges(found, own)
+      left = subtractRanges(left, own)
+    }
+    return found
+  }
+  // The owner may have held the job since the daemon saw it.
+  const tasks = await inState(wanted, ['ready', 'new'])
+  if (tasks.length === 0) return tasks
+  const { held } = openNativeRecords(context)
+  held.put(job, { id, array, tasks: addRanges(held.get(job)?.tasks ?? [], tasks) })
+  const target = { id, tasks: array ? tasks : undefined }
+  await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
+  return inState(tasks, ['held'])
+}
+
+/** Stores the record for the copy-back, and returns the notes that replace the registered job. */
+async function replace(
+  { context, work, plan }: Departure,
+  { record, listing, note, constraints, user }: PreparedBatch,
+): Promise<{ readonly job: string; readonly alter?: string }> {
+  const [row] = await rowsOf(context, [work.job])
+  const { number, firstTaskNumber } = row ?? {}
+  const own = { ...record, job: work.job, number, firstTaskNumber, umask: plan.umask }
+  openRecords(context.terminal).put(own, listing)
+  const signing = { job: work.job, user, constraints, isSilent: true }
+  const alter = await signedConstraints(context, signing)
+  return { job: note, ...(alter !== undefined && { alter }) }
+}
+
+function defaultedLimits(options: JobOptions): DefaultedLimits {
+  const { walltimeSeconds, memoryMib, memoryMibPerCore, chunks } = options
+  const hasMemory = (memoryMib ?? memoryMibPerCore ?? chunks?.[0]?.memoryMib ?? 0) > 0
+  return [
+    ...(walltimeSeconds === undefined ? (['walltime'] as const) : []),
+    ...(hasMemory ? [] : (['memory'] as const)),
+  ]
+}

@@ -1,0 +1,92 @@
+// Stores what the user's background process needs to know about the jobs that the user has submitted
+// to the home's scheduler. A plan contains the user's environment, so all files are private.
+//
+// Invariant: tasks are listed as held before the scheduler holds them, and until it no longer does.
+
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { deserialize, serialize } from 'node:v8'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Ranges } from '../../../protocol/base/ranges.ts'
+import type { NativeRegistration } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { replaceThrough, revalidate, uniqueSuffix } from '../../base/shared-files.ts'
+import { stateDirectory } from '../../base/state-directory.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import type { BatchJob } from '../batch/submission.ts'
+
+/** A job as it was submitted, so that it can be sent to another site later. */
+export interface TravelPlan {
+  readonly batch: BatchJob
+  readonly env: Terminal['env']
+  readonly cwd: string
+  /** These come from the submitting process. */
+  readonly variables: JobOptions
+  readonly umask: number
+  /** The job does not leave before this time. */
+  readonly beginEpochMs: number
+}
+
+export interface NativeRecord {
+  /** Present until the daemon has accepted it. */
+  readonly registration?: NativeRegistration
+  /** Absent if the job must stay. */
+  readonly plan?: TravelPlan
+}
+
+export interface HeldTasks {
+  readonly id: number
+  readonly array: boolean
+  readonly tasks: Ranges
+}
+
+interface Table<Value> {
+  keys(): string[]
+  /** Returns undefined if the entry is missing or damaged. */
+  get(key: string): Value | undefined
+  put(key: string, value: Value): void
+  remove(key: string): void
+}
+
+export interface NativeRecords {
+  /** By job id: the unfinished jobs. */
+  readonly jobs: Table<NativeRecord>
+  /** By job id: the placeholders in the scheduler. */
+  readonly held: Table<HeldTasks>
+  /** `scheduler`: the kind of scheduler that took the last job, for when the daemon is down. */
+  readonly site: Table<string>
+}
+
+export function openNativeRecords({ terminal, directory }: Context): NativeRecords {
+  const state = stateDirectory(terminal)
+  // Each site has its own entries in these directories, so that an empty one means no work.
+  const prefix = `${sha256Hex(directory).slice(0, 16)}-`
+  const parts = join(state, 'parts')
+  mkdirSync(parts, { recursive: true, mode: 0o700 })
+  const table = <Value>(name: string): Table<Value> => {
+    const own = join(state, name)
+    mkdirSync(own, { recursive: true, mode: 0o700 })
+    const pathOf = (key: string): string => join(own, prefix + key)
+    return {
+      keys() {
+        revalidate([own])
+        const names = readdirSync(own).filter((one) => one.startsWith(prefix))
+        return names.map((one) => one.slice(prefix.length))
+      },
+      get(key) {
+        try {
+          return deserialize(readFileSync(pathOf(key))) as Value
+        } catch (error) {
+          const { code = 'ENOENT' } = error as NodeJS.ErrnoException
+          if (code === 'ENOENT' || code === 'ESTALE') return undefined
+          throw error
+        }
+      },
+      put: (key, value) =>
+        replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value)),
+      remove: (key) => rmSync(pathOf(key), { force: true }),
+    }
+  }
+  return { jobs: table('native'), held: table('native-held'), site: table('native-sites') }
+}

@@ -1,0 +1,237 @@
+// [NATIVE-1] Passes a submission to the home's own scheduler, as the user and with its original
+// arguments, and registers the job with the daemon. Nothing is listed, hashed or copied.
+//
+// Invariant: once the scheduler has accepted a job, no failure of gridnode changes the command's
+// exit code, or keeps the job from running.
+
+import { realpathSync } from 'node:fs'
+import { userInfo } from 'node:os'
+import { toHex } from '../../../protocol/base/crypto.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
+import {
+  jobIdOf,
+  signJob,
+  tasksOf,
+  type Dialect,
+  type JobDocument,
+} from '../../../protocol/rules/jobs/job.ts'
+import { jobDocument } from '../../../protocol/scripts/job-document.ts'
+import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
+import { ownUmask } from '../../base/file-modes.ts'
+import { printable } from '../../base/output.ts'
+import { findRealCommand } from '../../base/real-command.ts'
+import { freshNonce, openUser, userName } from '../../base/user-key.ts'
+import { asDetail } from '../../jobs/native/owner-scheduler.ts'
+import { helperMayRun, startHelper } from '../../results/copy-back-helper.ts'
+import { sharePolicy } from '../../submit/share/share-settings.ts'
+import { siteDefaults } from '../../submit/site-defaults.ts'
+import { withSiteNames } from '../../submit/site-names.ts'
+import { beginEpochMs } from '../../submit/start-conditions.ts'
+import { recordSubmission } from '../../submit/submission-record.ts'
+import { defaultOptions } from '../batch/defaults.ts'
+import { readBatchScript, type BatchScript } from '../batch/script.ts'
+import { variableOptions } from '../batch/variables.ts'
+import { hasOwnOptions, readNative, type NativeReading } from './native-job.ts'
+import { openNativeRecords, type NativeRecord, type TravelPlan } from './native-records.ts'
+import { awaitEnd, withParents } from './parents-and-end.ts'
+import { register } from './registration.ts'
+import { runSubmitCommand, submitCommands, type SubmitCommand } from './submit-commands.ts'
+
+interface Home {
+  readonly command: SubmitCommand
+  readonly path: string
+  /** '' while the daemon is down. */
+  readonly site: string
+}
+
+/**
+ * Returns the exit code of the scheduler's command, or the parsed job if it must be submitted to the
+ * daemon instead.
+ */
+export async function submitNative(
+  context: Context,
+  dialect: Dialect,
+  args: readonly string[],
+): Promise<number | BatchScript> {
+  const home = await homeFor(context, dialect)
+  if (!home) return readBatchScript(context, dialect, args)
+  using reading = await readNative(context, dialect, args)
+  const code = await submitRead(context, { dialect, home }, reading)
+  if (code !== undefined) return code
+  if (reading.portable instanceof CommandFailure) throw reading.portable
+  if (reading.notes !== '') await context.terminal.err.write(reading.notes)
+  return reading.portable
+}
+
+async function homeFor(context: Context, dialect: Dialect): Promise<Home | undefined> {
+  const { terminal } = context
+  const command = submitCommands[dialect]
+  // A login, a token and a task have no account of their own at the site.
+  if (!command || 'credentials' in terminal || terminal.env['GRIDNODE_CONTRACT']) return undefined
+  const path = findRealCommand(terminal, command.name, command.scheduler)
+  if (path === undefined || userName(terminal) !== userInfo().username) return undefined
+  const { site, scheduler, inPlace } = await sharePolicy(context, {})
+  const known = openNativeRecords(context).site
+  const kind =
+    site === '' && scheduler === undefined ? known.get('scheduler') : inPlace && scheduler
+  if (kind !== known.get('scheduler')) {
+    if (kind) known.put('scheduler', kind)
+    else known.remove('scheduler')
+  }
+  return kind === command.scheduler ? { command, path, site } : undefined
+}
+
+/** Returns undefined if the job is not for the scheduler. */
+async function submitRead(
+  context: Context,
+  { dialect, home }: { readonly dialect: Dialect; readonly home: Home },
+  reading: NativeReading,
+): Promise<number | undefined> {
+  const { directives, portable } = reading
+  const outer = { site: await siteDefaults(context), user: defaultOptions(context.terminal.env) }
+  const script = portable instanceof CommandFailure ? directives.options : portable.job.options
+  const layers = optionLayers({ ...outer, script })
+  const { merged: options } = home.site === '' ? layers : await withSiteNames(context, layers)
+  const { place, sites = [] } = options
+  const isElsewhere =
+    place === 'remote' || (sites.length > 0 && !sites.some((one) => one === home.site))
+  if (isElsewhere || hasOwnOptions(reading.script, { ...outer.site, ...outer.user }))
+    return undefined
+  const { clusters, testOnly } = directives.switches
+  if (clusters !== undefined && (await namesSites(context, clusters))) return undefined
+  const document = lightDocument(context, dialect, reading, options)
+  if (document && home.site !== '' && (await needsHomeQueue(context, document))) return undefined
+  const isTracked = !testOnly && clusters === undefined
+  return withParents(context, dialect, reading, async (args) => {
+    const quiet = args
+      .slice(0, reading.optionCount)
+      .filter((one) => home.command.quiet?.includes(one))
+    const shown = args.filter((one, at) => at >= reading.optionCount || !quiet.includes(one))
+    const { input } = reading
+    const real = runSubmitCommand(context.terminal, home, shown, {
+      input,
+      isQuiet: quiet.length > 0,
+    })
+    const id = await real.id
+    const job =
+      id !== undefined && isTracked
+        ? await track(context, { id, document, reading, options, home })
+        : undefined
+    const waits = job !== undefined && directives.switches.wait === true
+    return () => (waits ? awaitEnd(context, { job, id: id! }, real) : real.exitCode)
+  })
+}
+
+/** A name that is no site is one of the scheduler's own clusters. */
+async function namesSites(context: Context, clusters: string): Promise<boolean> {
+  const client = context.client()
+  const [{ federationName }, offers] = await Promise.all([
+    client.call('GET /v1/info'),
+    client.call('GET /v1/offers'),
+  ])
+  const known = ['all', 'gridnode', federationName.toLowerCase(), ...offers.map(({ site }) => site)]
+  return clusters.split(',').some((name) => known.includes(name.toLowerCase()))
+}
+
+/** Describes the job for `status` and for the accounting. Returns undefined for too large an array. */
+function lightDocument(
+  { terminal }: Context,
+  dialect: Dialect,
+  { script, name, portable }: NativeReading,
+  options: JobOptions,
+): JobDocument | undefined {
+  const user = openUser(terminal)
+  const { environment: _, wholeEnvironment: __, hold: ___, ...rest } = options
+  const job = portable instanceof CommandFailure ? undefined : portable.job
+  const describe = (known: JobOptions): JobDocument | undefined => {
+    const described = jobDocument({
+      options: { ...known, place: 'home', nodeSelection: [] },
+      fallbackName: printable(name).slice(0, 32) || 'job',
+      script: '',
+      args: [],
+      inputs: { treeHash: '', sizeBytes: 0 },
+      user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
+      nonce: freshNonce(),
+      env: {},
+      dialect,
+      seenAt: job?.hasNoDirectory ? '/' : (job?.directory ?? terminal.cwd),
+    })
+    return described.ok && tasksOf(described.value).ok ? described.value : undefined
+  }
+  const document = describe(rest) ?? describe(options.array ? { array: options.array } : {})
+  const shown = script.slice(0, limits.scriptBytes / 8).toWellFormed()
+  return document && { ...document, script: shown, environment: [] }
+}
+
+async function needsHomeQueue(context: Context, document: JobDocument): Promise<boolean> {
+  const body = { job: unshape({ ...document, script: '' }), has_budget: 1 }
+  return (await context.client().call('POST /v1/preflight', { body })).needsHomeQueue === true
+}
+
+interface Accepted {
+  readonly id: number
+  readonly document: JobDocument | undefined
+  readonly reading: NativeReading
+  readonly options: JobOptions
+  readonly home: Home
+}
+
+/** Returns the job's id at the daemon, or undefined if the daemon does not know the job. */
+async function track(context: Context, accepted: Accepted): Promise<string | undefined> {
+  const { terminal } = context
+  const { id, document, reading, options } = accepted
+  try {
+    if (!document) throw new Error(`an array can have at most ${limits.tasksPerJob} tasks`)
+    const { note, sid } = signJob(document, openUser(terminal).signer)
+    const job = jobIdOf(sid)
+    const stays = whyStays(context, accepted)
+    const record: NativeRecord = {
+      registration: { job: note, id, ...(stays !== undefined && { stays: asDetail(stays) }) },
+      ...(stays === undefined && { plan: planOf(context, reading, options) }),
+    }
+    const { invocation } = reading.portable instanceof CommandFailure ? {} : reading.portable.job
+    if (invocation) recordSubmission(terminal, job, invocation, { options, data: undefined })
+    await register(context, job, record).finally(() => startHelper(context))
+    return job
+  } catch (error) {
+    const state = isUnreachable(error)
+      ? 'stays at this site until the daemon is back'
+      : 'is not known to gridnode'
+    const reason = isUnreachable(error) ? '' : `: ${printable(messageOf(error))}`
+    await terminal.err.write(`gridnode: job ${id} is queued, but ${state}${reason}\n`)
+    return undefined
+  }
+}
+
+function whyStays({ terminal }: Context, { reading, options, home }: Accepted): string | undefined {
+  const { portable } = reading
+  if (portable instanceof CommandFailure) {
+    return portable.message.split('\n', 1)[0]!.replace(/^\w+: error: /, '')
+  }
+  const { place, sites = [], array } = options
+  if (place === 'home' || (sites.length === 1 && sites[0] === home.site)) {
+    return 'it is restricted to this site'
+  }
+  if (array && array.atOnce > 0 && array.atOnce < rangesSize(array.tasks)) {
+    return 'the array limits its concurrent tasks'
+  }
+  return helperMayRun(terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
+}
+
+function planOf({ terminal }: Context, reading: NativeReading, options: JobOptions): TravelPlan {
+  const { job: batch } = reading.portable as BatchScript
+  const { env, cwd } = terminal
+  return {
+    batch,
+    env: { ...env },
+    cwd,
+    variables: variableOptions(batch, { directory: realpathSync(batch.directory), env }),
+    umask: ownUmask(),
+    beginEpochMs: beginEpochMs(options.begin, terminal.nowEpochMs()) ?? 0,
+  }
+}

@@ -1,0 +1,270 @@
+// Looks after the user's jobs in the home's scheduler, from the user's background process: executes
+// control commands, reports what the daemon cannot see, lets waiting tasks leave, and removes their
+// placeholders.
+//
+// Invariant: each step can be repeated, and a job that has not left needs none of them in order to run.
+
+import type { NativeJobs, NativeWork } from '../../../protocol/api/native-jobs.ts'
+import { addRanges, formatRanges, subtractRanges } from '../../../protocol/base/ranges.ts'
+import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { sizeOf } from '../../../protocol/scripts/job-document.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { userName } from '../../base/user-key.ts'
+import {
+  asDetail,
+  executeCommands,
+  nativeJobs,
+  openOwnerScheduler,
+  updateNative,
+  type OwnerScheduler,
+} from '../../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
+import type { Companion } from '../../results/copy-back-helper.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
+import { expiredJobs, openRecords } from '../../results/records.ts'
+import { depart, type Request } from './departure.ts'
+import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
+import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
+import { register } from './registration.ts'
+
+const pauseMsMin = 1_000
+const pauseMsMax = 3_000
+/** [NATIVE-5] An auction takes a few seconds. */
+const unplacedMsMax = 20_000
+const retryMsMin = 15_000
+const retryMsMax = 10 * 60_000
+const hiddenPollMs = 10_000
+/** Longer than the delay with which schedulers write their accounting. */
+const missingMsMax = 60_000
+/** After these failures, the next attempt may succeed. */
+const passingCodes = ['unreachable', 'busy', 'inputs_changed', 'conflict', 'state', 'spool_full']
+
+interface Attempts {
+  dueEpochMs: number
+  pauseMs: number
+  request?: Request
+  missingEpochMs?: number | undefined
+}
+
+interface Tending {
+  readonly context: Context
+  readonly records: NativeRecords
+  readonly attempts: Map<string, Attempts>
+  hiddenDueEpochMs: number
+}
+
+export function nativeCompanion(context: Context): Companion {
+  const records = openNativeRecords(context)
+  const tending: Tending = { context, records, attempts: new Map(), hiddenDueEpochMs: 0 }
+  const isNeeded = (): boolean => records.jobs.keys().length + records.held.keys().length > 0
+  /** A failure is retried in the next round. The state of each job says what is outstanding. */
+  const repeat = async (step: () => Promise<void>, signal: AbortSignal): Promise<void> => {
+    for (let pauseMs = pauseMsMin; !signal.aborted; pauseMs = Math.min(pauseMsMax, pauseMs * 1.1)) {
+      if (isNeeded()) await step().catch(() => undefined)
+      await context.terminal.sleep(pauseMs, signal).catch(() => undefined)
+    }
+  }
+  return {
+    isNeeded,
+    // A large snapshot must not delay a cancellation.
+    run: async (signal) =>
+      void (await Promise.all([
+        repeat(() => control(tending), signal),
+        repeat(() => exclusively(context, 'departures', () => move(tending)), signal),
+      ])),
+  }
+}
+
+/** Each login node has a background process. */
+async function exclusively(
+  context: Context,
+  name: string,
+  step: () => Promise<void>,
+): Promise<void> {
+  const release = await openRecords(context.terminal).lock(name)
+  if (release) await step().finally(release)
+}
+
+async function control(tending: Tending): Promise<void> {
+  const { context } = tending
+  const { scheduler, work } = await nativeJobs(context)
+  if (work.some(({ commands }) => commands.length > 0)) await executeCommands(context)
+  const hidden = work.filter(({ isHidden }) => isHidden)
+  const now = context.terminal.nowEpochMs()
+  if (hidden.length === 0 || now < tending.hiddenDueEpochMs) return
+  tending.hiddenDueEpochMs = now + hiddenPollMs
+  await reportHidden(tending, await openOwnerScheduler(context, scheduler), hidden)
+}
+
+/** [NATIVE-2] The owner sees all of their jobs, so a task that stays missing is gone. */
+async function reportHidden(
+  tending: Tending,
+  scheduler: OwnerScheduler,
+  hidden: readonly NativeWork[],
+): Promise<void> {
+  const { context } = tending
+  const watched = hidden.map((work) => ({
+    ...work,
+    tasks: addRanges(taskRanges(work.here), taskRanges(work.away)),
+  }))
+  const options = { readsHistory: true, signal: scheduler.signal }
+  const all = await scheduler.observeJobs(scheduler, watched, options)
+  const now = context.terminal.nowEpochMs()
+  for (const [at, { job }] of hidden.entries()) {
+    const { rows, missing } = all[at]!
+    const known = attemptsOf(tending, job)
+    known.missingEpochMs = missing.length > 0 ? (known.missingEpochMs ?? now) : undefined
+    const gone: NativeRow[] =
+      now - (known.missingEpochMs ?? now) >= missingMsMax
+        ? [{ tasks: formatRanges(missing), state: 'gone' }]
+        : []
+    await updateNative(context, job, { rows: [...rows, ...gone] })
+  }
+}
+
+function attemptsOf({ attempts }: Tending, job: string): Attempts {
+  const known = attempts.get(job) ?? { dueEpochMs: 0, pauseMs: retryMsMin }
+  attempts.set(job, known)
+  return known
+}
+
+async function move(tending: Tending): Promise<void> {
+  const { context, records } = tending
+  // A job that is submitted between these two calls must not look finished.
+  const known = records.jobs.keys()
+  const listed = await nativeJobs(context)
+  const open = new Set(listed.open)
+  for (const job of known.filter((one) => !open.has(one))) await close(tending, job)
+  const held = records.held.keys()
+  if (held.length === 0 && listed.work.every(({ ready }) => ready === '')) return
+  const scheduler = await openOwnerScheduler(context, listed.scheduler)
+  for (const job of held) {
+    const tasks = records.held.get(job)
+    const work = listed.work.find((one) => one.job === job)
+    if (!tasks) records.held.remove(job)
+    else if (open.has(job)) await takeBack(tending, scheduler, { job, held: tasks, work })
+    else await exclusively(context, placeholderLock, () => settle(tending, scheduler, job, tasks))
+  }
+  await departAll(tending, scheduler, listed)
+}
+
+/** Handles a job that the daemon does not list as unfinished. */
+async function close({ context, records, attempts }: Tending, job: string): Promise<void> {
+  const record = records.jobs.get(job)
+  attempts.delete(job)
+  if (!record?.registration) return records.jobs.remove(job)
+  await register(context, job, record).catch((error: unknown) => {
+    if (isUnreachable(error)) throw error
+    const why = printable(messageOf(error))
+    const text = `gridnode: job ${record.registration!.id} is not known to gridnode: ${why}\n`
+    openRecords(context.terminal).addNotes(expiredJobs, text)
+  })
+}
+
+/** [NATIVE-5] Releases the placeholders of tasks that the daemon does not have, or has returned. */
+async function takeBack(
+  tending: Tending,
+  { dialect, shell, signal }: OwnerScheduler,
+  {
+    job,
+    held,
+    work,
+  }: { readonly job: string; readonly held: HeldTasks; readonly work: NativeWork | undefined },
+): Promise<void> {
+  const { context, records } = tending
+  if (work?.waiting && context.terminal.nowEpochMs() - work.progressEpochMs > unplacedMsMax) {
+    postpone(tending, job)
+    return updateNative(context, job, { recall: 1 })
+  }
+  const back = subtractRanges(held.tasks, taskRanges(work?.away ?? ''))
+  if (back.length === 0) return
+  const target = { id: held.id, tasks: held.array ? back : undefined }
+  const error = await dialect.control(shell, { ...target, verb: 'release', signal: '' }, signal)
+  if (error !== undefined) {
+    const text = `gridnode: job ${held.id} is held, and cannot be released: ${printable(error)}\n`
+    openRecords(context.terminal).addNotes(expiredJobs, text)
+  }
+  const tasks = subtractRanges(held.tasks, back)
+  if (tasks.length > 0) records.held.put(job, { ...held, tasks })
+  else records.held.remove(job)
+}
+
+/** [NATIVE-7] A dependent job may start only after the results have been copied back. */
+async function settle(
+  tending: Tending,
+  scheduler: OwnerScheduler,
+  job: string,
+  held: HeldTasks,
+): Promise<void> {
+  const { context, records } = tending
+  if (openRecords(context.terminal).get(job)?.whole === false) return
+  const [row] = await rowsOf(context, [job])
+  // The daemon has purged the job, so its ID may belong to another one by now.
+  if (!row) return records.held.remove(job)
+  const { dialect, shell, signal } = scheduler
+  const finished = {
+    id: held.id,
+    user: userName(context.terminal),
+    tasks: held.array ? held.tasks : undefined,
+    unsuccessful: unsuccessfulTasks(row),
+  }
+  await dialect.settle!(shell, finished, signal)
+  records.held.remove(job)
+}
+
+async function departAll(
+  tending: Tending,
+  scheduler: OwnerScheduler,
+  { work: all }: NativeJobs,
+): Promise<void> {
+  const { context, records } = tending
+  const { terminal } = context
+  const due = all.filter(
+    ({ job, ready, waiting, commands }) =>
+      ready !== '' &&
+      waiting === '' &&
+      commands.length === 0 &&
+      attemptsOf(tending, job).dueEpochMs <= terminal.nowEpochMs(),
+  )
+  if (due.length === 0 || !scheduler.dialect.settle) return
+  const offers = await context.client().call('GET /v1/offers')
+  const others = offers.filter(({ own, frozen }) => !own && !frozen)
+  let coresFree = others.reduce((sum, offer) => sum + offer.coresFree, 0)
+  const roundEndEpochMs = terminal.nowEpochMs() + unplacedMsMax
+  for (const work of due) {
+    if (coresFree <= 0 || terminal.nowEpochMs() > roundEndEpochMs) return
+    const plan = records.jobs.get(work.job)?.plan
+    if (!plan || plan.beginEpochMs > terminal.nowEpochMs()) continue
+    const { cores } = sizeOf(plan.batch.options)
+    if (!others.some((offer) => offer.coresFree >= cores)) continue
+    const known = attemptsOf(tending, work.job)
+    try {
+      const { tasks, request } = await depart({ context, scheduler, work, plan }, known.request)
+      known.request = request
+      coresFree -= tasks * cores
+      if (tasks === 0) postpone(tending, work.job)
+      else await awaitAward(context, work.job)
+    } catch (error) {
+      postpone(tending, work.job)
+      if (!(error instanceof CommandFailure) || passingCodes.includes(error.code)) continue
+      await updateNative(context, work.job, { stays: asDetail(error.message) })
+    }
+  }
+}
+
+function postpone(tending: Tending, job: string): void {
+  const known = attemptsOf(tending, job)
+  known.dueEpochMs = tending.context.terminal.nowEpochMs() + known.pauseMs
+  known.pauseMs = Math.min(retryMsMax, known.pauseMs * 2)
+}
+
+/** Until then, the next quote would count the same slots again. */
+async function awaitAward(context: Context, job: string): Promise<void> {
+  for (let pauseMs = 50; pauseMs < 3_000; pauseMs *= 2) {
+    await context.terminal.sleep(pauseMs)
+    const [row] = await rowsOf(context, [job])
+    if (!row?.waiting) return
+  }
+}
