@@ -16,6 +16,7 @@ import { openConsole } from './console/listener.ts'
 import { roleOf } from './console/sign-on/identity.ts'
 import { openSignOn } from './console/sign-on/sign-on.ts'
 import { sourceLookups } from './data/lookups.ts'
+import { openOutputRelay } from './home/native/output-relay.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
 import { openUsageFiles } from './ledger/usage-files.ts'
@@ -90,7 +91,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   if (conflict !== undefined)
     logger.error('the config overrides an allocation', { error: conflict })
   const uploads = openUploads({ tables: loop.tables, chunks })
+  const outputRelay = openOutputRelay()
   const requests = jobRequests({
+    outputRelay,
     self,
     loop,
     chunks,
@@ -234,6 +237,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     ticketService: core.ticketService,
     pool: core.pool,
     nativeWatch: core.nativeWatch,
+    outputRelay,
     sourceLookups: sourceLookups(
       () => current.config.data,
       async () =>

@@ -10,7 +10,7 @@ export type SignRequest = (target: string) => Promise<string | undefined>
 
 /** The routes whose response depends on the user. */
 const personalRoutes =
-  /^\/v1\/((jobs|view\/jobs|projects)\/|(jobs|native-jobs|batch|report|projects|guests|assignments)(\?|$))/
+  /^\/v1\/((jobs|native-jobs|view\/jobs|projects)\/|(jobs|native-jobs|batch|report|projects|guests|assignments)(\?|$))/
 
 /** The daemon opens admin.sock only if node.sock is open to other accounts. */
 export function isSharedSite(directory: string): boolean {

@@ -52,8 +52,13 @@ async function runFetch(context: Context): Promise<number> {
         `gridnode: --only '${printable(pattern)}' matches no result of job ${label}; see '${context.suggest('fetch', '--list', label)}'\n`,
     )
     .join('')
+  const inPlace = home.detail.taskRows.some((row) => row.inPlace)
+    ? `note: tasks that run in place leave their files in the job's directory\n`
+    : ''
   const warnings =
-    (listed.length > 0 ? unfinishedText(home.detail) : '') + unreturnedText(context, home.detail)
+    inPlace +
+    (listed.length > 0 ? unfinishedText(home.detail) : '') +
+    unreturnedText(context, home.detail)
   if (args.flag('list')) {
     const files = listed.filter((file) => !file.directory)
     if (json || files.length > 0 || errors === '') await listResults(context, files)

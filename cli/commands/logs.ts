@@ -47,7 +47,7 @@ async function runLogs(context: Context): Promise<number> {
   const stream = named ?? (terminal.out.tty && !context.json ? 'both' : 'stdout')
   const chosen = taskIndex(args.value('task'))
   const follow = args.flag('follow')
-  const home = await homeByIdOrName(context, jobArg)
+  const home = await withOwnFiles(context, await homeByIdOrName(context, jobArg))
   const task = chosen ?? taskIndex(home.name.tasks)
   if (task !== undefined) return oneTask(context, home, { task, stream, follow })
   const { detail } = home
@@ -70,6 +70,12 @@ async function runLogs(context: Context): Promise<number> {
     await oneTask(context, home, { task: one, stream, follow })
   }
   return exitCodes.done
+}
+
+async function withOwnFiles(context: Context, home: JobHome): Promise<JobHome> {
+  if (!home.detail.native || home.site !== '') return home
+  const { withLocalOutput } = await import('../compat/native/outputs.ts')
+  return withLocalOutput(context, home)
 }
 
 function notStarted(detail: JobDetail): Error {

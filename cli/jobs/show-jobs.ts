@@ -1,6 +1,10 @@
 // `gridnode status JOB...`: shows the details of jobs.
 
-import { changedFilesText, copyBackWarnings } from '../../protocol/api/copy-back/copy-back-text.ts'
+import {
+  changedFilesText,
+  copyBackWarnings,
+  nativeLines,
+} from '../../protocol/api/copy-back/copy-back-text.ts'
 import {
   taskRowsMax,
   type AskedRow,
@@ -139,6 +143,7 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
     )
   for (const rerun of detail.reruns ?? [])
     fact('rerun as', `job ${related(rerun.job, rerun.number)}: ${rerunText(rerun)}`)
+  for (const text of nativeLines(detail)) fact('native', printable(text))
   if (detail.isPurged) fact('results', 'purged')
   for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
   const changedFiles = changedFilesText(detail, context.suggest)
@@ -191,7 +196,8 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)
   for (const [label, text] of inputFacts(detail)) fact(label, text)
-  if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
+  if (detail.outputs.length > 0 && detail.native?.away !== '')
+    fact('outputs', outputsText(detail.outputs))
   if (detail.number !== undefined) fact('id', detail.job)
   else if (detail.streams)
     fact('number', `${shownId(detail)}, the job's ID in the names of log files`)

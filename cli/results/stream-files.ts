@@ -19,7 +19,7 @@ export function rowOfRecord(record: JobRecord, naming: NonNullable<JobRecord['na
 
 /** Returns the output and error paths; '' for none. They are equal if the streams are joined. */
 export function streamFiles(
-  record: JobRecord,
+  record: Pick<JobRecord, 'dialect' | 'name' | 'streams'>,
   row: NamedRow,
   task: number,
 ): { readonly out: string; readonly error: string } {

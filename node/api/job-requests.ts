@@ -26,6 +26,7 @@ import {
 } from '../../protocol/rules/jobs/request.ts'
 import { inputsOwner, retainInputs } from '../home/home-work.ts'
 import { liveMetrics } from '../home/live-metrics.ts'
+import type { OutputRelay } from '../home/native/output-relay.ts'
 import { taskRequestPrefix } from '../host/task-access.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
@@ -63,6 +64,7 @@ export interface RequestParts {
   readonly uploads: Uploads
   readonly network: Pick<Network, 'request' | 'peersUp'>
   readonly serving: Pick<Serving, 'request'>
+  readonly outputRelay: Pick<OutputRelay, 'read'>
   readonly watchers: Watchers
   readonly users: Pick<
     Users,
@@ -98,11 +100,16 @@ export function logPartsOf({
   chunks,
   serving,
   network,
-}: Pick<RequestParts, 'self' | 'loop' | 'chunks' | 'serving' | 'network'>): LogParts {
+  outputRelay,
+}: Pick<
+  RequestParts,
+  'self' | 'loop' | 'chunks' | 'serving' | 'network' | 'outputRelay'
+>): LogParts {
   return {
     tables: loop.tables,
     site: self.site,
     store: chunks,
+    readNative: outputRelay.read,
     peekLocal: (_, request) => serving.request(self.site, request),
     peekRemote: ({ host }, request, stop) =>
       network.request(host, request, { timeoutMs: peekTimeoutMs, signal: stop }),

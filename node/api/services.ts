@@ -8,6 +8,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { DataConfig } from '../config/data.ts'
 import type { Reload } from '../config/reload.ts'
 import type { SourceLookups } from '../data/lookups.ts'
+import type { OutputRelay } from '../home/native/output-relay.ts'
 import type { NativeWatch } from '../home/native/watch-native.ts'
 import type { TicketService } from '../home/ticket-service.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
@@ -52,6 +53,7 @@ export interface Services {
   readonly sourceLookups: SourceLookups
   readonly pool: Pick<PoolKeeper, 'strays' | 'inspectSoon'>
   readonly nativeWatch: Pick<NativeWatch, 'isAvailable' | 'pollSoon'>
+  readonly outputRelay: OutputRelay
   readonly watchers: Watchers
   readonly requests: JobRequests
   readonly sessions: SessionRouter

@@ -1,6 +1,7 @@
 // Response types of the local API for jobs that their owners have submitted to the home's scheduler.
 
 import type { HostVerb } from '../machine/model/control-records.ts'
+import type { TaskRow } from './jobs.ts'
 
 /** A job that needs its owner's process. All tasks are ranges. */
 export interface NativeWork {
@@ -28,6 +29,15 @@ export interface NativeWork {
     readonly signal: string
     readonly tasks: string
   }[]
+}
+
+/** A request of the daemon for the output of a task. */
+export interface OutputRead {
+  readonly n: number
+  readonly job: string
+  readonly row: TaskRow
+  readonly stream: 'stdout' | 'stderr'
+  readonly offset: number
 }
 
 export interface NativeJobs {

@@ -78,7 +78,7 @@ import type {
   SnapshotResponse,
 } from './ledger.ts'
 import type { LogLine } from './log-lines.ts'
-import type { NativeJobs } from './native-jobs.ts'
+import type { NativeJobs, OutputRead } from './native-jobs.ts'
 import type { PricesResponse } from './prices.ts'
 import type {
   PreflightNote,
@@ -295,6 +295,7 @@ export interface Routes {
   'GET /v1/jobs/:id/results/file': { query: { path: string }; response: Uint8Array }
   'POST /v1/native-jobs': { body: NativeRegistration; response: SubmitResponse }
   'GET /v1/native-jobs': { query: { user?: string }; response: NativeJobs }
+  'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }

@@ -175,7 +175,7 @@ export async function readBatchScript(
       directory,
       ...(workDirectory === '/' && { hasNoDirectory: true }),
       wholeEnvironment: options.wholeEnvironment ?? exportsAll(dialect, read.value),
-      streams: streamsOf(conventions, options, { name, directory }),
+      streams: streamsOf(dialect, options, { name, directory }),
       command: found.path,
       waits: read.value.switches.wait ?? false,
       ...(!generated && {
@@ -339,11 +339,12 @@ function withShell(script: string, requested: string | undefined, otherwise = '/
   return script.startsWith('#!') ? script : `#!${otherwise}\n${script}`
 }
 
-function streamsOf(
-  conventions: Conventions,
+export function streamsOf(
+  dialect: Dialect,
   options: JobOptions,
   { name, directory }: { readonly name: string; readonly directory: string },
 ): JobRecord['streams'] {
+  const conventions = conventionsByDialect[dialect]
   const defaults = conventions.defaultStreams(name, (options.array ?? options.each) !== undefined)
   const placed = (path: string | undefined, fallback: string): string => {
     if (path === undefined || path === '') return fallback

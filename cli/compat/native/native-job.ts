@@ -12,6 +12,7 @@ import {
 } from '../../../protocol/scripts/directives.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { gridDirective } from '../../../protocol/scripts/options/script-lines.ts'
+import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
 import { readAtMost } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, usageFailure } from '../../base/failure.ts'
@@ -30,6 +31,8 @@ export interface NativeReading extends Disposable {
   /** What gridnode has understood. */
   readonly directives: Pick<Directives, 'options' | 'switches'>
   readonly name: string
+  /** The absolute path at which the job starts. */
+  readonly directory: string
   /** The job as another site would get it, or why it cannot be read. */
   readonly portable: BatchScript | CommandFailure
   /** Messages that apply only to a job that the scheduler does not get. */
@@ -65,13 +68,15 @@ export async function readNative(
   )
   const isRefused = portable instanceof CommandFailure
   const text = script?.text ?? (isRefused ? '' : portable.job.script)
+  const directives = isRefused ? understood(dialect, given, text) : portable.directives
   return {
     args: copy ? given.with(optionCount, copy) : given,
     input: isPiped ? (bytes as Uint8Array) : undefined,
     optionCount,
     script: text,
-    directives: isRefused ? understood(dialect, given, text) : portable.directives,
-    name: isRefused ? basename(operand ?? 'job') : portable.job.fallbackName,
+    directives,
+    directory: requestedDirectory(directives.options.workDirectory ?? '.', terminal.cwd),
+    name: isRefused ? basename(operand ?? (isCommand ? 'wrap' : 'job')) : portable.job.fallbackName,
     portable,
     notes,
     [Symbol.dispose]: () => void (copy && rmSync(join(copy, '..'), { recursive: true })),

@@ -12,8 +12,9 @@ import type { NativeRegistration } from '../../../protocol/rules/jobs/native/nat
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { replaceThrough, revalidate, uniqueSuffix } from '../../base/shared-files.ts'
-import { stateDirectory } from '../../base/state-directory.ts'
+import { prune, stateDirectory } from '../../base/state-directory.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import type { JobRecord } from '../../results/records.ts'
 import type { BatchJob } from '../batch/submission.ts'
 
 /** A job as it was submitted, so that it can be sent to another site later. */
@@ -41,6 +42,13 @@ export interface HeldTasks {
   readonly tasks: Ranges
 }
 
+/** What the names of a job's output files depend on. */
+export interface OutputNames extends Pick<JobRecord, 'dialect' | 'name' | 'streams' | 'directory'> {
+  readonly number: number
+  readonly user: string
+  readonly array: boolean
+}
+
 interface Table<Value> {
   keys(): string[]
   /** Returns undefined if the entry is missing or damaged. */
@@ -54,9 +62,13 @@ export interface NativeRecords {
   readonly jobs: Table<NativeRecord>
   /** By job id: the placeholders in the scheduler. */
   readonly held: Table<HeldTasks>
+  /** By job id. The entries outlive their jobs, up to a limit. */
+  readonly outputs: Table<OutputNames>
   /** `scheduler`: the kind of scheduler that took the last job, for when the daemon is down. */
   readonly site: Table<string>
 }
+
+const outputsMax = 20_000
 
 export function openNativeRecords({ terminal, directory }: Context): NativeRecords {
   const state = stateDirectory(terminal)
@@ -64,7 +76,7 @@ export function openNativeRecords({ terminal, directory }: Context): NativeRecor
   const prefix = `${sha256Hex(directory).slice(0, 16)}-`
   const parts = join(state, 'parts')
   mkdirSync(parts, { recursive: true, mode: 0o700 })
-  const table = <Value>(name: string): Table<Value> => {
+  const table = <Value>(name: string, max = Infinity): Table<Value> => {
     const own = join(state, name)
     mkdirSync(own, { recursive: true, mode: 0o700 })
     const pathOf = (key: string): string => join(own, prefix + key)
@@ -83,10 +95,18 @@ export function openNativeRecords({ terminal, directory }: Context): NativeRecor
           throw error
         }
       },
-      put: (key, value) =>
-        replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value)),
+      put(key, value) {
+        replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value))
+        // Listing the directory every time would slow down a stream of submissions.
+        if (max < Infinity && key.endsWith('00')) prune(own, max)
+      },
       remove: (key) => rmSync(pathOf(key), { force: true }),
     }
   }
-  return { jobs: table('native'), held: table('native-held'), site: table('native-sites') }
+  return {
+    jobs: table('native'),
+    held: table('native-held'),
+    outputs: table('native-outputs', outputsMax),
+    site: table('native-sites'),
+  }
 }

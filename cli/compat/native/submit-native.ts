@@ -5,7 +5,7 @@
 // exit code, or keeps the job from running.
 
 import { realpathSync } from 'node:fs'
-import { userInfo } from 'node:os'
+import { homedir, userInfo } from 'node:os'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
@@ -34,10 +34,15 @@ import { withSiteNames } from '../../submit/site-names.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { recordSubmission } from '../../submit/submission-record.ts'
 import { defaultOptions } from '../batch/defaults.ts'
-import { readBatchScript, type BatchScript } from '../batch/script.ts'
+import { readBatchScript, streamsOf, type BatchScript } from '../batch/script.ts'
 import { variableOptions } from '../batch/variables.ts'
 import { hasOwnOptions, readNative, type NativeReading } from './native-job.ts'
-import { openNativeRecords, type NativeRecord, type TravelPlan } from './native-records.ts'
+import {
+  openNativeRecords,
+  type NativeRecord,
+  type OutputNames,
+  type TravelPlan,
+} from './native-records.ts'
 import { awaitEnd, withParents } from './parents-and-end.ts'
 import { register } from './registration.ts'
 import { runSubmitCommand, submitCommands, type SubmitCommand } from './submit-commands.ts'
@@ -120,7 +125,7 @@ async function submitRead(
     const id = await real.id
     const job =
       id !== undefined && isTracked
-        ? await track(context, { id, document, reading, options, home })
+        ? await track(context, { dialect, id, document, reading, options, home })
         : undefined
     const waits = job !== undefined && directives.switches.wait === true
     return () => (waits ? awaitEnd(context, { job, id: id! }, real) : real.exitCode)
@@ -142,12 +147,11 @@ async function namesSites(context: Context, clusters: string): Promise<boolean> 
 function lightDocument(
   { terminal }: Context,
   dialect: Dialect,
-  { script, name, portable }: NativeReading,
+  { script, name, directory }: NativeReading,
   options: JobOptions,
 ): JobDocument | undefined {
   const user = openUser(terminal)
   const { environment: _, wholeEnvironment: __, hold: ___, ...rest } = options
-  const job = portable instanceof CommandFailure ? undefined : portable.job
   const describe = (known: JobOptions): JobDocument | undefined => {
     const described = jobDocument({
       options: { ...known, place: 'home', nodeSelection: [] },
@@ -159,7 +163,7 @@ function lightDocument(
       nonce: freshNonce(),
       env: {},
       dialect,
-      seenAt: job?.hasNoDirectory ? '/' : (job?.directory ?? terminal.cwd),
+      seenAt: directory,
     })
     return described.ok && tasksOf(described.value).ok ? described.value : undefined
   }
@@ -174,6 +178,7 @@ async function needsHomeQueue(context: Context, document: JobDocument): Promise<
 }
 
 interface Accepted {
+  readonly dialect: Dialect
   readonly id: number
   readonly document: JobDocument | undefined
   readonly reading: NativeReading
@@ -196,6 +201,7 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     }
     const { invocation } = reading.portable instanceof CommandFailure ? {} : reading.portable.job
     if (invocation) recordSubmission(terminal, job, invocation, { options, data: undefined })
+    openNativeRecords(context).outputs.put(job, outputNamesOf(context, accepted, document))
     await register(context, job, record).finally(() => startHelper(context))
     return job
   } catch (error) {
@@ -208,7 +214,8 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
   }
 }
 
-function whyStays({ terminal }: Context, { reading, options, home }: Accepted): string | undefined {
+function whyStays(context: Context, accepted: Accepted): string | undefined {
+  const { reading, options, home } = accepted
   const { portable } = reading
   if (portable instanceof CommandFailure) {
     return portable.message.split('\n', 1)[0]!.replace(/^\w+: error: /, '')
@@ -220,7 +227,22 @@ function whyStays({ terminal }: Context, { reading, options, home }: Accepted): 
   if (array && array.atOnce > 0 && array.atOnce < rangesSize(array.tasks)) {
     return 'the array limits its concurrent tasks'
   }
-  return helperMayRun(terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
+  if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
+  return helperMayRun(context.terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
+}
+
+/** Without -cwd or -wd, Grid Engine starts a job in the home directory. */
+function startsInHome({ terminal }: Context, { options, dialect }: Accepted): boolean {
+  const isDefault = dialect === 'grid_engine' && options.workDirectory === undefined
+  return isDefault && terminal.cwd !== homedir()
+}
+
+function outputNamesOf(context: Context, accepted: Accepted, document: JobDocument): OutputNames {
+  const { id: number, dialect, reading, options } = accepted
+  const { name, user, array } = document
+  const directory = startsInHome(context, accepted) ? homedir() : reading.directory
+  const streams = streamsOf(dialect, options, { name, directory })
+  return { dialect, name, directory, streams, number, user, array: array === 1 }
 }
 
 function planOf({ terminal }: Context, reading: NativeReading, options: JobOptions): TravelPlan {

@@ -26,6 +26,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { depart, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
+import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
 import { register } from './registration.ts'
 
@@ -72,6 +73,9 @@ export function nativeCompanion(context: Context): Companion {
     run: async (signal) =>
       void (await Promise.all([
         repeat(() => control(tending), signal),
+        repeat(async () => {
+          while (!signal.aborted) await serveOutput(context, signal)
+        }, signal),
         repeat(() => exclusively(context, 'departures', () => move(tending)), signal),
       ])),
   }
@@ -154,13 +158,23 @@ async function move(tending: Tending): Promise<void> {
 async function close({ context, records, attempts }: Tending, job: string): Promise<void> {
   const record = records.jobs.get(job)
   attempts.delete(job)
-  if (!record?.registration) return records.jobs.remove(job)
+  if (!record?.registration) {
+    const [row] = await rowsOf(context, [job])
+    if (row && row.endedEpochMs === undefined) return
+    // The output stays in its files if the daemon has no room for it.
+    if (row) await storeOutputs(context, row).catch(unlessRefused)
+    return records.jobs.remove(job)
+  }
   await register(context, job, record).catch((error: unknown) => {
     if (isUnreachable(error)) throw error
     const why = printable(messageOf(error))
     const text = `gridnode: job ${record.registration!.id} is not known to gridnode: ${why}\n`
     openRecords(context.terminal).addNotes(expiredJobs, text)
   })
+}
+
+function unlessRefused(error: unknown): void {
+  if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
 }
 
 /** [NATIVE-5] Releases the placeholders of tasks that the daemon does not have, or has returned. */

@@ -1,18 +1,24 @@
 // The endpoints for jobs that their owners submit to the home's scheduler.
 
+import type { JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import {
   nativeRegistrationShape,
   nativeUpdateShape,
+  type TaskOutput,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
-import { viewerOf } from '../../http/caller.ts'
+import { storeOutput } from '../../home/native/output-relay.ts'
+import { viewerOf, type Caller } from '../../http/caller.ts'
 import { json, query, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
-import { refusalOf } from '../../loop/refusals.ts'
+import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
+import { get } from '../../loop/tables.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
+import type { Services } from '../services.ts'
 import { admitReplacement, submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, ofJob, strictReaderOf } from './endpoint.ts'
 
@@ -46,29 +52,63 @@ export const nativeJobEndpoints = [
     access,
     query({ user: stringParam }),
     async (node, { user = '' }, caller) => {
-      const reader = strictReaderOf(node, caller)
-      const isVisible = ({ id }: Job): boolean =>
-        reader === 'unrestricted' || isOwn(node.tables, id, reader.key)
-      return ok({ scheduler: node.info().scheduler, ...nativeJobsOf(node.tables, user, isVisible) })
+      return ok({
+        scheduler: node.info().scheduler,
+        ...nativeJobsOf(node.tables, user, ownedBy(node, caller)),
+      })
     },
+  ),
+
+  /** [NATIVE-8] Waits up to 20 s. */
+  endpoint(
+    'GET /v1/native-jobs/reads',
+    access,
+    query({ user: stringParam }),
+    async (node, { user = '' }, caller) =>
+      ok(await node.outputRelay.take(user, ownedBy(node, caller), caller.signal)),
   ),
 
   endpoint(
     'PUT /v1/jobs/:id/native',
     access,
     json(nativeUpdateShape, 16 * jobNoteBytesMax),
-    ofJob(async (node, job, { id: _, ...update }, caller) => {
-      const reader = strictReaderOf(node, caller)
-      if (reader !== 'unrestricted' && !isOwn(node.tables, job.id, reader.key)) {
+    ofJob(async (node, job, { id: _, read, outputs = [], ...update }, caller) => {
+      if (!ownedBy(node, caller)(job.id)) {
         return refused('not_owner', `only ${job.user} may report on job ${job.id}`)
       }
+      if (read) {
+        node.outputRelay.respond(job.id, read.n, read.bytes)
+        return ok(undefined)
+      }
+      const trees = await storeOutputs(node, job, outputs).catch(stagingRefusal)
+      if (!Array.isArray(trees)) return trees
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
       const notes = await admitReplacement(parts, job.id, update.leave ?? {})
       if (!notes.ok) return notes
-      const event = { kind: 'nativeUpdated', job: job.id, update, ...notes.value } as const
+      const event = { kind: 'nativeUpdated', job: job.id, update, trees, ...notes.value } as const
       const response = await node.watchers.request(node.loop, event)
       node.nativeWatch.pollSoon()
       return response.kind === 'done' ? ok(undefined) : refusalOf(response)
     }),
   ),
 ]
+
+function ownedBy(node: Services, caller: Caller): (job: JobId) => boolean {
+  const reader = strictReaderOf(node, caller)
+  return (job) => reader === 'unrestricted' || isOwn(node.tables, job, reader.key)
+}
+
+/** Each finished task gets its output once, which bounds what a job can store. */
+async function storeOutputs(
+  { tables, chunks }: Services,
+  job: Job,
+  outputs: readonly TaskOutput[],
+) {
+  const trees = []
+  for (const output of job.isPurged ? [] : outputs) {
+    const { isNative, report } = get(tables, 'homeTasks', taskKey(job.id, output.task)) ?? {}
+    if (!isNative || report?.state !== 'ended' || report.tree !== '') continue
+    trees.push(await storeOutput(chunks, job.id, output))
+  }
+  return trees
+}

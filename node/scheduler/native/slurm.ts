@@ -16,10 +16,10 @@ import {
 } from './native-dialect.ts'
 
 const listFields = ['ArrayJobID', 'ArrayTaskID', 'UserName', 'State', 'StartTime', 'EndTime']
-  .concat('exit_code', 'PriorityLong', 'NodeList', 'HetJobOffset', 'Reason')
+  .concat('exit_code', 'PriorityLong', 'NodeList', 'HetJobOffset', 'JobID', 'Reason')
   .map((field) => `${field}:|`)
   .join(',')
-const historyFields = 'JobID,User,State,ExitCode,Start,End,NodeList,TotalCPU,MaxRSS'
+const historyFields = 'JobID,User,State,ExitCode,Start,End,NodeList,TotalCPU,MaxRSS,JobIDRaw'
 /** Another site could not start the job either. */
 const blockedReason = /^(Dependency|BeginTime|JobArrayTaskLimit|Cleaning|Prolog)/
 const usualReason = /^(None|Priority|Resources|Nodes required)/
@@ -141,6 +141,8 @@ interface Fields {
   readonly state: string
   readonly exit: string
   readonly nodes: string
+  /** The ID of the array task itself. */
+  readonly own?: string | undefined
   readonly start?: string | undefined
   readonly end?: string | undefined
   readonly reason?: string | undefined
@@ -163,7 +165,10 @@ function rowOf(fields: Fields, usage = {}): ListedRow | undefined {
   }
   const pending = blockedReason.test(reason) ? 'blocked' : reason === 'None' ? 'new' : 'ready'
   const tasks = formatRanges(tasksOf(index) ?? [])
-  return { id: Number(id), user, row: nativeRowOf(progress, tasks, pending) }
+  const row = nativeRowOf(progress, tasks, pending)
+  const hasOwnId =
+    tasks !== '' && row.started_ms !== undefined && /^\d{1,10}$/.test(fields.own ?? '')
+  return { id: Number(id), user, row: hasOwnId ? { ...row, task_id: Number(fields.own) } : row }
 }
 
 export function parseQueue(text: string): ListedRow[] {
@@ -171,10 +176,10 @@ export function parseQueue(text: string): ListedRow[] {
     if (line.trim() === '') return []
     const [id = '', index = '', user = '', state = '', start, end, exit = '', ...rest] =
       line.split('|')
-    const [priority, nodes = '', component = '', reason] = rest
+    const [priority, nodes = '', component = '', own, reason] = rest
     // The script runs in the first component of a heterogeneous job.
     if (/^[1-9]/.test(component)) return []
-    const row = rowOf({ id, index, user, state, start, end, exit, priority, nodes, reason })
+    const row = rowOf({ id, index, user, state, start, end, exit, priority, nodes, own, reason })
     if (!row) throw unreadable('squeue', line)
     return row
   })
@@ -185,9 +190,9 @@ export function parseHistory(text: string): ListedRow[] {
   const peaks = new Map(lines.map((fields) => [fields[0], parseBytes(fields[8] ?? '')]))
   return lines.flatMap(([name = '', user = '', state = '', exit = '', start, end, ...rest]) => {
     const [, id = '', index = ''] = /^(\d+)(?:_([^.]+)|\+0)?$/.exec(name) ?? []
-    const [nodes = '', cpu = ''] = rest
+    const [nodes = '', cpu = '', , own] = rest
     const usage = { cpuMs: parseCpuMs(cpu), memoryBytesPeak: peaks.get(`${name}.batch`) }
-    return rowOf({ id, index, user, state, exit, start, end, nodes }, usage) ?? []
+    return rowOf({ id, index, user, state, exit, start, end, nodes, own }, usage) ?? []
   })
 }
 
@@ -205,6 +210,7 @@ export function parseLog(text: string): ListedRow[] {
         id: field('ArrayJobId') || own,
         index: field('ArrayTaskId'),
         user,
+        own,
         state: field('JobState'),
         exit: field('ExitCode'),
         nodes: field('NodeList'),

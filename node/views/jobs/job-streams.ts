@@ -12,12 +12,14 @@ import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import type { OutputRelay } from '../../home/native/output-relay.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
 import { jobSummary } from './job-view.ts'
+import { taskRow } from './task-row.ts'
 
 const transferGapMs = 100
 /** Once tasks have finished, the summary of an open job is sent at most this often. */
@@ -127,6 +129,7 @@ export interface LogParts {
   readonly tables: Tables
   readonly site: string
   readonly store: ChunkStore
+  readonly readNative?: OutputRelay['read']
   peekLocal(task: HomeTask, request: string): Promise<string>
   peekRemote(task: HomeTask, request: string, signal: AbortSignal): Promise<string>
 }
@@ -149,6 +152,8 @@ export interface LogPiece {
 }
 
 const followMs = 250
+const unreadNotice =
+  "gridnode: the output is in the job's output file, which only its owner's commands can read\n"
 
 /** Streams a task's output. With `follow`, continues until the task has finished. */
 export async function* taskLog(
@@ -192,7 +197,11 @@ export async function* taskLogPieces(
       continue
     }
     const isComplete = job.state.kind === 'ended' || (task !== undefined && isOver(task))
-    if (!query.follow || isComplete) return
+    if (!query.follow || isComplete) {
+      const isUnread = task?.isNative && !peeked && offset === 0
+      if (isUnread) yield { tranche, offset, bytes: Buffer.from(unreadNotice) }
+      return
+    }
     await clock.sleep(followMs, signal).catch(() => undefined)
   }
 }
@@ -209,6 +218,17 @@ export async function peek(
   { stream, offset }: { stream: 'stdout' | 'stderr'; offset: number },
   signal: AbortSignal,
 ): Promise<Uint8Array | undefined> {
+  if (task.isNative) {
+    if (!task.report?.started_ms) return new Uint8Array()
+    const { user } = get(parts.tables, 'jobs', task.job)!
+    const bytes = await parts.readNative?.(user, {
+      job: task.job,
+      row: taskRow(task),
+      stream,
+      offset,
+    })
+    return bytes === undefined ? undefined : fromBase64(bytes)
+  }
   const request = encode({ tranche: task.tranche, task: task.task, stream, offset })
   try {
     const response =

@@ -17,6 +17,7 @@ export function taskRow(task: HomeTask): TaskRow {
     site: task.host,
     contract: task.contract,
     ...(task.isNative && { inPlace: true }),
+    ...(task.nativeId !== undefined && { nativeId: task.nativeId }),
     ...(report?.state === 'ended' && !isRentalOver && { exitCode: report.exit_code }),
     ...(reason && { reason }),
     ...(detail !== '' && { detail }),

@@ -1,5 +1,6 @@
-// Describes the copy-back of a job for `gridnode status` and the console.
+// Describes where a job's files are, and their copy-back, for `gridnode status` and the console.
 
+import { shortRanges } from '../../base/ranges.ts'
 import { plural } from '../../base/units.ts'
 import type { JobDetail, JobSummary } from '../jobs.ts'
 import { jobLabel } from '../shown-state.ts'
@@ -49,4 +50,19 @@ export function copyBackWarnings(
   }
   const more = notesOmitted ? [`and ${notesOmitted} more; see the error files of the tasks`] : []
   return [...lines, ...notes, ...more]
+}
+
+/** Returns no lines unless the job was submitted to the home's scheduler. */
+export function nativeLines({ native, tasks, endedEpochMs }: JobSummary): string[] {
+  if (!native) return []
+  const { id, away, staysBecause } = native
+  const left = tasks.total === 1 ? 'it' : `tasks ${shortRanges(away, 40)}`
+  const listed = endedEpochMs === undefined ? 'held' : 'cancelled'
+  const mayWait = tasks.queued > 0 && staysBecause !== undefined
+  return [
+    away === ''
+      ? `job ${id} of the home's scheduler, which runs it in its own directory`
+      : `${left} left the home's scheduler, which lists job ${id} as ${listed}`,
+    ...(mayWait ? [`it cannot run at another site: ${staysBecause}`] : []),
+  ]
 }

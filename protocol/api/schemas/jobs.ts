@@ -160,6 +160,7 @@ export const taskRow = named(
     inPlace: flag(
       'The task runs as its owner in the original directories, so nothing is copied back.',
     ),
+    nativeId: optional(integer("The ID of an array task in the home's scheduler.")),
     exitCode: optional(integer()),
     reason: optional(code(taskReasons, 'Why the task failed.')),
     detail: optional(string('The message for users.')),

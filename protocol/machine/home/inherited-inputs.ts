@@ -129,7 +129,8 @@ export function newParentOutputs(view: Reads, id: JobId): readonly ParentOutput[
       if (rangesHave(known.get(parent.id) ?? emptyRanges, number)) continue
       const task = view.get('homeTasks', taskKey(parent.id, number))
       const left = parseHash(task?.report?.tree ?? '')
-      if (!task || !left || !isOver(task)) continue
+      // The results of a native task are only its output, which would mean that it deleted all files.
+      if (!task || !left || !isOver(task) || task.isNative) continue
       const given = firstInputs(view, task) ?? signed
       found.push({
         left: { job: parent.id, task: number, site: task.host, sent, given, left },

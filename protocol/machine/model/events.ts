@@ -255,6 +255,12 @@ export type Event = { readonly at: number } & (
       readonly job: JobId
       readonly update: NativeUpdate
       readonly signed?: SignedJob
+      /** The stored trees of `update.outputs`. */
+      readonly trees?: readonly {
+        readonly task: number
+        readonly tree: Hash
+        readonly bytes: number
+      }[]
       readonly alter?: JobRequest
       readonly pieces?: JobPieces
     }

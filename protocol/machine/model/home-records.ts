@@ -384,6 +384,8 @@ export interface HomeTask {
   readonly host: SiteName
   /** The home's scheduler runs the task for its owner, so `tranche` and `contract` are ''. */
   readonly isNative?: true
+  /** The scheduler's own ID of such an array task, once it has started. */
+  readonly nativeId?: number
   readonly attempts: number
   readonly state: 'queued' | 'running' | 'returning' | 'done' | 'failed' | 'cancelled' | 'waiting'
   readonly detail: string

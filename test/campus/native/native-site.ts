@@ -3,10 +3,15 @@
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { eventually } from '../../harness.ts'
 import type { Campus, SiteId } from '../campus.ts'
+import type { UserRunOptions } from '../site.ts'
 
 export const inPlace = { 'accounts.in_place': 'true' }
 
-export function nativeUser(campus: Campus, id: SiteId, flavor: string) {
+export function nativeUser(
+  campus: Campus,
+  id: SiteId,
+  flavor: NonNullable<UserRunOptions['compat']>,
+) {
   const site = campus.site(id)
   const ada = site.user('ada')
   let directory = ''

@@ -39,12 +39,18 @@ exit 3
   await eventually(() => ada.exists('progress'))
   const running = await ada.until(job, ({ tasks }) => tasks.running === 1)
   assert.equal([running.native?.id, running.taskRows[0]?.inPlace], [job, true])
+  const output = `ada ${job} lab 2 a b x 999\nn2\nn2\n`
+  // The administrator's commands, like the console, cannot read the file.
+  const throughDaemon = () => campus.site('slurm').user('gridnode').run(`gridnode logs ${job}`)
+  await eventually(async () => (await throughDaemon()) === output)
   await ada.run('touch STOP')
   const { state, taskRows, inputsBytes, sites } = await ada.until(job, hasEnded)
   assert.equal([state, taskRows[0]?.exitCode, inputsBytes], ['failed', 3, 0])
   assert.equal(sites, ['slurm.example'])
-  assert.is(ada.read(`slurm-${job}.out`), `ada ${job} lab 2 a b x 999\nn2\nn2\n`)
-  assert.is(await ada.run('stat -c %s result'), String(11 * 2 ** 30))
+  assert.equal(ada.read(`slurm-${job}.out`), output)
+  assert.equal(await ada.run(`gridnode logs ${job}`), output.trim())
+  await eventually(async () => (await ada.status(job)).failures?.[0]?.tail?.lines.includes('n2'))
+  assert.equal(await ada.run('stat -c %s result'), String(11 * 2 ** 30))
 })
 
 t('[NATIVE-1] the scheduler decides what is valid', async () => {
@@ -57,7 +63,7 @@ t('[NATIVE-1] the scheduler decides what is valid', async () => {
   ]) {
     const real = await ada.attempt(`/usr/bin/sbatch ${args}`)
     assert.equal(await ada.attempt(`sbatch ${args}`), real)
-    assert.is.not(real.code, 0)
+    assert.notEqual(real.code, 0)
   }
   const script = `printf '#!/bin/sh\\necho $1; echo ok\\nexit 5\\n'`
   assert.equal(await ada.attempt(`${script} | sbatch -Q -W -o piped`), {
@@ -65,11 +71,11 @@ t('[NATIVE-1] the scheduler decides what is valid', async () => {
     out: '',
     err: '',
   })
-  assert.is((await ada.attempt(`sbatch -W -o substituted <(${script}) x`)).code, 5)
+  assert.equal((await ada.attempt(`sbatch -W -o substituted <(${script}) x`)).code, 5)
   assert.equal([ada.read('piped'), ada.read('substituted')], ['\nok\n', 'x\nok\n'])
 })
 
-t("[NATIVE-3] gridnode's commands control the job, also for an operator", async () => {
+t("[NATIVE-3] gridnode's commands control the job", async () => {
   await ada.enter('control')
   const job = await submit("-H -a 1-3 --wrap 'sleep 600'")
   await ada.run(`gridnode job release ${job}[1-2]`)
@@ -77,16 +83,16 @@ t("[NATIVE-3] gridnode's commands control the job, also for an operator", async 
   await ada.run(`gridnode cancel ${job}[1]`)
   await ada.until(job, ({ tasks }) => tasks.cancelled === 1)
   assert.match((await ada.attempt(`gridnode job alter ${job} --walltime 5m`)).err, /scheduler/)
-  // Like the console, this request does not come from a process of the owner.
-  await campus.site('slurm').client.post(`/v1/jobs/${job}/cancel`, {})
-  assert.is((await ada.until(job, hasEnded)).state, 'cancelled')
+  // Like the console, this command leaves the cancellation to the background process.
+  await ada.run(`XDG_STATE_HOME=$PWD gridnode cancel ${job}`)
+  assert.equal((await ada.until(job, hasEnded)).state, 'cancelled')
   assert.match(await realState(job), /^CANCELLED/)
 })
 
 t('[NATIVE-1] a job is queued while the daemon is down, and registered later', async () => {
   await ada.enter('down')
   const site = campus.site('slurm')
-  await site.stop('SIGTERM')
+  await site.stop('TERM')
   const { code, out, err } = await ada.attempt("sbatch --parsable -W --wrap 'echo ran >file'")
   await site.start()
   assert.equal([code, ada.read('file')], [0, 'ran\n'])
@@ -117,15 +123,15 @@ t('[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow'
   const stays = await submit("-t 2 --mem 10 -w n1 --wrap 'hostname >stayed'")
   assert.equal((await ada.until(second, hasEnded)).sites, ['embedded.example'])
   await eventually(async () => /^CANCELLED/.test(await realState(second)))
-  assert.is(ada.read(`slurm-${first}.out`), `embedded.example ${first}\n`)
+  assert.equal(ada.read(`slurm-${first}.out`), `embedded.example ${first}\n`)
   assert.equal([ada.read('b'), ada.exists('input')], ['one\none\n', false])
-  assert.is((await ada.until(never, hasEnded)).state, 'cancelled')
+  assert.equal((await ada.until(never, hasEnded)).state, 'cancelled')
   await ada.until(stays, (detail) => detail.native?.staysBecause)
-  assert.is((await ada.attempt(`sbatch -W -t 2 -d afterok:${first} --wrap 'exit 7'`)).code, 7)
+  assert.equal((await ada.attempt(`sbatch -W -t 2 -d afterok:${first} --wrap 'exit 7'`)).code, 7)
   await empty()
   await eventually(async () => /^COMPLETED/.test(await realState(native)))
-  assert.is(ada.read('c'), 'one\n'.repeat(4))
-  assert.is((await ada.until(stays, hasEnded)).state, 'done')
+  assert.equal(ada.read('c'), 'one\n'.repeat(4))
+  assert.equal((await ada.until(stays, hasEnded)).state, 'done')
   assert.equal([ada.read('stayed'), ada.exists('never')], ['n1\n', false])
 })
 
@@ -150,7 +156,10 @@ echo $SLURM_JOB_ID >id.$SLURM_ARRAY_TASK_ID
     taskRows.map((row) => row.inPlace === true),
     [true, true, false, false, false, false],
   )
-  assert.is(await ada.run('sort log'), [1, 2, 3, 4, 5, 6].map((one) => `${one} ${job}`).join('\n'))
+  assert.equal(
+    await ada.run('sort log'),
+    [1, 2, 3, 4, 5, 6].map((one) => `${one} ${job}`).join('\n'),
+  )
   assert.equal([await ada.run('sort -u id.* | wc -l'), ada.read('keep')], ['6', 'kept\n'])
   await eventually(async () => (await ada.plain('squeue -h --me')) === '')
   await empty()
@@ -161,9 +170,9 @@ t("[NATIVE-4] Slurm's own scancel ends a job that has left", async () => {
   const empty = await fill(8)
   const job = await submit("-t 9 --wrap 'sleep 500'")
   await ada.until(job, ({ tasks }) => tasks.running === 1)
-  assert.is(await realState(job), 'PENDING JobHeldUser')
+  assert.equal(await realState(job), 'PENDING JobHeldUser')
   assert.match(await ada.run(`gridnode job exec ${job} -- sh -c 'echo $GRIDNODE_SITE'`), 'embedded')
   await ada.plain(`scancel ${job}`)
-  assert.is((await ada.until(job, hasEnded)).state, 'cancelled')
+  assert.equal((await ada.until(job, hasEnded)).state, 'cancelled')
   await empty()
 })

@@ -4,6 +4,7 @@
 import {
   changedFilesText,
   copyBackWarnings,
+  nativeLines,
 } from '../../../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
@@ -38,6 +39,11 @@ export function JobProblems({ job }: { job: JobDetail }): Rendered {
       <Warnings title="Copy-back of results" lines={copyBackWarnings(job, suggest, clockText)} />
       {changedFiles !== '' && (
         <Banner title="The job changed existing files">{changedFiles}</Banner>
+      )}
+      {job.native && (
+        <Banner title="Submitted to the scheduler">
+          <div class="lines">{nativeLines(job).map(plain).join('\n')}</div>
+        </Banner>
       )}
       <Warnings title="An upload failed" lines={uploadWarnings(job)} />
       <Warnings title="A checkpoint was lost" lines={checkpointWarnings(job)} />

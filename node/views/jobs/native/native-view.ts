@@ -2,6 +2,7 @@
 
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { NativeJobs, NativeWork } from '../../../../protocol/api/native-jobs.ts'
+import type { JobId } from '../../../../protocol/base/ids.ts'
 import { formatRanges } from '../../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
@@ -41,12 +42,12 @@ export function nativeNote({ native, user, state }: Job): string {
 export function nativeJobsOf(
   tables: Tables,
   user: string,
-  isVisible: (job: Job) => boolean,
+  isOwn: (job: JobId) => boolean,
 ): Omit<NativeJobs, 'scheduler'> {
   const jobs = viewOf(tables)
     .having('jobs', userIfOpen, user)
     .map(([, job]) => job)
-    .filter(isVisible)
+    .filter(({ id }) => isOwn(id))
     .toSorted((a, b) => a.submittedEpochMs - b.submittedEpochMs)
   const ready = new Set(jobs.filter(mayLeave).slice(0, readyJobsMax))
   const work = jobs.filter((job) => {

@@ -61,7 +61,8 @@ export function applyRows(turn: Turn, id: JobId, rows: readonly NativeRow[]): vo
     ready = row.state === 'ready' ? addRanges(ready, own) : subtractRanges(ready, own)
     if (isEndedRow(row)) ended = addRanges(ended, own)
     for (const task of rangesValues(own)) {
-      const known = turn.view.get('homeTasks', taskKey(id, task))!
+      const stored = turn.view.get('homeTasks', taskKey(id, task))!
+      const known = row.task_id === undefined ? stored : { ...stored, nativeId: row.task_id }
       if (isEndedRow(row)) endTask(turn, known, row)
       else updateTask(turn, known, row)
     }

@@ -13,7 +13,7 @@ import { emptyJobControl } from '../../model/control-records.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
-import { answer, type Turn } from '../../model/turn.ts'
+import { answer, change, type Turn } from '../../model/turn.ts'
 import { checkCheckpoint, checkSubmitConstraints } from '../constraints.ts'
 import { setJobPieces } from '../locality/site-pieces.ts'
 import { wakeJob } from '../queue/classes.ts'
@@ -39,6 +39,12 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   if (update.recall && job.state.kind === 'open') {
     takeHome(turn, job.id, turn.view.get('jobs', job.id)!.waiting)
   }
+  for (const { task, tree, bytes } of event.trees ?? []) {
+    const { report } = turn.view.get('homeTasks', taskKey(job.id, task))!
+    change(turn, 'homeTasks', taskKey(job.id, task), {
+      report: { ...report!, tree, tree_bytes: bytes },
+    })
+  }
   // An owner could otherwise understate the usage that the daemon has seen.
   const isHidden = job.native.unseenEpochMs !== undefined && job.state.kind !== 'ended'
   if (update.rows && isHidden) applyRows(turn, job.id, update.rows)
@@ -59,9 +65,11 @@ function whyNoDeparture(turn: Turn, job: Job, { signed, alter }: Update): string
   if (!isSame || waits !== undefined || document.data || document.place !== 'remote') {
     return `expected job ${job.id} itself, for other sites and without start conditions`
   }
-  const change = alter?.change ?? {}
-  if (change.rental ?? change.may_submit) return 'such a job cannot be in the scheduler'
-  return checkSubmitConstraints(turn, change) ?? checkCheckpoint({ ...document, ...change })
+  const constraints = alter?.change ?? {}
+  if (constraints.rental ?? constraints.may_submit) return 'such a job cannot be in the scheduler'
+  return (
+    checkSubmitConstraints(turn, constraints) ?? checkCheckpoint({ ...document, ...constraints })
+  )
 }
 
 /** [NATIVE-4] */

@@ -34,6 +34,8 @@ export const nativeRowShape = record({
     'gone',
   ),
   detail: optional(detail),
+  /** The scheduler's own ID of an array task that has started. */
+  task_id: optional(count),
   exit_code: optional(integer({ min: 0, max: 255 })),
   started_ms: optional(count),
   ended_ms: optional(count),
@@ -64,6 +66,19 @@ export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
 const defaultedLimits = list(oneOf('walltime', 'memory'), { max: 2 })
 export type DefaultedLimits = Shaped<typeof defaultedLimits>
 
+/** [NATIVE-8] Limits of the output that the daemon reads at a time, and stores. */
+export const readBytesMax = 256 * 1024
+export const outputBytesMax = 32 * 1024
+export const outputTasksMax = 64
+
+/** The end of each stream, in base64. A notice may precede it. */
+const taskOutputShape = record({
+  task: count,
+  stdout: text({ bytesMax: 2 * outputBytesMax }),
+  stderr: text({ bytesMax: 2 * outputBytesMax }),
+})
+export type TaskOutput = Shaped<typeof taskOutputShape>
+
 /** What the owner's process reports. The fields are independent of each other. */
 export const nativeUpdateShape = record({
   /** [NATIVE-4] These tasks are held in the scheduler, and may run at other sites. */
@@ -84,5 +99,8 @@ export const nativeUpdateShape = record({
   executed: optional(record({ n: count, error: optional(detail) })),
   /** [NATIVE-2] What the owner sees of a job that is hidden from the daemon. */
   rows: optional(list(nativeRowShape, { max: 100_000 })),
+  /** [NATIVE-8] The response to a request for output, in base64. */
+  read: optional(record({ n: count, bytes: text({ bytesMax: 2 * readBytesMax }) })),
+  outputs: optional(list(taskOutputShape, { max: outputTasksMax })),
 })
 export type NativeUpdate = Shaped<typeof nativeUpdateShape>
