@@ -185,7 +185,9 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
         if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
         const foreign = checkSigner(viewer, read.value)
         if (foreign) return foreign
-        if (read.value.job !== job) return refused('malformed', 'the request is for another job')
+        const names = [job, get(loop.tables, 'jobs', job)?.native?.idAtHosts]
+        if (!names.includes(read.value.job))
+          return refused('malformed', 'the request is for another job')
         const exhausted = checkShare(stream, read.value.key)
         if (exhausted) return exhausted
         if (read.value.home === site) return toHost(site, stream, first.note)

@@ -87,8 +87,8 @@ export function countSpending(turn: Turn): void {
   for (const [, tranche] of view.entries('homeTranches')) {
     if (tranche.state.kind !== 'settled') noteHeld(turn, tranche, heldFor(turn, tranche))
   }
-  for (const [, { id, native }] of view.entries('jobs')) {
-    if (!native?.price) continue
+  for (const [, { id, native, state }] of view.entries('jobs')) {
+    if (!native?.price || state.kind === 'ended') continue
     noteHeld(turn, { job: id }, native.price.taskCap * BigInt(rangesSize(native.here)))
   }
 }
