@@ -37,6 +37,7 @@ import { countSpending } from './ledger/spending.ts'
 import { alarmText } from './links/quarantine.ts'
 import { noteStart, publicFrom, whyNoPublicStatements } from './links/readiness.ts'
 import type { EventOf } from './model/events.ts'
+import { awaitsOwnResults } from './model/serial-arrays.ts'
 import { answer, setTimer, type Turn } from './model/turn.ts'
 
 export function onStarted(turn: Turn, event: EventOf<'started'>): void {
@@ -73,7 +74,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
     if (job.state.kind === 'ended') turn.effects.push({ kind: 'releaseInputs', job: job.id })
     else if (rangesSize(job.parked) > 0 && inherits(documentOf(turn, job.id))) {
       turn.toPlace.add(job.id)
-    }
+    } else if (awaitsOwnResults(turn.view, job, documentOf(turn, job.id))) turn.toPlace.add(job.id)
   }
   applyRetention(turn)
   resumeProofs(turn)

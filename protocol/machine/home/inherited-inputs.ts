@@ -1,6 +1,6 @@
-// Tracks the inputs of jobs that inherit files from their dependencies. Before placing a task, the
-// home merges the parents' files with the submitted inputs (rules/jobs/inherit.ts). Each tranche
-// receives the latest merged tree.
+// Tracks the inputs of jobs that inherit files from their dependencies or their own earlier tasks.
+// Before placing a task, the home merges the parents' files with the submitted inputs
+// (rules/jobs/inherit.ts). Each tranche receives the latest merged tree.
 
 import { compareBytes, parseHash, type Hash, type JobId, type SiteName } from '../../base/ids.ts'
 import {
@@ -8,6 +8,7 @@ import {
   emptyRanges,
   rangesHave,
   rangesOf,
+  rangesSize,
   rangesValues,
   type Ranges,
 } from '../../base/ranges.ts'
@@ -17,6 +18,7 @@ import type { InputTree } from '../../rules/market/contract.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HomeTask, Job } from '../model/home-records.ts'
+import { awaitsOwnResults, finishedTasks, isSerialArray } from '../model/serial-arrays.ts'
 import { taskKey, type CoreTables, type InheritedInputs } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { setJobPieces } from './locality/site-pieces.ts'
@@ -44,7 +46,7 @@ export function inherits({ inherits: flag, after = [] }: JobDocument): boolean {
 /** Returns the inputs for the next tasks, or undefined to use those in the signed job. */
 export function inheritedInputs(turn: Turn, id: JobId): InputTree | undefined {
   const document = documentOf(turn, id)
-  const merged = inherits(document) ? turn.view.get('inherited', id)?.inputs : undefined
+  const merged = mergedInputs(turn, id, document)?.inputs
   if (merged) return merged
   const tree = parseHash(turn.view.get('jobOrders', id)?.changed.inputs ?? '')
   return tree && { tree, bytes: document.inputs_bytes }
@@ -53,8 +55,28 @@ export function inheritedInputs(turn: Turn, id: JobId): InputTree | undefined {
 /** [INHERIT-4] Returns the input size that calls for bids announce. */
 export function inputBytes(turn: Turn, id: JobId): number {
   const document = documentOf(turn, id)
-  const merged = inherits(document) ? turn.view.get('inherited', id) : undefined
+  const merged = mergedInputs(turn, id, document)
   return merged?.inputs ? merged.bytesCalled : document.inputs_bytes
+}
+
+/** An array whose limit is raised keeps what its earlier tasks have left. */
+function mergedInputs(turn: Turn, id: JobId, document: JobDocument): InheritedInputs | undefined {
+  const known = document.inherits === 1 ? turn.view.get('inherited', id) : undefined
+  return inherits(document) || known?.series ? known : undefined
+}
+
+/** [INHERIT-11] Requests the inputs for the next task of a serial array, if they are outdated. */
+export function requestOwnResults(turn: Turn, id: JobId): void {
+  const job = turn.view.get('jobs', id)
+  if (job?.state.kind !== 'open' || finishedTasks(job) === 0 || rangesSize(job.waiting) === 0)
+    return
+  if (!awaitsOwnResults(turn.view, job, documentOf(turn, id))) return
+  const known = turn.view.get('inherited', id) ?? nothingYet
+  const series = { finished: finishedTasks(job), isMerged: false }
+  // A merge that is already running may have missed the latest task.
+  if (known.series?.finished !== series.finished)
+    turn.view.put('inherited', id, { ...known, wish: known.wish + 1, tries: 0, series })
+  requestInputs(turn, id, emptyRanges)
 }
 
 /** Requests merged inputs for tasks that are otherwise ready. */
@@ -68,7 +90,8 @@ export function requestInputs(turn: Turn, job: JobId, tasks: Ranges): void {
 export function inheritAgain(turn: Turn, id: JobId): void {
   if (documentOf(turn, id).inherits !== 1) return
   const known = turn.view.get('inherited', id) ?? nothingYet
-  turn.view.put('inherited', id, { ...known, wish: known.wish + 1, from: [], tries: 0 })
+  const { series: _, ...rest } = known
+  turn.view.put('inherited', id, { ...rest, wish: known.wish + 1, from: [], tries: 0 })
 }
 
 /** Records merged inputs. Returns false if they do not belong to the latest request. */
@@ -79,7 +102,7 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsMerged'>, waits: bo
   const { inputs, past, from, sources } = event
   const isMore = inputs.bytes > known.bytesCalled
   // The inputs will grow further while other parents are still active.
-  const bytesCalled = isMore ? inputs.bytes * (waits ? 2 : 1) : known.bytesCalled
+  const bytesCalled = isMore ? inputs.bytes * (waits || known.series ? 2 : 1) : known.bytesCalled
   turn.view.put('inherited', event.job, {
     ...known,
     inputs,
@@ -88,6 +111,7 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsMerged'>, waits: bo
     bytesCalled,
     tries: 0,
     ...(sources && { sources }),
+    ...(known.series && { series: { ...known.series, isMerged: true } }),
   })
   setJobPieces(turn, event.job, event.pieces)
   // The hosts of open contracts may be unable to fetch the new sources.
@@ -205,7 +229,7 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
       parents.set(other.id, other)
     }
   }
-  return [...parents.values()]
+  return [...parents.values(), ...(isSerialArray(document) ? [job] : [])]
 }
 
 /** [NAME-7] A job may depend on any job, but inherits files only from jobs of the same owner. */

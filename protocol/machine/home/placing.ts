@@ -8,6 +8,7 @@ import type { Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { purgeTime } from './archive/purge.ts'
 import { enforceDeadlines } from './deadlines.ts'
+import { requestOwnResults } from './inherited-inputs.ts'
 import { whyNoPlan } from './job-plan.ts'
 import { wakeJob } from './queue/classes.ts'
 import {
@@ -26,6 +27,7 @@ export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
     watchRental(turn, id)
     updateWaiting(turn, id)
+    requestOwnResults(turn, id)
     enforceDeadlines(turn, id)
     endUnusedTokens(turn, id)
     afterCommit(turn, id)

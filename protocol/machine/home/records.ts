@@ -25,6 +25,7 @@ import { account, freeOf, type GrantRecord } from '../../rules/ledger/tables.ts'
 import type { JobControl } from '../model/control-records.ts'
 import { documentNow, splitPlaceable, type ConstrainedJob } from '../model/current-job.ts'
 import type { HomeContract, HomeTask, Job, ReportedUsage } from '../model/home-records.ts'
+import { awaitsOwnResults, finishedTasks } from '../model/serial-arrays.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { change, sendBehind, type Turn } from '../model/turn.ts'
 import { isFreePreemption, preemptedTooOftenText } from './interruptible/preemption.ts'
@@ -136,9 +137,11 @@ export function atOnceLeft(turn: Turn, job: Job): number {
 
 /** Returns how many more tasks the job's own limit on concurrent tasks allows. */
 export function ownTasksLeft(turn: Turn, job: Job): number {
-  const limit = documentOf(turn, job.id).tasks_at_once
+  const document = documentOf(turn, job.id)
+  const limit = document.tasks_at_once
   if (limit === 0) return Infinity
-  const over = job.done + job.failed + job.cancelled + rangesSize(unplaced(job))
+  if (awaitsOwnResults(turn.view, job, document)) return 0
+  const over = finishedTasks(job) + rangesSize(unplaced(job))
   return Math.max(0, limit - (job.total - over))
 }
 

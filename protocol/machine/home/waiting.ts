@@ -21,6 +21,7 @@ import { emptyJobControl, type Children, type JobControl } from '../model/contro
 import { splitPlaceable } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
+import { awaitsOwnResults, isSerialArray } from '../model/serial-arrays.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { labelOf } from './archive/job-numbers.ts'
@@ -165,7 +166,8 @@ export function updateWaiting(turn: Turn, id: JobId): void {
 export function onWaitDue(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   const control = turn.view.get('jobOrders', id)
-  if (job?.state.kind !== 'open' || !control) return
+  if (job?.state.kind !== 'open') return
+  if (!control) return void turn.toPlace.add(id)
   const since = control.sinceEpochMs
   if (since > 0 && turn.now >= since + waitMsMax && rangesSize(job.parked) > 0) {
     const message = `expired after one year: ${control.words}`
@@ -180,30 +182,34 @@ export function onWaitDue(turn: Turn, id: JobId): void {
 export function onInputsMerged(turn: Turn, event: EventOf<'inputsMerged'>): void {
   const job = turn.view.get('jobs', event.job)
   const control = turn.view.get('jobOrders', event.job)
-  if (job?.state.kind !== 'open' || !control) return
-  const pending = subtractRanges(unplaced(job), control.ready)
+  if (job?.state.kind !== 'open') return
+  if (isSerialArray(documentOf(turn, job.id))) turn.toPlace.add(job.id)
+  const pending = control ? subtractRanges(unplaced(job), control.ready) : emptyRanges
   // The owner may have changed the dependencies in the meantime.
   const tasks = commonRanges(waitStateNow(turn, job, pending).ready, event.tasks)
   const waits = rangesSize(subtractRanges(pending, tasks)) > 0
   if (!noteInputs(turn, event, waits)) return
+  if (turn.view.get('inherited', job.id)?.series) wakeJob(turn, job.id)
+  if (!control) return
   change(turn, 'jobOrders', job.id, { ready: addRanges(control.ready, tasks) })
   updateWaiting(turn, job.id)
 }
 
 export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsMergeFailed'>): void {
   const job = turn.view.get('jobs', event.job)
-  const control = turn.view.get('jobOrders', event.job)
-  if (job?.state.kind !== 'open' || !control) return
+  if (job?.state.kind !== 'open') return
+  const isSerial = awaitsOwnResults(turn.view, job, documentOf(turn, job.id))
   const tries = noteFailure(turn, event)
-  if (tries === undefined) return
+  if (tries === undefined) return void (isSerial && turn.toPlace.add(job.id))
   count(turn, 'inputs_not_laid')
   if (!event.permanent && tries < mergeTriesMax) {
     return setTimer(turn, `wait/${job.id}`, turn.now + Math.min(60_000, 1_000 * 2 ** tries))
   }
   const message = clip(`cannot merge its inputs: ${event.detail}`, 500)
-  change(turn, 'jobOrders', job.id, { words: message })
+  const control = turn.view.get('jobOrders', job.id) ?? emptyJobControl
+  turn.view.put('jobOrders', job.id, { ...control, words: message })
   change(turn, 'inherited', job.id, { failure: message })
-  dropWaiting(turn, job, message, commonRanges(job.parked, event.tasks))
+  dropWaiting(turn, job, message, isSerial ? unplaced(job) : commonRanges(job.parked, event.tasks))
   turn.toPlace.add(job.id)
 }
 

@@ -418,6 +418,8 @@ export interface InheritedInputs {
   readonly tries: number
   /** Why tasks were cancelled because the merge failed. */
   readonly failure?: string
+  /** [INHERIT-11] The number of the job's own tasks that had finished when `wish` last changed. */
+  readonly series?: { readonly finished: number; readonly isMerged: boolean }
 }
 
 export const coldTables: ReadonlySet<string> = new Set([

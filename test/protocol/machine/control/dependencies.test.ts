@@ -10,6 +10,7 @@ import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../../harness.ts'
 import {
+  capacity,
   carry,
   federation,
   dispatch,
@@ -25,7 +26,7 @@ import { ask, remoteJob, detail, jobOf, request } from './requests.ts'
 
 const t = suite('job dependencies')
 
-function runOut(world: World, home: Site, host: Site): void {
+function runOut(world: World, home: Site, host: Site, take = takeAll): void {
   for (const tranche of hostTranches(host)) {
     if (tranche.phase !== 'staging') continue
     dispatch(world, host, { kind: 'trancheStaged', tranche: tranche.id })
@@ -53,7 +54,7 @@ function runOut(world: World, home: Site, host: Site): void {
     }
   }
   carry(world)
-  takeAll(world, home)
+  take(world, home)
 }
 
 t('[JOB-8] [JOB-12] a job starts when its parents, which ran elsewhere, are done', () => {
@@ -163,6 +164,54 @@ t(
     assert.match(note, 'cannot merge its inputs: too many files')
   },
 )
+
+t('[INHERIT-11] a serial array places its next task once the earlier results are merged', () => {
+  const [world, home, host] = federation(2)
+  const more = {
+    abilities: ['seen_at'],
+    nodesTotal: 1,
+    gpusTotal: 0,
+    gpusFree: 0,
+    licences: [],
+    queues: [],
+    attributes: [],
+  } as const
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ more }) })
+  pass(world, 60_000)
+  const job = remoteJob({ tasks_at_once: 1, inherits: 1, seen_at: '/work', outputs: ['**'] })
+  const request = () => {
+    const asked = home!.effects.splice(0).findLast((one) => one.kind === 'mergeInputs')!
+    return { job: job.id, generation: asked.generation, tasks: asked.tasks }
+  }
+  const staged = () => hostTranches(host!).filter(({ phase }) => phase === 'staging')
+  const take = (): void => {
+    for (const one of home!.effects.splice(0))
+      if (one.kind === 'collectResult') dispatch(world, home!, { ...one, kind: 'resultTaken' })
+  }
+  submitJob(world, home!, job)
+  runOut(world, home!, host!, take)
+  pass(world, 5_000)
+  assert.equal(staged(), [])
+  const inputs = { tree: sha256Hex('first'), bytes: 12_345 }
+  const from = withParentOutputs([], newParentOutputs(view(home!), job.id))
+  const merged = { kind: 'inputsMerged', ...request(), inputs, past: [], from } as const
+  assert.equal(from, [{ job: job.id, tasks: [[1, 1]] }])
+  dispatch(world, home!, merged)
+  pass(world, 5_000)
+  assert.equal(
+    staged().map((one) => one.inputs),
+    [inputs],
+  )
+  runOut(world, home!, host!, take)
+  dispatch(world, home!, merged)
+  pass(world, 5_000)
+  assert.equal(staged(), [], 'a repeated merge lacks the second task')
+  const failed = { kind: 'inputsMergeFailed', permanent: false, detail: 'full' } as const
+  dispatch(world, home!, { ...failed, ...request() })
+  pass(world, 5_000)
+  dispatch(world, home!, { ...failed, ...request(), permanent: true })
+  assert.match(jobOf(home!, job).note, '2 cancelled: cannot merge its inputs: full')
+})
 
 t('[JOB-9] a job whose dependency can never be satisfied ends, and names that dependency', () => {
   const [world, home] = federation(2)
