@@ -15,6 +15,8 @@ import type { TaskEnvironment } from './task-environment.ts'
 
 /** File name of the job script in `.gridnode` when a setup program takes its place. */
 const jobName = 'job-script'
+/** Has the value of the scratch variables, which a profile may replace. */
+const scratchCopy = 'GRIDNODE_SCRATCH'
 /** The script of a job that was submitted as a command. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
 
@@ -28,7 +30,7 @@ export function scriptFiles(
   { refusesSubmissions = false } = {},
 ): Map<string, string> {
   const hasModules = environment.variables.has('MODULESHOME')
-  const own = withPrologue(script, hasModules)
+  const own = withPrologue(script, environment)
   const lines = [
     ...(refusesSubmissions && !environment.hasImage ? [refuseSubmissions] : []),
     ...setupLines(environment),
@@ -49,7 +51,7 @@ export function scriptFiles(
     ['script', setup],
     [jobName, own],
     ...submitFiles(environment.submitCommands),
-    ...(hasModules ? [['.zshenv', zshenv] as const] : []),
+    ...(hasModules ? Object.entries({ '.zshenv': zshenv, 'bash-env': bashEnv }) : []),
   ])
 }
 
@@ -70,7 +72,7 @@ function setupLines(environment: TaskEnvironment): string[] {
     ...variableLines(environment),
     ...(environment.hasRoots ? [whoamiSetup] : []),
     ...(environment.submitCommands ? [submitSetup(environment.submitCommands)] : []),
-    ...(environment.variables.has('MODULESHOME') ? [zshLine] : []),
+    ...(environment.variables.has('MODULESHOME') ? [zshLine, bashLine] : []),
     ...moduleLines(environment),
   ]
 }
@@ -106,6 +108,7 @@ fi`,
 done`,
     ),
     ...scratch.map((name) => `export ${name}="$PWD/.gridnode/tmp"; mkdir -p "$${name}"`),
+    ...(scratch.length > 0 ? [`export ${scratchCopy}="$PWD/.gridnode/tmp"`] : []),
   ]
 }
 
@@ -138,6 +141,18 @@ const zshenv = `[[ ! -r $MODULESHOME/init/zsh ]] || source $MODULESHOME/init/zsh
 if [[ -o login || -o interactive ]]; then ZDOTDIR=\${GRIDNODE_ZDOTDIR:-$HOME}; fi
 `
 
+/** dash removes exported functions, so a bash that it starts has no `module`. */
+const bashLine =
+  'case $BASH_ENV in "" | */.gridnode/bash-env) export BASH_ENV="$PWD/.gridnode/bash-env" ;; esac'
+
+/** The module system may itself start bash, and may read unset variables. */
+const bashEnv = `if [ -z "\${gn_defining-}" ] && ! command -v module >/dev/null && [ -r "\${MODULESHOME-}/init/bash" ]; then
+  gn_flags=$-; set +u; export gn_defining=1
+  . "$MODULESHOME/init/bash"
+  case $gn_flags in *u*) set -u ;; esac; unset gn_flags gn_defining
+fi
+`
+
 /** Returns code that defines `module` in a shell that inherits no definition, if `code` uses it. */
 function definitionFor(shell: string, code: string): string {
   if (!/(^|[\s;&|(])(module|ml)\s/.test(code)) return ''
@@ -157,8 +172,7 @@ function definitionFor(shell: string, code: string): string {
  * /etc/profile may reset PATH. The task's own commands (own-job.ts) are then defined as functions,
  * so that the script does not run those of the host.
  */
-function ownCommandsFor(firstLine: string, shell: string, code: string): string {
-  const isLogin = /\s(-[a-z]*l[a-z]*|--login)\b/.test(firstLine)
+function ownCommandsFor(isLogin: boolean, shell: string, code: string): string {
   if (!/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
   if (!isLogin && !/(source|\.)\s+\S*profile\b/.test(code)) return ''
   return (
@@ -168,23 +182,58 @@ function ownCommandsFor(firstLine: string, shell: string, code: string): string 
   )
 }
 
-function withPrologue(script: string, hasModules: boolean): string {
+/** Returns commands that undo a profile's changes to the planned variables, without a newline. */
+function restorationFor(shell: string, { planned, scratch, variables }: TaskEnvironment): string {
+  const isCsh = /^t?csh$/.test(basename(shell))
+  if (!isCsh && !/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
+  return planned
+    .filter((name) => !/[\n!]/.test(variables.get(name) ?? ''))
+    .map((name) => {
+      const value = scratch.includes(name) ? `"$${scratchCopy}"` : quotedWord(variables.get(name)!)
+      // An assignment to a read-only variable would end the script.
+      return isCsh
+        ? `setenv ${name} ${value}; `
+        : `if (${name}=) 2>/dev/null; then export ${name}=${value}; fi; `
+    })
+    .join('')
+}
+
+const loginOption = /\s(-[a-z]*l[a-z]*|--login)\b/
+const profileLine = /^[ \t]*(source|\.)[ \t]+\/etc\/(profile[\w./-]*|(bash\.)?bashrc)[ \t]*$/gm
+
+/** The text after the start of a here-document may be that of another file. */
+function afterProfiles(code: string, restoration: string): string {
+  if (restoration === '') return code
+  const end = code.includes('<<') ? code.indexOf('<<') : code.length
+  return code.replace(profileLine, (line: string, ...rest: unknown[]) =>
+    (rest.at(-2) as number) < end ? `${line}; ${restoration.slice(0, -2)}` : line,
+  )
+}
+
+function withPrologue(script: string, environment: TaskEnvironment): string {
   const [first, shell] = /^#!\s*(?:\S*\/env\s+(?:-S\s*)?)?(\S+).*\n/.exec(script) ?? []
   if (first === undefined || shell === undefined) return script
   const code = script.slice(first.length)
-  const modules = hasModules ? definitionFor(shell, code) : ''
-  return `${first}${ownCommandsFor(first, shell, code)}${modules}${code}`
+  const modules = environment.variables.has('MODULESHOME') ? definitionFor(shell, code) : ''
+  const [isLogin, restoration] = [loginOption.test(first), restorationFor(shell, environment)]
+  // csh reads the site's settings even if it is not a login shell.
+  const restored = isLogin || shell.endsWith('csh') ? restoration : ''
+  const prologue = `${restored}${ownCommandsFor(isLogin, shell, code)}${modules}`
+  return `${first}${prologue}${afterProfiles(code, restoration)}`
 }
 
 /**
- * Returns the job's arguments. A command of the form `sh -c CODE` gets `module`, as a script does.
+ * Returns the job's arguments. A command of the form `sh -c CODE` gets `module` and its
+ * planned variables, as a script does.
  */
 export function scriptArguments(
   { script, args }: { readonly script: string; readonly args: readonly string[] },
-  { variables }: TaskEnvironment,
+  environment: TaskEnvironment,
 ): readonly string[] {
   const [shell = '', option = '', code, ...rest] = args
   const isCode = script === commandScript && /^-[a-z]*c$/.test(option)
-  if (!isCode || code === undefined || !variables.has('MODULESHOME')) return args
-  return [shell, option, `${definitionFor(shell, code)}${code}`, ...rest]
+  if (!isCode || code === undefined) return args
+  const restored = option.includes('l') ? restorationFor(shell, environment) : ''
+  const modules = environment.variables.has('MODULESHOME') ? definitionFor(shell, code) : ''
+  return [shell, option, `${restored}${modules}${code}`, ...rest]
 }

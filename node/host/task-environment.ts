@@ -33,6 +33,8 @@ export interface TaskEnvironment {
   readonly ownPath: readonly string[]
   /** Variables that are set to a temporary directory of the task. */
   readonly scratch: readonly string[]
+  /** Variables that lead to the job's files or scratch directory. A profile must not change them. */
+  readonly planned: readonly string[]
   /** A job account may have no home directory. The task then gets a temporary one. */
   readonly mayLackHome?: true
   /** The task runs in an image, which has none of the host's programs. */
@@ -100,6 +102,14 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
       (value === undefined || (host.isSandboxed && !leadsToJob(job, name, value)))
     )
   })
+  const planned = all
+    .filter(([name]) => isPlainName(name) && !searchPathNames.test(name))
+    .filter(
+      ([name, value]) =>
+        (job.roots && named.has(name) && /^(USER|LOGNAME)$/.test(name)) ||
+        (named.has(name) && isAboveJob(job, value)) ||
+        (value.startsWith('/') && !installationNames.test(name) && leadsToJob(job, name, value)),
+    )
   return {
     variables: where((name) => isPlainName(name) && !allocationNames.test(name)),
     hostPath: host.login.get('PATH') ?? '',
@@ -108,6 +118,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     fallbacks: new Map([...merged.fallbacks].filter(([name]) => !named.has(name))),
     ownPath: named.get('PATH')?.split(':') ?? merged.ownPath,
     scratch,
+    planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
     ...(hasImage && { hasImage }),
     ...(job.roots && { hasRoots: true }),
@@ -180,9 +191,16 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
   return { values, fallbacks, ownPath, modules }
 }
 
-function isInJob({ seen_at: seenAt, roots }: Job, path: string): boolean {
-  const seen = [...(seenAt === undefined ? [] : [seenAt]), ...(roots ? rootPaths(roots) : [])]
-  return seen.some((one) => isInside(posix.normalize(path), one))
+function seenPaths({ seen_at: seenAt, roots }: Job): string[] {
+  return [...(seenAt === undefined ? [] : [seenAt]), ...(roots ? rootPaths(roots) : [])]
+}
+
+function isInJob(job: Job, path: string): boolean {
+  return seenPaths(job).some((one) => isInside(posix.normalize(path), one))
+}
+
+function isAboveJob(job: Job, path: string): boolean {
+  return /^\/./.test(path) && seenPaths(job).some((one) => isInside(one, path.replace(/\/$/, '')))
 }
 
 /** A path that is in no root may lead into a layer through a link. */

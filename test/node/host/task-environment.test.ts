@@ -6,7 +6,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loginEnvironment } from '../../../node/host/login-environment.ts'
 import { isBareCommand, scriptFiles } from '../../../node/host/script-setup.ts'
-import { taskEnvironmentOf } from '../../../node/host/task-environment.ts'
+import { taskEnvironmentOf, type TaskEnvironment } from '../../../node/host/task-environment.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -111,6 +111,53 @@ t(
     ])
   },
 )
+
+function outputOf(cwd: string, script: string, environment: TaskEnvironment): string {
+  mkdirSync(join(cwd, '.gridnode'), { recursive: true })
+  for (const [name, text] of scriptFiles(script, environment))
+    writeFileSync(join(cwd, '.gridnode', name), text, { mode: 0o700 })
+  const env = { ...Object.fromEntries(environment.variables), HOME: cwd, PATH: '/usr/bin:/bin' }
+  const { stdout, stderr } = spawnSync('.gridnode/script', {
+    cwd,
+    env,
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
+  return (stdout + stderr).replaceAll(cwd, '.')
+}
+
+t("[VAR-7] variables that lead to the job's files survive a login shell's profile", (ctx) => {
+  const cwd = ctx.tmp()
+  writeFileSync(join(cwd, '.profile'), 'export SCRATCH=/host LICENSE=host; readonly WORK=/w\n')
+  const printed = (shell: string, values: Record<string, string>): string => {
+    const environment = encodeVariables({ named: mapOf(values), inherited: new Map() })
+    const job = { environment, script: '', seen_at: '/scratch/ada/p' }
+    const script = `#!/bin/${shell} -el\necho $SCRATCH $LICENSE $WORK\n`
+    return outputOf(
+      cwd,
+      script,
+      taskEnvironmentOf(job, { login, isHome: false, isSandboxed: true }),
+    )
+  }
+  for (const shell of ['bash', 'sh']) {
+    const values = { SCRATCH: '/scratch/ada', WORK: '/scratch', LICENSE: 'mine' }
+    assert.equal(printed(shell, values), '/scratch/ada host /w\n')
+    assert.equal(printed(shell, {}), './.gridnode/tmp host /w\n')
+  }
+  const sourcing = '#!/bin/sh\n. /etc/profile\ncat <<E\n. /etc/profile\nE\n'
+  const text = scriptFiles(sourcing, merged(false, 'cd $SCRATCH/p')).get('job-script')!
+  assert.match(text, /profile; .*export SCRATCH='?\/scratch\/ada.*\ncat <<E\n\. \/etc\/profile\nE/)
+})
+
+t('[VAR-8] a bash helper of an sh script has module', (ctx) => {
+  const cwd = ctx.tmp()
+  mkdirSync(join(cwd, 'init'))
+  writeFileSync(join(cwd, 'init/bash'), 'bash -c ": $UNSET"; module() { echo "$@"; }\n')
+  writeFileSync(join(cwd, 'helper'), 'module load gcc\n')
+  const host = { login: mapOf({ MODULESHOME: cwd }), isHome: false, isSandboxed: false }
+  const environment = taskEnvironmentOf({ environment: [], script: '' }, host)
+  assert.equal(outputOf(cwd, '#!/bin/sh\nbash -ue helper\n', environment), 'load gcc\n')
+})
 
 t('a command runs without a wrapper script only if it needs no environment setup', () => {
   const job = { script: '#!/bin/sh\nexec "$@"\n', args: ['true'], environment: [] }
