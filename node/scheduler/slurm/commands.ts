@@ -53,18 +53,20 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
 }
 
 function componentsOf(resources: Resources): string[][] {
-  const { processes, gpuModel } = resources
+  const { processes } = resources
   const chunks = chunksOf(resources)
   const [first] = chunks
   if (processes && chunks.every((chunk) => chunk.gpusPerNode === first!.gpusPerNode)) {
-    return [[...processArguments(processes, chunks), ...sizeArguments(largestOf(chunks), gpuModel)]]
+    return [
+      [...processArguments(processes, chunks), ...sizeArguments(largestOf(chunks), resources)],
+    ]
   }
   return chunks.map((chunk) => [
     `--nodes=${chunk.nodes}`,
     `--ntasks=${chunk.nodes}`,
     ...(chunk.nodes > 1 ? ['--ntasks-per-node=1'] : []),
     `--cpus-per-task=${chunk.coresPerNode}`,
-    ...sizeArguments(chunk, gpuModel),
+    ...sizeArguments(chunk, resources),
   ])
 }
 
@@ -99,12 +101,19 @@ export function largestOf(chunks: readonly Chunk[]): Chunk {
   }
 }
 
-function sizeArguments({ memoryBytesPerNode, gpusPerNode }: Chunk, gpuModel?: string): string[] {
+function sizeArguments(
+  { memoryBytesPerNode, gpusPerNode }: Chunk,
+  { gpuModel, nodeSelectors }: Resources,
+): string[] {
   const memoryMebibytes = Math.ceil(memoryBytesPerNode / mebibyte)
   const model = gpuModel === undefined ? '' : `${gpuModel}:`
+  const gres = [
+    ...(gpusPerNode > 0 ? [`gpu:${model}${gpusPerNode}`] : []),
+    ...selectorValues(nodeSelectors, 'gres'),
+  ]
   return [
     ...(memoryMebibytes > 0 ? [`--mem=${memoryMebibytes}M`] : []),
-    ...(gpusPerNode > 0 ? [`--gres=gpu:${model}${gpusPerNode}`] : []),
+    ...(gres.length > 0 ? [`--gres=${gres.join(',')}`] : []),
   ]
 }
 

@@ -23,7 +23,7 @@ import {
   recordSetting,
   recordSource,
   refuseValue,
-  rejectLocal,
+  selectNodes,
   unsupported,
   type ParsedOption,
   type Reading,
@@ -317,7 +317,7 @@ function gresGpus({ reading, given }: Counts): number | undefined {
     const match = /^(?:gres[:/])?gpu(?::(.*))?$/i.exec(part)
     if (match) gpus.push(match[1] ?? '1')
     else if (!part.endsWith(':0')) {
-      rejectLocal(reading, item, part)
+      selectNodes(reading, item, { kind: 'gres', value: part.replace(/^gres[:/]/, '') }, part)
     }
   }
   return gpus.length === 0 ? undefined : gpuList(reading, item, gpus)

@@ -371,7 +371,7 @@ submit('reads the directives of a Latin-1 script, and preserves its bytes', asyn
 
 submit('reports all errors of the script and the command line at once', async (ctx) => {
   const at = await bench(ctx)
-  script(at, 'bad.sh', '#SBATCH --qos=fast --gres=craynetwork:1', '#GRID --corse 4', 'true')
+  script(at, 'bad.sh', '#SBATCH --qos=fast --gres=mps:50', '#GRID --corse 4', 'true')
   writeFileSync(join(at.cwd, 'binary'), Buffer.from([0x7f, 0x45, 0x4c, 0x46, 0xff, 0]))
   script(at, 'good.sh', 'true')
   const bad = await at.submit('bad.sh')
@@ -379,7 +379,7 @@ submit('reports all errors of the script and the command line at once', async (c
   assert.equal(
     bad.err,
     `gridnode: bad.sh was not submitted:
-  line 2: #SBATCH --gres: craynetwork:1 is cluster-specific, and the job may run elsewhere; \
+  line 2: #SBATCH --gres: mps:50 is cluster-specific, and the job may run elsewhere; \
 override it by stating the job's requirements with --require (--require true for none)
   line 3: #GRID --corse: unknown option; did you mean --cores?
 `,

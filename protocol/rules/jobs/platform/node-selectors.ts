@@ -27,6 +27,11 @@ const kinds = {
   constraint: { schedulers: ['slurm'], accepts: expression(/^[\w([][\w.:=+*&|,()[\]-]*$/) },
   nodelist: { schedulers: ['slurm'], accepts: expression(hostList) },
   exclude: { schedulers: ['slurm'], accepts: expression(hostList) },
+  /** A generic resource such as `nvme:500`. `mps` and `shard` are parts of a GPU. */
+  gres: {
+    schedulers: ['slurm'],
+    accepts: expression(/^(?!gpu|mps|shard|mic\b|gres|help)[a-z][\w.-]*(:[\w.-]+){0,2}$/i),
+  },
   /** A resource in a chunk of `select`. */
   chunk: { schedulers: ['pbs'], accepts: resource(/^[A-Za-z]\w*=\w[\w.-]*$/) },
   /** A PBS resource of the whole job. Most of these do not describe nodes. */

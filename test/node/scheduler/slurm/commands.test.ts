@@ -105,6 +105,10 @@ t('requests nodes, processes and the GPU model with the options of sbatch', () =
     asked({ gpusPerTask: 2, gpuModel: 'a100' }),
     '--nodes=1 --ntasks=1 --cpus-per-task=2 --gres=gpu:a100:2',
   )
+  assert.equal(
+    asked({ gpusPerTask: 1, nodeSelectors: [{ kind: 'gres', value: 'nvme:500' }] }),
+    '--nodes=1 --ntasks=1 --cpus-per-task=2 --gres=gpu:1,nvme:500',
+  )
 })
 
 t('formats array indexes as ranges', () => {
