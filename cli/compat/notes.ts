@@ -99,6 +99,6 @@ export const compatNotes = [
     'selects those sites; any other cluster name selects the entire federation, with a warning. ' +
     'sshare and sacctmgr list your own projects. squeue --start shows begin times and the same ' +
     "estimates as `gridnode status`, and then lists jobs in the order of the home's queue. If the site has priorities, " +
-    '%Q is the priority points plus a constant. Torque and Grid Engine jobs start in the submission directory, never in the home ' +
-    "directory. Without -o, LSF would email the output; use 'gridnode logs' instead.",
+    '%Q is the priority points plus a constant. A job of qsub starts in the submission directory, unless the paths in its ' +
+    "script exist only in the home directory. Without -o, LSF would email the output; use 'gridnode logs' instead.",
 ].join('\n\n')

@@ -53,6 +53,7 @@ import {
   truncatedOutputs,
 } from './directory-effects.ts'
 import { readId, resolveIds } from './job-ids.ts'
+import { withStartDirectory } from './start-directory.ts'
 import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
@@ -129,7 +130,11 @@ async function inputsOf(context: Context, batch: BatchJob): Promise<JobInputs> {
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
   const inputs = await inputsOf(context, batch)
   try {
-    return await submitWithRetries(context, batch, inputs)
+    return await submitWithRetries(
+      context,
+      await withStartDirectory(context.terminal, batch),
+      inputs,
+    )
   } finally {
     inputs.data?.localImage?.close()
   }
