@@ -4,15 +4,21 @@ import { userInfo } from 'node:os'
 import type { HomeAccess, SharePolicy } from '../../protocol/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
+import { hasSoftware, softwareMissingAtHome } from '../../protocol/machine/model/site-platforms.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Software } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { accountFor } from '../../protocol/rules/jobs/users/account-map.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Services } from './services.ts'
 
+interface Job extends Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'> {
+  readonly software?: Software | undefined
+}
+
 export function sharePolicy(
   site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info'>,
-  { sites, place, user, project = '' }: Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'>,
+  { sites, place, user, project = '', software }: Job,
 ): SharePolicy {
   const { self, tables } = site
   const isAllowed = (name: SiteName): boolean =>
@@ -34,6 +40,9 @@ export function sharePolicy(
     : undefined
   const account = mapped ? (mapped.ok ? mapped.value : '') : userInfo().username
   const { scheduler } = site.info()
+  const reader = { self, view: viewOf(tables) }
+  const missing = software && softwareMissingAtHome(reader, software)
+  const other = missing && others.find((offer) => hasSoftware(reader, software, offer))
   return {
     site: self.site,
     scheduler,
@@ -41,6 +50,8 @@ export function sharePolicy(
     homeAccess,
     isOffered,
     replacesInputs: true,
+    matchesSoftware: true,
+    ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
     ...site.exportRules(),
   }

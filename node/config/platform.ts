@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { cpuFeatureNames } from '../../protocol/rules/jobs/platform/cpu-features.ts'
+import { repositoryName } from '../../protocol/rules/jobs/platform/cvmfs.ts'
 import * as fields from './fields.ts'
 import { optionalKey } from './fields.ts'
 
@@ -26,6 +27,14 @@ export const platformSchema = v.object({
     'Common programs that tasks find without loading a module.',
     fields.words('program names', /^[\w+.-]{1,64}$/),
     { otherwise: 'detected', example: '["python3", "perl"]' },
+  ),
+  cvmfs: optionalKey(
+    'CVMFS repositories that tasks can read below /cvmfs.',
+    fields.words('repository names', repositoryName),
+    {
+      otherwise: 'those that are mounted, and CVMFS_REPOSITORIES in /etc/cvmfs/default.local',
+      example: '["software.eessi.io"]',
+    },
   ),
   modules_file: optionalKey(
     "File that lists the modules of the compute nodes, as 'module -t avail' prints them. With an " +

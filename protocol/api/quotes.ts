@@ -104,6 +104,7 @@ export interface PreflightNote {
     | 'budget_raised'
     | 'budget_limited'
     | 'unknown_project'
+    | 'unknown_queue'
     | 'no_mail'
     | 'no_notifications'
     | 'runs_at_home'
@@ -133,6 +134,10 @@ export interface SharePolicy {
   readonly replacesInputs?: true
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */
   readonly inPlace?: true
+  /** [PLATFORM-7] [PLATFORM-8] Absent in version 0.4.0, which also rejects `software` in the request. */
+  readonly matchesSoftware?: true
+  /** Names a part of the requested `software` that the home lacks, and a site that has all of it. */
+  readonly softwareElsewhere?: string
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

@@ -237,6 +237,7 @@ export interface Routes {
       place: 'anywhere' | 'home' | 'remote'
       user: string
       project: string
+      software?: { modules: readonly string[]; cvmfs: readonly string[] }
     }
     response: SharePolicy
   }

@@ -225,6 +225,7 @@ function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
     distribution: platform.distribution && (request.distribution ?? 'unknown'),
     cpuFeatures,
     programs: (platform.programs ?? []).filter((name) => systemPrograms.includes(name)),
+    cvmfs: facts.cvmfs ?? [],
     modules: [...facts.modules, ...(platform.modules ?? [])],
     shellModules:
       !facts.resetsModules && inheritedVariables(request).sent.has('LOADEDMODULES')

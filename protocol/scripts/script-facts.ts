@@ -6,7 +6,7 @@ import { treePathOf } from '../rules/jobs/roots.ts'
 import { containerProgram } from './container-calls.ts'
 import type { JobOptions } from './options/job-options.ts'
 import type { ScriptFacts } from './options/share-option.ts'
-import { requiredModules, resetsModules } from './script-modules.ts'
+import { requiredModules, requiredRepositories, resetsModules } from './script-modules.ts'
 import { scanJob } from './shell/scan-job.ts'
 import type { Scan } from './shell/scan-result.ts'
 import { statedRedirections } from './shell/writes/appended-files.ts'
@@ -53,6 +53,7 @@ export function scriptFacts(
 ): ScriptFacts {
   return {
     modules: requiredModules(scan),
+    cvmfs: requiredRepositories(scan),
     resetsModules: resetsModules(scan),
     containerProgram: containerProgram(scan),
     redirections: encodeRedirections(job, statedRedirections(scan, treePathsOf)),

@@ -3,6 +3,7 @@
 //
 // A module in a conditional branch counts as required: that can only keep a job at its home.
 
+import { repositoriesIn } from '../rules/jobs/platform/cvmfs.ts'
 import { isPlatformWord } from '../rules/jobs/platform/platform-term.ts'
 import type { Scan } from './shell/scan-result.ts'
 
@@ -19,6 +20,13 @@ export function requiredModules({ moduleCalls }: Scan): readonly string[] {
     return action !== 'load' || isFailureHandled || mayBeOwn || tested.has(name) ? [] : nameOf(name)
   })
   return [...new Set(names)].slice(0, modulesMax)
+}
+
+/** [PLATFORM-7] Returns the CVMFS repositories that the job's shell scripts spell out. */
+export function requiredRepositories({ scripts, commands }: Scan): readonly string[] {
+  const lines = scripts.flatMap((one) => one.lines.map(({ text }) => text))
+  const args = commands.flatMap(({ words }) => words.slice(1))
+  return [...new Set([...lines, ...args].flatMap(repositoriesIn))].slice(0, modulesMax)
 }
 
 /** Returns whether the job script unloads the modules of the submitting shell. */

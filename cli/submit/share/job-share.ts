@@ -21,6 +21,7 @@ import {
 } from '../../../protocol/scripts/node-selection.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
+import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
@@ -29,6 +30,7 @@ import { resolveLinks, statusOf } from '../local-paths.ts'
 import { secretIn } from '../secrets/secret-text.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
+import { addCoordination } from './coordination.ts'
 import { openPathRules } from './path-rules.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
@@ -128,6 +130,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     skipped: request.image === undefined ? [] : [request.image],
 
     homeAccess: mayStay && !isOverridden ? policy.homeAccess : 'none',
+    mayRunInPlace: !!policy.inPlace && mayStay && !isOverridden && sends === 'directory',
+    hasDeclaredInputs: scan.declaresInputs || !!request.declared?.length,
     runsAsUser: [userInfo().username, 'root'].includes(policy.account),
     noExport: policy.noExport.map((path) => resolveLinks(path).real),
     exportedSoftware: policy.exportedSoftware.map((path) => resolveLinks(path).real),
@@ -153,6 +157,9 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
         advice: 'define it in the script or in a file that it sources',
       })
     }
+    const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
+    if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
+    addCoordination(draft, options)
     requireHome(draft, request, mayStay && policy.homeAccess !== 'none')
     if (selection) addSelection(draft, selection, isHomeChosen)
     return draft

@@ -7,7 +7,7 @@
 
 import { dirname } from 'node:path'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
-import type { PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
 import { readElf } from '../software/elf.ts'
 import { installationAbove } from '../software/installation-above.ts'
@@ -265,8 +265,17 @@ function addWorkingDirectory(planner: Planner, path: string): void {
   const isHome = path === draft.rules.home && !statusOf(`${path}/.gridnodeignore`)
   if (isHome) return void addTo(planner, { path, extent: 'empty' })
   if (addTo(planner, { path, extent: 'whole' })) return
+  addReduced(planner, path)
+}
+
+/** The job may compute the names of the files that are left out. */
+function addReduced(planner: Planner, path: string, origin?: Origin): void {
+  const { draft } = planner
   planner.isReduced = true
   addTo(planner, { path, extent: 'small' })
+  if (!draft.mayRunInPlace || draft.hasDeclaredInputs) return
+  const advice = 'to let the job run elsewhere, list its inputs with #GRID --in'
+  keepAtHome(draft, { text: `${path} is too large to send whole`, advice, origin })
 }
 
 function addDirectory(planner: Planner, used: UsedPath): void {
@@ -301,8 +310,7 @@ function addDirectory(planner: Planner, used: UsedPath): void {
   const isDeclared = draft.scan.declaresInputs && planner.isReduced && certainty !== 'named'
   if (!isDeclared && addTo(planner, { path, extent: 'whole' })) return
   if (isOptional || (draft.scan.declaresInputs && certainty !== 'named')) {
-    planner.isReduced = true
-    addTo(planner, { path, extent: 'small' })
+    addReduced(planner, path, origin)
   } else withhold(draft, path, 'too_large', { ...tooLarge(path, draft.bytesMax), origin })
 }
 

@@ -2,8 +2,10 @@
 // itself: the scheduler's commands and the software of modules.
 
 import { basename, dirname } from 'node:path'
+import { repositoryAt } from '../../../protocol/rules/jobs/platform/cvmfs.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
 import type { NamedPath, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Terminal } from '../../base/terminal.ts'
@@ -82,7 +84,10 @@ function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
     directory,
     env,
     files: localFiles(
-      (path) => !hostCommands.test(basename(path)) && !rules.privacyOf(resolveLinks(path).real),
+      (path) =>
+        !hostCommands.test(basename(path)) &&
+        repositoryAt(path) === undefined &&
+        !rules.privacyOf(resolveLinks(path).real),
     ),
   })
   const text = scan.scripts.flatMap(({ lines }) => lines.map((one) => one.text)).join('\n')
@@ -97,10 +102,12 @@ function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
       (prefix) =>
         !text.includes(prefix) && !isInside(rules.home, prefix) && !isInside(directory, prefix),
     )
+  const repositories = options.image === undefined ? requiredRepositories(scan) : []
   const isProvided = ({ path, use }: NamedPath): boolean =>
     !isInside(path, directory) &&
     ((use === 'run' && hostCommands.test(basename(path)) && !text.includes(path)) ||
       (use === 'run' && basename(path) === 'gridnode') ||
+      repositories.includes(repositoryAt(path) ?? '') ||
       prefixes.some((prefix) => isInside(path, prefix)) ||
       (options.image !== undefined && imageDirectories.test(path)))
   return {

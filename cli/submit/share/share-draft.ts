@@ -40,6 +40,10 @@ export interface PlanRequest {
   readonly skipped: readonly string[]
   /** How a task at the home sees the site's files; `none` if the job must not stay there. */
   readonly homeAccess: HomeAccess
+  /** Whether the job may stay at a home that runs it in the original directories. */
+  readonly mayRunInPlace: boolean
+  /** Whether the user has listed the job's inputs, so that it needs no others. */
+  readonly hasDeclaredInputs: boolean
   /** Whether a task at the home can read what the user can. A job account reads only public files. */
   readonly runsAsUser: boolean
   /** The site's `data.no_export` and `data.export_software`, with real paths. */

@@ -3,6 +3,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { parseBytes } from '../../../protocol/base/units.ts'
+import type { Software } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { readShare, type ShareOption } from '../../../protocol/scripts/options/share-option.ts'
@@ -64,6 +65,7 @@ export function bytesMaxOf({ env }: Terminal): number {
 export async function sharePolicy(
   { client, terminal }: Context,
   options: JobOptions,
+  software?: Required<Software>,
 ): Promise<SharePolicy> {
   const { sites = [], place = 'anywhere', project = '' } = options
   try {
@@ -73,6 +75,7 @@ export async function sharePolicy(
         place,
         project,
         user: userName(terminal),
+        ...(software && { software }),
       },
     })
   } catch (error) {
@@ -84,6 +87,7 @@ export async function sharePolicy(
       site: '' as SharePolicy['site'],
       // An older daemon applies no node selection.
       ...(code === 'not_found' && { scheduler: 'none' }),
+      ...(code === 'unreachable' && { matchesSoftware: true }),
       homeAccess: 'none',
       account: '',
       isOffered,

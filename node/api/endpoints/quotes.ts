@@ -78,6 +78,12 @@ export const quoteEndpoints = [
         place: oneOf('anywhere', 'home', 'remote'),
         user: text({ bytesMax: 64 }),
         project: text({ bytesMax: 63 }),
+        software: optional(
+          record({
+            modules: list(text({ bytesMax: 200 }), { max: 100 }),
+            cvmfs: list(text({ bytesMax: 80 }), { max: 100 }),
+          }),
+        ),
       }),
     ),
     async (node, job, caller) =>

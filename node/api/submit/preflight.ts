@@ -12,6 +12,7 @@ import { inherits, isSameOwner } from '../../../protocol/machine/home/inherited-
 import { needsHomeQueue } from '../../../protocol/machine/home/native/admission.ts'
 import {
   defaultBudget,
+  homeSoftwareGap,
   sitesWithoutPlatform,
 } from '../../../protocol/machine/home/prices/default-budget.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
@@ -60,8 +61,9 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
       ...replacedNotes(request.job, job),
       ...(hasBudget ? [] : budgetNotes({ budget, needed })),
       ...projectNotes(site, job),
+      ...queueNotes(site, job),
       ...mailNotes(site, request.wishes),
-      ...platformNotes(site, job),
+      ...platformNotes(site, { ...job, budget }),
       ...parentNotes(site, job),
     ],
   }
@@ -120,6 +122,15 @@ function projectNotes({ self, tables }: Site, { project }: JobDocument): Preflig
   return [{ code: 'unknown_project', text }]
 }
 
+/** A site with queues refuses an unknown one. The batch commands show `gridnode` for a job without any. */
+function queueNotes({ self }: Site, { queue = 'gridnode' }: JobDocument): PreflightNote[] {
+  if (queue === 'gridnode' || self.queues?.queues.length) return []
+  const text =
+    `the partition or queue ${queue} is only a label and selects no nodes: it is not a queue of ` +
+    'this site, and is not passed to a scheduler'
+  return [{ code: 'unknown_queue', text }]
+}
+
 function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
   const view = viewOf(tables)
   return (inherits(job) ? (job.after ?? []) : []).flatMap(({ job: id }): PreflightNote[] => {
@@ -134,14 +145,17 @@ function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
 }
 
 function platformNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
-  const [first, ...others] = sitesWithoutPlatform(
-    { self, view: viewOf(tables), now: clock.now() },
-    job,
-  )
-  if (!first) return []
+  const reader = { self, view: viewOf(tables), now: clock.now() }
+  const [first, ...others] = sitesWithoutPlatform(reader, job)
   const more = others.length > 0 ? `; 'gridnode why' lists ${others.length} more` : ''
-  const text = `the job runs here, because no other site can run it (${first.site}: ${first.detail}${more})`
-  return [{ code: 'runs_at_home', text }]
+  const mayStay =
+    job.place !== 'remote' && (job.sites.length === 0 || job.sites.includes(self.site))
+  const gap = mayStay ? homeSoftwareGap(reader, job) : undefined
+  return [
+    first &&
+      `the job runs here, because no other site can run it (${first.site}: ${first.detail}${more})`,
+    gap && !gap.site && `the job may run here without its software: ${gap.missing}`,
+  ].flatMap((text): PreflightNote[] => (text ? [{ code: 'runs_at_home', text }] : []))
 }
 
 function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints): PreflightNote[] {

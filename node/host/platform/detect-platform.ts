@@ -1,8 +1,10 @@
 // Detects the platform of the daemon's machine as a login shell sees it: the C library, the
 // distribution, the CPU features, common programs and modules [PLATFORM-2].
 
-import { readFile } from 'node:fs/promises'
+import { readdir, readFile } from 'node:fs/promises'
+import { compareBytes } from '../../../protocol/base/ids.ts'
 import { cpuFeatureNames } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
+import { repositoriesMax, repositoryName } from '../../../protocol/rules/jobs/platform/cvmfs.ts'
 import {
   distributionOf,
   osReleasePaths,
@@ -54,8 +56,11 @@ export async function detectPlatform(signal: AbortSignal): Promise<Detected> {
   const version = /^glibc (\d+\.\d+)/m.exec(libc)?.[1]
   const release = releases.find((one) => one !== '')
   const isExtended = /^extended_default\s+(1|yes)/m.test(setting)
+  const mounted = await readdir('/cvmfs').catch(() => [])
+  const cvmfs = repositoriesOf(mounted, await textOf('/etc/cvmfs/default.local'))
   return {
     machine: {
+      ...(cvmfs.length > 0 && { cvmfs }),
       ...(version !== undefined && { libc: version }),
       ...(release !== undefined && { distribution: distributionOf(release) }),
       ...(flags && { cpu_features: cpuFeatureNames.filter((name) => flags.includes(name)) }),
@@ -66,6 +71,17 @@ export async function detectPlatform(signal: AbortSignal): Promise<Detected> {
     separators: !isExtended ? '' : lmod === '' ? '.' : '.-_+',
     isLmod: lmod !== '',
   }
+}
+
+/** The automounter lists only the repositories in use. CVMFS completes a short name with `.cern.ch`. */
+export function repositoriesOf(mounted: readonly string[], settings: string): string[] {
+  const value =
+    [...settings.matchAll(/^\s*CVMFS_REPOSITORIES=["']?([\w., -]*)/gm)].at(-1)?.[1] ?? ''
+  const listed = (value.match(/[\w.-]+/g) ?? []).map((one) =>
+    one.includes('.') ? one : `${one}.cern.ch`,
+  )
+  const names = [...new Set([...listed, ...mounted])].filter((name) => repositoryName.test(name))
+  return names.slice(0, repositoriesMax).sort(compareBytes)
 }
 
 /**

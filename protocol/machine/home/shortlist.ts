@@ -49,6 +49,7 @@ import { mismatchAt } from '../model/site-platforms.ts'
 import type { Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
 import { transferTo } from './locality/site-pieces.ts'
+import { homeSoftwareGap } from './prices/default-budget.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 import { atOnceLeft, grantFor, openContracts, payableFor } from './records.ts'
@@ -378,13 +379,18 @@ export function candidateOf(turn: Turn, document: JobDocument, cached: StoredOff
       (isGranted ? whyAllocationSuspended(turn, grantFor(turn, document)) : undefined),
     rank: rankOf(turn, document, offer),
     attributes: attributesOf(turn, document, offer, document.requirements),
-    mismatch: mismatchAt(turn, document, offer),
+    mismatch: mismatchAt(turn, document, offer) ?? (own ? whyElsewhere(turn, document) : undefined),
     mayGo: own || isExportAllowed(turn, document, offer.site),
     taskCap: own
       ? ownTaskCap(turn, document)
       : taskCapOf(document, price.rates, price.factorPermille),
     creditLeft: own ? undefined : creditAt(turn, document, offer),
   }
+}
+
+function whyElsewhere(turn: Turn, document: JobDocument): Candidate['mismatch'] {
+  const gap = homeSoftwareGap(turn, document)
+  return gap?.site ? { kind: 'lacks', detail: `${gap.missing}, which ${gap.site} has` } : undefined
 }
 
 /**

@@ -3,7 +3,7 @@
 import type { View } from '../../base/tables.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { matchingModules } from '../../rules/jobs/platform/module-list.ts'
-import { platformOf } from '../../rules/jobs/platform/platform-term.ts'
+import { platformOf, type Software } from '../../rules/jobs/platform/platform-term.ts'
 import {
   platformMismatch,
   type PlatformMismatch,
@@ -34,10 +34,38 @@ export function mismatchAt(
   const needs = isOwn
     ? { cpuFeatures: stated.cpuFeatures, programs: [], modules: [], shellModules: [] }
     : { ...stated, shellModules }
-  const facts = { attributes: offerAttributes(offer), modules: modulesOf(reader, offer) }
-  const mismatch = platformMismatch(needs, facts)
+  const mismatch = platformMismatch(needs, factsOf(reader, offer))
   const isChosen = isOwn || sites.includes(offer.site)
   return mismatch?.kind === 'unpublished' && isChosen ? undefined : mismatch
+}
+
+/** [PLATFORM-8] Returns what the home lacks, as in "the site lacks the module gcc/9". */
+export function softwareMissingAtHome(
+  { view }: PlatformReader,
+  needs: Software,
+): string | undefined {
+  if (needs.modules.length === 0 && !needs.cvmfs?.length) return undefined
+  const own = view.get('capacity', 'own')?.platform
+  if (!own) return undefined
+  const facts = { attributes: {}, modules: own.modules ?? 'none', cvmfs: own.cvmfs ?? [] } as const
+  return softwareMismatch(needs, facts)?.detail
+}
+
+/** Returns whether the site is known to have the software. */
+export function hasSoftware(reader: PlatformReader, needs: Software, offer: ClusterOffer): boolean {
+  return softwareMismatch(needs, factsOf(reader, offer)) === undefined
+}
+
+function softwareMismatch({ modules, cvmfs = [] }: Software, facts: SiteFacts) {
+  return platformMismatch(
+    { modules, cvmfs, cpuFeatures: [], programs: [], shellModules: [] },
+    facts,
+  )
+}
+
+function factsOf(reader: PlatformReader, offer: ClusterOffer): SiteFacts {
+  const [attributes, modules] = [offerAttributes(offer), modulesOf(reader, offer)]
+  return { attributes, modules, cvmfs: offer.platform?.cvmfs }
 }
 
 /** An outdated list is used until the current one arrives. */

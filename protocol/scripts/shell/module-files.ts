@@ -1,6 +1,7 @@
 // Records the calls of `module`, and follows the directories that a script adds to its search path.
 // A user's modulefiles are sent with the software that they name. Each host has its own site modules.
 
+import { repositoryAt } from '../../rules/jobs/platform/cvmfs.ts'
 import { entriesOf, isFile, markIncomplete, spend, statusOf, textOf } from './file-lookup.ts'
 import { absoluteForms, reportPath } from './report-paths.ts'
 import { itemsOf, type Shell, type Streams } from './shell-state.ts'
@@ -26,6 +27,7 @@ export function reportModuleDirectory(shell: Shell, value: string): void {
   const { lookup, request, moduleDirectories } = shell.scanner
   const paths = absoluteForms(shell, value).filter(isFixed)
   if (paths.length === 0 && value !== '') moduleDirectories.add(unknown)
+  reportSoftwareStack(shell, paths)
   for (const path of paths) {
     const status = statusOf(lookup, path)
     const isOwn = status !== undefined && status.uid === lookup.files.uid
@@ -36,6 +38,11 @@ export function reportModuleDirectory(shell: Shell, value: string): void {
     reportPath(shell, path, { use: 'search' })
     moduleDirectories.add(request.files && moduleDirectories.size < directoriesMax ? path : unknown)
   }
+}
+
+/** [PLATFORM-7] A repository may provide modules that no site lists. */
+export function reportSoftwareStack({ scanner }: Shell, paths: Values): void {
+  if (paths.some((path) => repositoryAt(path) !== undefined)) scanner.moduleDirectories.add(unknown)
 }
 
 export function reportModuleCommand(

@@ -18,6 +18,7 @@ import {
   sourceFile,
 } from './follow-scripts.ts'
 import { isInterpreter, runInterpreter } from './interpreters.ts'
+import { reportSoftwareStack } from './module-files.ts'
 import { basename, isAbsolute, join } from './posix-path.ts'
 import { applyRedirections } from './redirections.ts'
 import { absoluteForms, reportPaths } from './report-paths.ts'
@@ -173,6 +174,7 @@ function runEvaluation(
   })
   const paths = reportPaths(shell, files, { use: 'run', isPath: files.join().includes('/') })
   logInspection(shell, files)
+  reportSoftwareStack(shell, files)
   activateEnvironment(shell, [[word], ...args])
   if (!sourceFile(shell, paths, rest)) reportOptions(shell, word, rest)
   return silent

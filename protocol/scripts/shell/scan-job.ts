@@ -54,6 +54,7 @@ export function scanJob(request: ScanRequest): Scan {
     commands: [...scanner.commands.values()],
     wrappers: [...scanner.wrappers.values()],
     writes: [...scanner.writes.found.values()],
+    rewritten: Array.from(scanner.writes.rewritten, ([path, origin]) => ({ ...origin, path })),
     assignments: scanner.allAssignments,
     moduleCalls: scanner.moduleCalls,
     functions: [...shell.functions.keys()],

@@ -126,6 +126,8 @@ export interface Scan {
   /** The wrappers of these commands, with their own options. */
   readonly wrappers: readonly ScannedCommand[]
   readonly writes: readonly ScannedWrite[]
+  /** The files that the job reads and then changes, and whose path is the same in every task. */
+  readonly rewritten: readonly (Origin & { readonly path: string })[]
   readonly assignments: readonly ScannedAssignment[]
   readonly moduleCalls: readonly ModuleCall[]
   /** The functions that are defined when the script ends. */

@@ -54,6 +54,7 @@ interface WriteLog {
   /** The files whose content, or whose existence, may determine what the job does from here on. */
   inspected: Set<string>
   readonly tested: Set<string>
+  readonly rewritten: Map<string, Origin>
   /** The tests that enclose the current statement. */
   guards: readonly { readonly test: ExistenceTest; readonly exists: boolean }[]
   /** The directories that the job creates. */
@@ -167,6 +168,7 @@ export function newWriteLog(): WriteLog {
     found: new Map(),
     inspected: new Set(),
     tested: new Set(),
+    rewritten: new Map(),
     guards: [],
     directories: new Set(),
     appendedByCode: new Set(),

@@ -31,8 +31,10 @@ import {
   rowsAtAnyTime,
   type PriceList,
 } from '../../../rules/market/prices.ts'
+import { isFrozen } from '../../ledger/evidence.ts'
+import { mayBeReachable } from '../../links/reach.ts'
 import { priceListOf } from '../../model/configured-prices.ts'
-import { mismatchAt } from '../../model/site-platforms.ts'
+import { hasSoftware, mismatchAt, softwareMissingAtHome } from '../../model/site-platforms.ts'
 import type { CoreTables, Self } from '../../model/tables.ts'
 import { taskCapOf } from './task-cap.ts'
 
@@ -130,40 +132,56 @@ export function sitesWithoutPlatform(
   return excluded
 }
 
+/**
+ * [PLATFORM-8] Returns the software of the job's scripts that the home lacks, and a site that has it
+ * and can run the job, if there is one.
+ */
+export function homeSoftwareGap(
+  reader: Reader & { readonly view: View<CoreTables> },
+  document: JobDocument,
+): { readonly missing: string; readonly site?: string } | undefined {
+  const { view, self, now } = reader
+  const needs = platformOf(document.requirements)
+  const missing = needs && softwareMissingAtHome(reader, needs)
+  if (!needs || missing === undefined) return undefined
+  for (const [site, { offer, expiresEpochMs }] of view.entries('offers')) {
+    if (site === self.site || expiresEpochMs <= now || !hasSoftware(reader, needs, offer)) continue
+    if (isFrozen(view, offer.site) || !mayBeReachable(reader, offer.site)) continue
+    if (!whyUnfit(reader, document, offer, document.budget)) return { missing, site }
+  }
+  return { missing }
+}
+
 /** Ignores connections and open debts, which may change while the job waits. */
 function whyUnfit(
   { view, self, now }: Reader,
   document: JobDocument,
   offer: ClusterOffer,
+  budget = microcredits(microcreditsMax),
 ): IneligibleReason | undefined {
   const own = offer.site === self.site
   const compiled =
     document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const usesCredit = !own && allocationNamed(self.people, document) === undefined
   const owner = { user: document.user, project: document.project ?? '' }
-  return ineligibilityOf(
-    document,
-    compiled?.ok ? compiled.value : undefined,
-    microcredits(microcreditsMax),
-    {
-      offer,
-      own,
-      up: true,
-      rank: 0n,
-      mismatch: mismatchAt({ view, self }, document, offer),
-      attributes: {
-        ...offerAttributes(offer),
-        ...priceAttributes(offer, pricedTask(self.site, document), now),
-      },
-      mayGo: own || mayExport(self.accounts, owner, offer.site),
-      taskCap: highestCap({ self }, document, pricesOf(offer), 1_000),
-      creditLeft: !usesCredit
-        ? undefined
-        : (view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ??
-          offer.credit ??
-          microcredits(0n)),
+  return ineligibilityOf(document, compiled?.ok ? compiled.value : undefined, budget, {
+    offer,
+    own,
+    up: true,
+    rank: 0n,
+    mismatch: mismatchAt({ view, self }, document, offer),
+    attributes: {
+      ...offerAttributes(offer),
+      ...priceAttributes(offer, pricedTask(self.site, document), now),
     },
-  )?.reason
+    mayGo: own || mayExport(self.accounts, owner, offer.site),
+    taskCap: highestCap({ self }, document, pricesOf(offer), 1_000),
+    creditLeft: !usesCredit
+      ? undefined
+      : (view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ??
+        offer.credit ??
+        microcredits(0n)),
+  })?.reason
 }
 
 /**

@@ -45,11 +45,16 @@ export interface Platform {
   readonly programs: readonly string[]
   /** The modules that the job's scripts load, in order. */
   readonly modules: readonly string[]
+  /** The CVMFS repositories that the job's scripts name. */
+  readonly cvmfs?: readonly string[]
   /** The modules that were loaded in the submitting shell, in order. */
   readonly shellModules: readonly string[]
   /** For the home's scheduler only. */
   readonly nodeSelectors?: readonly NodeSelector[]
 }
+
+/** What a job's scripts need from a site. */
+export type Software = Pick<Platform, 'modules' | 'cvmfs'>
 
 /** The programs of a distribution that sites look for. Others are not checked. */
 export const systemPrograms: readonly string[] = (
@@ -88,6 +93,7 @@ export function withPlatform(
     ...words('distribution', [platform.distribution]),
     ...words('cpu', platform.cpuFeatures),
     ...words('program', platform.programs),
+    ...words('cvmfs', platform.cvmfs ?? []),
     ...words('module', platform.modules),
   ]
   const shell = words('loaded', platform.shellModules)
@@ -109,6 +115,7 @@ export function platformOf(requirement: string): Platform | undefined {
   const nodeSelectors = values('nodes').flatMap((word) => selectorOf(word) ?? [])
   return {
     ...(nodeSelectors.length > 0 && { nodeSelectors }),
+    ...(values('cvmfs').length > 0 && { cvmfs: values('cvmfs') }),
     arch: values('arch')[0],
     libc: values('libc')[0],
     distribution: values('distribution')[0],

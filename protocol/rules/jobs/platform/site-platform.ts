@@ -3,6 +3,7 @@
 import { clip } from '../../../base/clip.ts'
 import { hash, list, openRecord, optional, text, type Shaped } from '../../../base/shape.ts'
 import type { Attributes } from '../requirements.ts'
+import { repositoriesMax } from './cvmfs.ts'
 import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
 import type { Platform } from './platform-term.ts'
 import { compareVersions } from './version-order.ts'
@@ -17,6 +18,8 @@ export const offeredPlatformShape = openRecord({
   cpu_features: optional(list(word, { max: 64 })),
   /** The common programs that a login shell finds. */
   programs: optional(list(word, { max: 64 })),
+  /** [PLATFORM-7] Absent if the site has no repository, or is of version 0.4.0. */
+  cvmfs: optional(list(word, { max: repositoriesMax })),
   /** The digest of the site's module list; absent if it has no modules. */
   modules: optional(hash()),
 })
@@ -31,6 +34,7 @@ export interface OwnPlatform extends Omit<OfferedPlatform, 'modules'> {
 
 export interface SiteFacts {
   readonly attributes: Attributes
+  readonly cvmfs?: readonly string[] | undefined
   /** `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
   readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
 }
@@ -61,6 +65,7 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
           : `runs ${has}, but the job's software needs ${needs.distribution}`,
       ),
     ofList(features, 'CPU feature', needs.cpuFeatures),
+    ofRepositories(needs.cvmfs ?? [], site),
     ofModules([...needs.shellModules, ...needs.modules], site),
     ofList(programs, 'program', needs.programs),
   ].flatMap((one) => one || [])
@@ -84,6 +89,12 @@ function ofList(value: unknown, what: string, required: readonly string[]): Foun
   return missing === undefined
     ? undefined
     : lacks(`lacks the ${what} ${missing.replaceAll('|', ' or ')}`)
+}
+
+function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
+  if (names.length === 0) return undefined
+  const what = 'CVMFS repository'
+  return cvmfs ? ofList(cvmfs, what, names) : unpublished(`the ${what} ${names[0]}`)
 }
 
 function ofModules(names: readonly string[], { modules, attributes }: SiteFacts): Found {

@@ -1,0 +1,86 @@
+// Tests which jobs stay at a home that runs them in place, because copies of their files would not do.
+
+import { assert, suite } from '../../../harness.ts'
+import { shareBench } from './share-bench.ts'
+
+const t = suite('coordination through files')
+
+const layout = {
+  '~/job/step': '0\n',
+  '~/job/items': 'a\nb\n',
+  '~/job/Thumbs.db': 'no database',
+  '~/job/.cache/index.db': 'SQLite format 3\0',
+  '~/job/count.py': "n = int(open('step').read())\nopen('step', 'w').write(str(n + 1))\n",
+}
+const array = '--array=1-3'
+
+t('tasks that coordinate stay at a home that runs them in place', async (ctx) => {
+  const { wrap } = await shareBench(ctx, layout, { inPlace: true })
+  for (const [script, reason] of [
+    ['n=$(cat step); echo $((n+1)) >step', 'reads and rewrites step'],
+    ['item=$(head -1 items); sed -i 1d items', 'reads and rewrites items'],
+    ['awk "{print 1}" step >new; mv new step', 'reads and rewrites step'],
+    ['python3 count.py', 'reads and rewrites step'],
+    ['for i in 1 2; do mkdir lock$i || continue; done', 'mkdir as a lock'],
+    ['for i in 1 2; do if mkdir item$i 2>/dev/null; then :; fi; done', 'mkdir as a lock'],
+    ['flock -w 5 items true', 'flock as a lock'],
+    ['(flock 9; true) 9>guard', 'flock as a lock'],
+    ['sqlite3 new.db "insert into t values (1)"', 'SQLite database new.db'],
+  ] as const) {
+    const { place, err } = await wrap(script, array)
+    assert.equal([place, err.includes(reason)], ['home', true], `${script}: ${err}`)
+  }
+  assert.equal((await wrap('true', `${array}%1`)).place, 'home')
+})
+
+t('independent tasks may travel', async (ctx) => {
+  const { wrap } = await shareBench(ctx, layout, { inPlace: true })
+  for (const [script, option] of [
+    ['n=$(cat step); echo $((n+1)) >step', '--array=1'],
+    ['f=step$SLURM_ARRAY_TASK_ID; n=$(cat $f); echo $n >$f', array],
+    ['for i in 1 2; do date >now; n=$(cat now); done', array],
+    ['cat step >>log; mkdir -p locks; mkdir blocks || exit 1; mkdir out || true', array],
+    ['flock /tmp/guard true; mkdir /tmp/lock', array],
+  ] as const) {
+    const { place, err } = await wrap(script, option)
+    assert.equal([place, err], ['anywhere', ''], script)
+  }
+})
+
+t('a job that gets a copy anyway has a warning, unless its tasks run in order', async (ctx) => {
+  const files = {
+    '~/job/study.db': 'SQLite format 3\0',
+    '~/job/job.sh': '#!/bin/sh\n#GRID --place anywhere\n',
+  }
+  const copying = await shareBench(ctx, files)
+  const inPlace = await shareBench(ctx, files, { inPlace: true })
+  const warning = /warning: .*study\.db, but each task has its own copy/
+  const { place, err } = await copying.wrap('true', array)
+  assert.equal([place, warning.test(err)], ['anywhere', true], err)
+  assert.equal((await copying.wrap('true', `${array}%1`)).err, '')
+  assert.match((await inPlace.submit('sbatch', array, 'job.sh')).err, warning)
+})
+
+t('a directory that is too large stays in place, unless the inputs are declared', async (ctx) => {
+  const big = 'x'.repeat(4096)
+  const placeOf = async (files: Record<string, string>, script: string, policy: object) => {
+    const bench = await shareBench(
+      ctx,
+      { '~/job/in': '', '~/job/job.sh': script, ...files },
+      policy,
+    )
+    bench.rig.env['GRIDNODE_SHARE_BYTES'] = '2KiB'
+    return (await bench.submit('sbatch', 'job.sh')).place
+  }
+  const [plain, declaring] = ['#!/bin/sh\ncat in\n', '#!/bin/sh\n#GRID --in in\ncat in\n']
+  const inPlace = { inPlace: true }
+  assert.equal(
+    [
+      await placeOf({ '~/job/data/a': big }, plain, inPlace),
+      await placeOf({ '@/scratch/raw/a': big, '~/job/data': '-> @/scratch/raw' }, plain, inPlace),
+      await placeOf({ '~/job/data/a': big }, declaring, inPlace),
+      await placeOf({ '~/job/data/a': big }, plain, {}),
+    ],
+    ['home', 'home', 'anywhere', 'anywhere'],
+  )
+})
