@@ -77,6 +77,7 @@ async function* inspectJob(site: Site, job: Job, signed: JobDocument): AsyncIter
   const control = await find(site.store, 'jobOrders', id)
   const { requirements, sites, place } = { ...signed, ...control?.changed }
   const features = [...newFeatures({ ...signed, requirements }), ...(await newSecrets(site, id))]
+  if (job.native) features.push(`job ${job.native.id} of the scheduler`)
   if (features.length > 0) yield ['jobs', `${id} of ${job.user} (${features.join(', ')})`]
   if (control?.recalled) yield ['in_progress', `recall of tasks of ${id}`]
   if (state.kind === 'open' && state.assignments?.length) yield ['assignments', id]

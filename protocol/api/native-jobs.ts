@@ -17,6 +17,9 @@ export interface NativeWork {
   /** The tasks that have left, and those of them that no site has taken. */
   readonly away: string
   readonly waiting: string
+  /** The numbers of tasks that run in the scheduler, and that have left and not finished. */
+  readonly running: number
+  readonly unfinishedAway: number
   /** When tasks last left or made progress. */
   readonly progressEpochMs: number
   /** A site has received the job, so its inputs can no longer be replaced. */

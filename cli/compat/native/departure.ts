@@ -56,15 +56,17 @@ export async function depart(
   sent: Request | undefined,
 ): Promise<{ readonly tasks: number; readonly request: Request }> {
   const { context, work } = departure
+  const room = roomOf(departure)
   const isFixed = work.isSent || work.away !== ''
   const prepared = isFixed && sent ? undefined : await prepare(departure)
   const request = prepared ? requestOf(prepared) : sent!
   const ready = taskRanges(work.ready)
-  const slots = await slotsFor(context, request, ready)
+  const slots = Math.min(room, await slotsFor(context, request, ready))
   // The scheduler starts the first tasks next, so the last ones leave.
   const wanted = takeRanges(ready, Math.max(0, rangesSize(ready) - slots)).rest
   const tasks = wanted.length > 0 ? await hold(departure, wanted) : emptyRanges
   if (tasks.length === 0) return { tasks: 0, request }
+  await lowerThrottle(departure, rangesSize(tasks))
   const notes = prepared && !isFixed && (await replace(departure, prepared))
   const defaulted = prepared ? defaultedLimits(prepared.options) : []
   await updateNative(context, work.job, {
@@ -73,15 +75,41 @@ export async function depart(
   return { tasks: rangesSize(tasks), request }
 }
 
+function throttleOf({ batch }: TravelPlan): number | undefined {
+  const { array } = batch.options
+  return array?.atOnce && array.atOnce < rangesSize(array.tasks) ? array.atOnce : undefined
+}
+
+/** Returns how many tasks may leave under the array's limit, of which the scheduler keeps one. */
+export function roomOf({ work, plan }: Pick<Departure, 'work' | 'plan'>): number {
+  return (throttleOf(plan) ?? Infinity) - work.unfinishedAway - Math.max(1, work.running)
+}
+
+/** The scheduler does not count the tasks that run elsewhere. */
+async function lowerThrottle(
+  { context, scheduler, work, plan }: Departure,
+  more: number,
+): Promise<void> {
+  const own = throttleOf(plan)
+  if (own === undefined) return
+  const { dialect, shell, signal } = scheduler
+  if (!dialect.throttle) throw failure('not_portable', 'the array limits its concurrent tasks')
+  const { held } = openNativeRecords(context)
+  const set = own - work.unfinishedAway - more
+  held.put(work.job, { ...held.get(work.job)!, throttle: { own, set } })
+  await dialect.throttle(shell, work.id, set, signal)
+}
+
 function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
   const { batch, env, cwd, variables } = plan
   const silent = { ...context.terminal.err, write: async () => undefined }
   const terminal = { ...context.terminal, env, cwd, err: silent }
   // The scheduler has applied these, and its partitions are not queues of the daemon.
   const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
+  const array = options.array && { array: { ...options.array, atOnce: 0 } }
   return prepareBatch(
     { ...context, terminal },
-    { ...batch, options: { ...options, place: 'remote' }, waits: true },
+    { ...batch, options: { ...options, ...array, place: 'remote' }, waits: true },
     { variables, check: requirePortable },
   )
 }
@@ -127,7 +155,8 @@ async function hold({ context, scheduler, work }: Departure, wanted: Ranges): Pr
   const tasks = await inState(wanted, ['ready', 'new'])
   if (tasks.length === 0) return tasks
   const { held } = openNativeRecords(context)
-  held.put(job, { id, array, tasks: addRanges(held.get(job)?.tasks ?? [], tasks) })
+  const known = held.get(job)
+  held.put(job, { ...known, id, array, tasks: addRanges(known?.tasks ?? [], tasks) })
   const target = { id, tasks: array ? tasks : undefined }
   await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
   return inState(tasks, ['held'])

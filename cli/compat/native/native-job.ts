@@ -19,6 +19,7 @@ import { CommandFailure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { scriptText, type ScriptText } from '../../submit/script-text.ts'
+import { scriptRecord, type Invocation } from '../../submit/submission-record.ts'
 import { readBatchScript, type BatchScript } from '../batch/script.ts'
 
 export interface NativeReading extends Disposable {
@@ -35,6 +36,7 @@ export interface NativeReading extends Disposable {
   readonly directory: string
   /** The job as another site would get it, or why it cannot be read. */
   readonly portable: BatchScript | CommandFailure
+  readonly invocation: Invocation
   /** Messages that apply only to a job that the scheduler does not get. */
   readonly notes: string
 }
@@ -46,6 +48,7 @@ export async function readNative(
   context: Context,
   dialect: Dialect,
   given: readonly string[],
+  piped?: Uint8Array,
 ): Promise<NativeReading> {
   const { terminal } = context
   const line = readArguments(dialect, given)
@@ -55,7 +58,7 @@ export async function readNative(
   // After an unknown option it is not known where the script comes from.
   const isPiped = line.ok && operand === undefined && !isCommand
   const path = operand === undefined || isCommand ? undefined : resolve(terminal.cwd, operand)
-  const bytes = isPiped ? readScript(0) : path && attempt(() => readScript(path))
+  const bytes = isPiped ? (piped ?? readScript(0)) : path && attempt(() => readScript(path))
   const script = bytes ? scriptText(bytes) : undefined
   const optionCount = given.length - (parsed?.operands.length ?? given.length)
   // A pipe such as <(generate) can be read only once.
@@ -78,6 +81,11 @@ export async function readNative(
     directory: requestedDirectory(directives.options.workDirectory ?? '.', terminal.cwd),
     name: isRefused ? basename(operand ?? (isCommand ? 'wrap' : 'job')) : portable.job.fallbackName,
     portable,
+    invocation: {
+      command: { kind: 'batch', dialect, args: given },
+      given: [],
+      script: scriptRecord(script && { ...script, path: copy ? undefined : path }),
+    },
     notes,
     [Symbol.dispose]: () => void (copy && rmSync(join(copy, '..'), { recursive: true })),
   }

@@ -40,6 +40,8 @@ export interface HeldTasks {
   readonly id: number
   readonly array: boolean
   readonly tasks: Ranges
+  /** The array's own limit on concurrent tasks, and the lower one that the scheduler has. */
+  readonly throttle?: { readonly own: number; readonly set: number }
 }
 
 /** What the names of a job's output files depend on. */

@@ -6,9 +6,11 @@
 
 import { realpathSync } from 'node:fs'
 import { homedir, userInfo } from 'node:os'
+import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import {
   jobIdOf,
@@ -31,8 +33,9 @@ import { helperMayRun, startHelper } from '../../results/copy-back-helper.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withSiteNames } from '../../submit/site-names.ts'
+import { softwareOnlyElsewhere } from '../../submit/software/home-software.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
-import { recordSubmission } from '../../submit/submission-record.ts'
+import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
 import { defaultOptions } from '../batch/defaults.ts'
 import { readBatchScript, streamsOf, type BatchScript } from '../batch/script.ts'
 import { variableOptions } from '../batch/variables.ts'
@@ -46,6 +49,15 @@ import {
 import { awaitEnd, withParents } from './parents-and-end.ts'
 import { register } from './registration.ts'
 import { runSubmitCommand, submitCommands, type SubmitCommand } from './submit-commands.ts'
+
+/** What `resubmit` adds to a command. Its output is suppressed, and it does not wait for the job. */
+export interface Repeated {
+  readonly rerunOf: string
+  readonly invocation: Invocation
+  /** Replaces the standard input. */
+  readonly piped: Uint8Array | undefined
+  onRegistered(response: SubmitResponse, document: JobDocument): void
+}
 
 interface Home {
   readonly command: SubmitCommand
@@ -73,6 +85,19 @@ export async function submitNative(
   return reading.portable
 }
 
+/** Returns undefined if the job must be submitted to the daemon instead. */
+export async function submitAgain(
+  context: Context,
+  dialect: Dialect,
+  args: readonly string[],
+  repeated: Repeated,
+): Promise<number | undefined> {
+  const home = await homeFor(context, dialect)
+  if (!home) return undefined
+  using reading = await readNative(context, dialect, args, repeated.piped)
+  return await submitRead(context, { dialect, home, repeated }, reading)
+}
+
 async function homeFor(context: Context, dialect: Dialect): Promise<Home | undefined> {
   const { terminal } = context
   const command = submitCommands[dialect]
@@ -94,7 +119,7 @@ async function homeFor(context: Context, dialect: Dialect): Promise<Home | undef
 /** Returns undefined if the job is not for the scheduler. */
 async function submitRead(
   context: Context,
-  { dialect, home }: { readonly dialect: Dialect; readonly home: Home },
+  { dialect, home, repeated }: Pick<Accepted, 'dialect' | 'home' | 'repeated'>,
   reading: NativeReading,
 ): Promise<number | undefined> {
   const { directives, portable } = reading
@@ -107,9 +132,15 @@ async function submitRead(
     place === 'remote' || (sites.length > 0 && !sites.some((one) => one === home.site))
   if (isElsewhere || hasOwnOptions(reading.script, { ...outer.site, ...outer.user }))
     return undefined
+  const work = { script: reading.script, args: [], options }
+  if (home.site !== '' && (await softwareOnlyElsewhere(context, work))) return undefined
   const { clusters, testOnly } = directives.switches
   if (clusters !== undefined && (await namesSites(context, clusters))) return undefined
-  const document = lightDocument(context, dialect, reading, options)
+  const described = lightDocument(context, dialect, reading, options)
+  const document = described && {
+    ...described,
+    nonce: rerunNonce(described.nonce, repeated?.rerunOf),
+  }
   if (document && home.site !== '' && (await needsHomeQueue(context, document))) return undefined
   const isTracked = !testOnly && clusters === undefined
   return withParents(context, dialect, reading, async (args) => {
@@ -120,14 +151,15 @@ async function submitRead(
     const { input } = reading
     const real = runSubmitCommand(context.terminal, home, shown, {
       input,
-      isQuiet: quiet.length > 0,
+      isQuiet: quiet.length > 0 || repeated !== undefined,
     })
     const id = await real.id
     const job =
       id !== undefined && isTracked
-        ? await track(context, { dialect, id, document, reading, options, home })
+        ? await track(context, { dialect, id, document, reading, options, home, repeated })
         : undefined
-    const waits = job !== undefined && directives.switches.wait === true
+    if (repeated && id !== undefined) real.abandon()
+    const waits = !repeated && job !== undefined && directives.switches.wait === true
     return () => (waits ? awaitEnd(context, { job, id: id! }, real) : real.exitCode)
   })
 }
@@ -178,6 +210,7 @@ async function needsHomeQueue(context: Context, document: JobDocument): Promise<
 }
 
 interface Accepted {
+  readonly repeated?: Repeated | undefined
   readonly dialect: Dialect
   readonly id: number
   readonly document: JobDocument | undefined
@@ -199,10 +232,11 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
       registration: { job: note, id, ...(stays !== undefined && { stays: asDetail(stays) }) },
       ...(stays === undefined && { plan: planOf(context, reading, options) }),
     }
-    const { invocation } = reading.portable instanceof CommandFailure ? {} : reading.portable.job
-    if (invocation) recordSubmission(terminal, job, invocation, { options, data: undefined })
+    const { invocation = reading.invocation } = accepted.repeated ?? {}
+    recordSubmission(terminal, job, invocation, { options, data: undefined })
     openNativeRecords(context).outputs.put(job, outputNamesOf(context, accepted, document))
-    await register(context, job, record).finally(() => startHelper(context))
+    const response = await register(context, job, record).finally(() => startHelper(context))
+    accepted.repeated?.onRegistered(response, document)
     return job
   } catch (error) {
     const state = isUnreachable(error)
@@ -224,9 +258,7 @@ function whyStays(context: Context, accepted: Accepted): string | undefined {
   if (place === 'home' || (sites.length === 1 && sites[0] === home.site)) {
     return 'it is restricted to this site'
   }
-  if (array && array.atOnce > 0 && array.atOnce < rangesSize(array.tasks)) {
-    return 'the array limits its concurrent tasks'
-  }
+  if (array?.atOnce === 1 && rangesSize(array.tasks) > 1) return 'its tasks run one at a time'
   if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
   return helperMayRun(context.terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
 }

@@ -24,7 +24,7 @@ import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
-import { depart, type Request } from './departure.ts'
+import { depart, roomOf, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
@@ -192,6 +192,11 @@ async function takeBack(
     postpone(tending, job)
     return updateNative(context, job, { recall: 1 })
   }
+  const set = held.throttle && held.throttle.own - (work?.unfinishedAway ?? 0)
+  if (set !== undefined && set !== held.throttle!.set) {
+    await dialect.throttle!(shell, held.id, set, signal)
+    return records.held.put(job, { ...held, throttle: { ...held.throttle!, set } })
+  }
   const back = subtractRanges(held.tasks, taskRanges(work?.away ?? ''))
   if (back.length === 0) return
   const target = { id: held.id, tasks: held.array ? back : undefined }
@@ -250,7 +255,7 @@ async function departAll(
   for (const work of due) {
     if (coresFree <= 0 || terminal.nowEpochMs() > roundEndEpochMs) return
     const plan = records.jobs.get(work.job)?.plan
-    if (!plan || plan.beginEpochMs > terminal.nowEpochMs()) continue
+    if (!plan || plan.beginEpochMs > terminal.nowEpochMs() || roomOf({ work, plan }) <= 0) continue
     const { cores } = sizeOf(plan.batch.options)
     if (!others.some((offer) => offer.coresFree >= cores)) continue
     const known = attemptsOf(tending, work.job)

@@ -186,6 +186,10 @@ export const consoleJobEndpoints = [
             'inputs, which the console cannot copy; resubmit it with gridnode resubmit',
         )
       }
+      if (job.native && caller.via === 'browser') {
+        const advice = 'resubmit it with gridnode resubmit on the login node'
+        return refused('conflict', `job ${shownJob(job)} needs its own directory; ${advice}`)
+      }
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
       const scripted = withPreflight(

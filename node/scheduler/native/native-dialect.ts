@@ -46,6 +46,8 @@ export interface NativeDialect {
     command: NativeTarget & { readonly verb: HostVerb; readonly signal: string },
     signal: AbortSignal,
   ): Promise<string | undefined>
+  /** Sets how many tasks of an array may run at a time. Without it, such arrays do not leave. */
+  throttle?(shell: NativeShell, id: number, tasks: number, signal: AbortSignal): Promise<void>
   /**
    * [NATIVE-7] Removes the job's placeholders so that the jobs that depend on it continue as if it
    * had run here. Absent if the scheduler cannot do that; its jobs then never leave.

@@ -63,6 +63,8 @@ export const slurmNative: NativeDialect = {
     }[command.verb]
     return errorOf(shell, argv, signal)
   },
+  throttle: (shell, id, tasks, signal) =>
+    runOrThrow(shell, ['scontrol', 'update', `JobId=${id}`, `ArrayTaskThrottle=${tasks}`], signal),
   async settle(shell, job, signal) {
     await updateDependents(shell, job, signal)
     // Slurm would otherwise mail the owner that the job was cancelled.

@@ -165,6 +165,29 @@ echo $SLURM_JOB_ID >id.$SLURM_ARRAY_TASK_ID
   await empty()
 })
 
+t("[NATIVE-4] an array's limit covers its tasks at all sites", async () => {
+  await ada.enter('throttled')
+  const empty = await fill(8)
+  const job = await submit("-a 1-5%3 -t 9 --wrap 'sleep 500'")
+  await ada.until(job, ({ tasks }) => tasks.running === 2)
+  await empty()
+  await ada.until(job, ({ tasks }) => tasks.running === 3)
+  assert.match(await realState(job), 'PENDING JobArrayTaskLimit')
+  await ada.run(`gridnode cancel '${job}[5]'`)
+  await eventually(async () => (await ada.plain(`squeue -h -t R -j ${job} | wc -l`)) === '2')
+  await ada.run(`gridnode cancel ${job}`)
+  await eventually(async () => (await ada.plain('squeue -h --me')) === '')
+})
+
+t('resubmit passes the job to the scheduler again', async () => {
+  await ada.enter('again')
+  const job = await submit("--wrap 'echo $SLURM_JOB_ID >>log; test -e ok'")
+  await ada.until(job, hasEnded)
+  const again = await ada.run(`touch ok; gridnode resubmit --quiet --walltime 3m ${job}`)
+  const { state, native, walltimeSeconds } = await ada.until(again, hasEnded)
+  assert.equal([state, walltimeSeconds, ada.read('log')], ['done', 180, `${job}\n${native?.id}\n`])
+})
+
 t("[NATIVE-4] Slurm's own scancel ends a job that has left", async () => {
   await ada.enter('left')
   const empty = await fill(8)

@@ -4,12 +4,15 @@
 import { relative } from 'node:path'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { NumberedJob } from '../../../../protocol/base/decimal-id.ts'
+import { formatRanges } from '../../../../protocol/base/ranges.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import type { JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
 import type { Arguments } from '../../../base/arguments.ts'
 import type { Context } from '../../../base/command.ts'
 import { usageFailure } from '../../../base/failure.ts'
 import { readBatchScript } from '../../../compat/batch/script.ts'
 import { submitBatch } from '../../../compat/batch/submission.ts'
+import { repeatNative } from '../../../compat/native/repeat-native.ts'
 import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
 import { finishCopyBack } from '../../../results/root-results.ts'
 import {
@@ -77,6 +80,13 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
   if (unsupported)
     throw usageFailure(`--${unsupported} does not apply to a job from sbatch, qsub or bsub`)
   const { overrides } = commandLineOptions({ given })
+  const piped = record.script?.kind === 'piped' ? text : undefined
+  const native = await repeatThroughScheduler(earlier, repetition, { record, piped, overrides })
+  if (native) {
+    await printSubmitted(context, native.response, native.document)
+    await onSubmitted(native.response, native.document)
+    return waitOnRequest(context, native.response, finishCopyBack)
+  }
   const { job, directives } = await readBatchScript(
     earlier,
     command.dialect,
@@ -104,6 +114,26 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
   await printSubmitted(context, response, document)
   await onSubmitted(response, document)
   return waitOnRequest(context, response, finishCopyBack)
+}
+
+/** A job that was in the home's scheduler goes there again. */
+async function repeatThroughScheduler(
+  context: Context,
+  { rerunOf }: Repetition,
+  {
+    record,
+    piped,
+    overrides,
+  }: { record: SubmissionRecord; piped: ScriptText | undefined; overrides: JobOptions },
+): ReturnType<typeof repeatNative> {
+  const { command, tasks } = record
+  const { native, taskNumbers } = await context.client().call('GET /v1/jobs/:id', { id: rerunOf })
+  if (!native || command.kind !== 'batch') return undefined
+  // The scheduler would give some of the tasks another SLURM_ARRAY_TASK_COUNT.
+  if (tasks && formatRanges(tasks) !== taskNumbers) return undefined
+  const bytes = piped && Buffer.from(piped.text, piped.isUtf8 ? 'utf8' : 'latin1')
+  const repeated = { rerunOf, invocation: record, piped: bytes }
+  return repeatNative(context, command, overrides, repeated)
 }
 
 /** Returns the record of the new job, its script, and notes that state what is used. */

@@ -3,9 +3,15 @@
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
 import type { NativeJobs, NativeWork } from '../../../../protocol/api/native-jobs.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
-import { formatRanges } from '../../../../protocol/base/ranges.ts'
+import {
+  formatRanges,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+} from '../../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../../loop/tables.ts'
 
 const readyJobsMax = 256
@@ -63,6 +69,9 @@ function mayLeave({ native, state }: Job): boolean {
 
 function workOf(tables: Tables, job: Job): NativeWork {
   const { id, here, ready, away, commands, unseenEpochMs } = job.native!
+  const isRunning = (task: number): boolean =>
+    get(tables, 'homeTasks', taskKey(job.id, task))!.state === 'running'
+  const nativeRunning = [...rangesValues(subtractRanges(here, ready))].filter(isRunning).length
   return {
     job: job.id,
     id,
@@ -73,6 +82,8 @@ function workOf(tables: Tables, job: Job): NativeWork {
     ready: mayLeave(job) ? formatRanges(ready) : '',
     away: formatRanges(away),
     waiting: formatRanges(job.waiting),
+    running: nativeRunning,
+    unfinishedAway: job.total - job.done - job.failed - job.cancelled - rangesSize(here),
     progressEpochMs: job.lastProgressEpochMs,
     isSent: job.contracts.length > 0,
     isHidden: unseenEpochMs !== undefined,

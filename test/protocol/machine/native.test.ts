@@ -1,0 +1,234 @@
+// Tests jobs that their owners have submitted to the home's scheduler: their states, charges and
+// commands, and tasks that leave for another site.
+
+import { formatRanges } from '../../../protocol/base/ranges.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import { needsHomeQueue } from '../../../protocol/machine/home/native/admission.ts'
+import { allowanceFor } from '../../../protocol/machine/home/users/allowances.ts'
+import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { assert, suite } from '../../harness.ts'
+import { seed } from '../../seed.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import { seededRandom } from '../../sim/random.ts'
+import * as pair from './pair.ts'
+
+const t = suite('native jobs')
+
+const priced = (gets: bigint): Partial<Self> => ({
+  people: {
+    everybody: {
+      gets: microcredits(gets),
+      period: 'month',
+      beyond: 'stop',
+      over: microcredits(0n),
+    },
+    people: new Map(),
+    projects: new Map(),
+    ownWorkPermille: 1_000,
+  },
+})
+/** A task of 60 s at the list price. */
+const taskCap = 61_000n
+
+function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '1-3', array: 1 }) {
+  const [world, home, host] = pair.federation(2, [self]) as [pair.World, pair.Site, pair.Site]
+  const light = jobWith({ ...size, place: 'home', inputs: '', inputs_bytes: 0 })
+  const { id } = light
+  let requests = 0
+  const respond = (event: object) => {
+    const effects = pair.dispatch(world, home, { request: 'r', job: id, ...event } as never)
+    pair.carry(world)
+    return effects.find((effect) => effect.kind === 'answer')?.answer as
+      | { kind: string }
+      | undefined
+  }
+  respond({ kind: 'jobSubmitted', job: light, number: 7, native: { id: 7, scheduler: 'slurm' } })
+  const job = () => pair.view(home).get('jobs', id)!
+  const reader = () => ({ view: pair.view(home), self: home.self, now: world.nowMs })
+  const update = (change: object, more = {}) =>
+    respond({ kind: 'nativeUpdated', update: change, ...more })?.kind
+  return {
+    ...{ world, home, host, job, light, reader, update },
+    task: (task: number) => pair.view(home).get('homeTasks', taskKey(id, task))!,
+    standing: () => allowanceFor(reader(), light.document)!.standing,
+    observe: (rows: readonly NativeRow[], isIncomplete = false) =>
+      respond({ kind: 'nativeObserved', rows, isIncomplete }),
+    ask: (verb: string, more = {}) =>
+      respond({
+        kind: 'verbRequested',
+        asked: { verb, job: id, nonce: String(++requests).padStart(32, '0'), ...more },
+      })?.kind,
+    leave(tasks: string, change: Partial<JobDocument> = {}, defaulted: string[] = []) {
+      const isFirst = job().contracts.length === 0
+      const signed = isFirst && { signed: jobWith({ ...size, place: 'remote', ...change }) }
+      return update({ leave: { tasks, defaulted } }, { ...signed })
+    },
+    ran: (tasks: string, exit_code = 0): NativeRow => ({
+      ...{ tasks, state: 'exited', exit_code },
+      ...{ started_ms: world.nowMs - 10_000, ended_ms: world.nowMs },
+    }),
+  }
+}
+
+t('[NATIVE-2] [ALLOW-4] tasks are reserved, charged once and counted, without an auction', () => {
+  const { world, home, job, observe, ran, standing, task } = scene(priced(10n * taskCap))
+  assert.equal([job().number, job().round, standing().held], [7, 0, 3n * taskCap])
+  pair.restart(world, home)
+  assert.equal(standing().held, 3n * taskCap)
+  const rows = [ran('1'), ran('2', 3), { tasks: '', state: 'running' }] as const
+  observe(rows)
+  observe(rows)
+  assert.equal([task(1).state, task(2).reason, task(3).state], ['done', 'exit_code', 'running'])
+  assert.equal([standing().held, standing().spent], [taskCap, 22_000n])
+  observe([{ tasks: '3', state: 'gone' }])
+  assert.equal([task(3).state, job().state.kind, job().reserved], ['cancelled', 'ended', 0n])
+  const [[, usage]] = [...pair.view(home).entries('usageMonths')] as [[string, never]]
+  const { tasks, failed, core_s, amount } = usage
+  assert.equal([tasks, failed, core_s, amount, job().spent], [2, 1, 20, 22_000n, 22_000n])
+})
+
+t("[NATIVE-1] a job that its allowance does not cover needs the home's queue", () => {
+  const { reader, light } = scene(priced(5n * taskCap))
+  assert.equal(needsHomeQueue(reader(), { ...light.document, tasks: '1-2', queue: 'lab' }), false)
+  assert.equal(needsHomeQueue(reader(), light.document), true)
+})
+
+t("[NATIVE-2] the owner's report counts only while the daemon cannot see the job", () => {
+  const { observe, ran, task, update } = scene()
+  update({ rows: [ran('1')] })
+  assert.equal(task(1).state, 'queued')
+  observe([], true)
+  update({ rows: [ran('1')] })
+  assert.equal([task(1).state, task(2).state], ['done', 'queued'])
+})
+
+t('[NATIVE-3] a cancelled job ends only when the scheduler reports that', () => {
+  const { ask, job, observe, update } = scene()
+  assert.equal(ask('alter', { change: { walltime_seconds: 5 } }), 'refused')
+  ask('cancel')
+  update({ executed: { n: 1, error: 'cannot reach the controller' } })
+  assert.equal([job().state.kind, job().native!.commands.length], ['cancelling', 1])
+  observe([{ tasks: '', state: 'cancelled' }])
+  assert.equal([job().state.kind, job().cancelled, job().native!.commands], ['ended', 3, []])
+})
+
+t('[NATIVE-4] only the tasks that have left are placed, at another site', () => {
+  const { world, home, host, job, leave, observe, ran, task } = scene()
+  assert.equal(leave('2-3', { tasks: '1-4' }), 'refused')
+  assert.equal(leave('2-3', { place: 'anywhere' }), 'refused')
+  assert.equal(leave('2-3'), 'done')
+  assert.equal(
+    pair.hostTranches(host).map(({ tasks }) => formatRanges(tasks)),
+    ['2-3'],
+  )
+  observe([{ tasks: '2-3', state: 'held' }, ran('1')])
+  pair.runAll(world, host)
+  pair.takeAll(world, home)
+  assert.equal([job().done, task(1).host, task(2).host], [3, home.name, host.name])
+})
+
+t('[NATIVE-5] tasks that no site takes return to the scheduler', () => {
+  const { job, leave, task, update } = scene()
+  leave('3', { cores: 1_000 })
+  assert.equal([job().waiting, task(3).state], [[[3, 3]], 'waiting'])
+  update({ recall: 1 })
+  assert.equal([job().waiting, job().native!.away, task(3).isNative], [[], [], true])
+})
+
+t('[NATIVE-6] a task that is killed at a limit that it did not request returns', () => {
+  for (const defaulted of [['walltime'], ['memory']]) {
+    const { world, home, host, job, leave, task } = scene({}, {})
+    leave('0', {}, defaulted)
+    const [{ id: tranche }] = pair.hostTranches(host) as [{ id: never }]
+    const times = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs + 60_000 }
+    const status = { kind: 'ended', how: 'walltime', exitCode: 143, ...times } as const
+    const result = { tranche, task: 0, tree: 'cd'.repeat(32) as never, treeBytes: 1, missing: [] }
+    pair.dispatch(world, host, { kind: 'trancheStaged', tranche })
+    pair.dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+    pair.dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
+    pair.dispatch(world, host, { kind: 'taskCollected', ...result })
+    pair.carry(world)
+    pair.takeAll(world, home)
+    const returns = defaulted[0] === 'walltime'
+    assert.equal(task(0).state, returns ? 'queued' : 'failed')
+    assert.equal([job().spent > 0n, job().native!.staysBecause !== undefined], [true, returns])
+  }
+})
+
+t(
+  '[LAW-1] [LAW-3] in any order of events, each task is in one place, and nothing stays reserved',
+  () => {
+    for (let run = 0; run < 60; run++) {
+      const random = seededRandom(seed, `native ${run}`)
+      const one = scene(priced(100n * taskCap), { tasks: '1-4', array: 1 })
+      const { world, home, host, job } = one
+      const some = () => `${random.between(1, 2)}-${random.between(3, 4)}`
+      const states = ['ready', 'held', 'running', 'cancelled', 'lost', 'gone'] as const
+      const steps = [
+        () => one.leave(some()),
+        () => one.leave(String(random.between(1, 4))),
+        () => one.update({ recall: 1 }),
+        () => one.update({ executed: { n: job().native!.lastCommand } }),
+        () => one.observe([{ tasks: String(random.between(1, 4)), state: random.pick(states) }]),
+        () => one.observe([one.ran(String(random.between(1, 4)))]),
+        () => one.ask(random.pick(['hold', 'release', 'requeue', 'cancel']), { tasks: some() }),
+        () => random.bernoulli(200) && one.ask('cancel'),
+        () => [pair.restart(world, home), pair.meet(world, home, host)],
+        () => pair.pass(world, 5_000),
+        () => pair.runOpen(world, host),
+        () => pair.takeAll(world, home),
+      ]
+      for (let step = 0; step < 25; step++) {
+        random.pick(steps)()
+        const { waiting, parked, native, done, failed, cancelled } = job()
+        const placed = [1, 2, 3, 4].filter((task) => {
+          const { isNative, state } = one.task(task)
+          return !isNative && ['queued', 'running', 'returning'].includes(state)
+        })
+        const listed = [waiting, parked, native!.here].flat()
+        const open = listed.reduce((sum, [first, last]) => sum + last - first + 1, placed.length)
+        assert.equal(open + done + failed + cancelled, 4, `run ${run}, step ${step}`)
+      }
+      one.ask('release')
+      for (let round = 0; round < 6; round++) {
+        one.update({ recall: 1 })
+        one.observe([one.ran('')])
+        pair.runOpen(world, host)
+        pair.takeAll(world, home)
+        pair.pass(world, 60_000)
+      }
+      assert.equal(
+        [job().state.kind, job().reserved, one.standing().held],
+        ['ended', 0n, 0n],
+        `run ${run}`,
+      )
+    }
+  },
+)
+
+t('[NATIVE-7] a dependency on a job that has run elsewhere is resolved as Slurm would', () => {
+  const [ok, partly] = [
+    { id: 12, unsuccessful: [] },
+    { id: 12, unsuccessful: [[2, 2]] },
+  ] as const
+  const outcome = (text: string, parent: typeof ok | typeof partly) => {
+    const resolved = afterParent(text, parent)
+    return resolved && [resolved.remaining, resolved.never([[1, 3]])]
+  }
+  assert.equal(outcome('afterok:123(unfulfilled)', ok), undefined)
+  assert.equal(outcome('afterok:12_*(unfulfilled),afterany:9_*(unfulfilled)', ok), [
+    'afterany:9',
+    [],
+  ])
+  assert.equal(outcome('afterok:9:12,singleton', ok), ['afterok:9,singleton', []])
+  assert.equal(outcome('afterok:12', partly), ['', 'all'])
+  assert.equal(outcome('afterok:12_3', partly), ['', []])
+  assert.equal(outcome('afternotok:12', ok), ['', 'all'])
+  assert.equal(outcome('afternotok:12', partly), ['', []])
+  assert.equal(outcome('aftercorr:12', partly), ['', [[2, 2]]])
+  assert.equal(outcome('afterok:12?afterok:9', ok), ['', []])
+  assert.equal(outcome('afterok:12?afterok:9', partly), ['afterok:9', []])
+})
