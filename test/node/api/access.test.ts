@@ -69,6 +69,10 @@ sweoA ---- -  GET /v1/guests
 ----A ---a -  GET /v1/view/users
 ----A ---a -  GET /v1/view/user
 -w--A ---- -  PUT /v1/jobs/:id/copy-back
+-w--A ---- -  PUT /v1/jobs/:id/native
+sweoA ---- -  POST /v1/native-jobs
+sweoA ---- -  GET /v1/native-jobs
+sweoA ---- -  GET /v1/native-jobs/reads
 sweoA -u-a -  POST /v1/jobs
 sweoA ---- -  GET /v1/jobs
 sweoA -u-a -  GET /v1/jobs/:id
