@@ -213,7 +213,7 @@ function withFreeTargets(
   const into = {
     directory,
     force,
-    job: detail.job,
+    job: detail,
     taken: new Set(files.map(({ target }) => target)),
   }
   const renamedStreams = new Set(

@@ -4,6 +4,7 @@
 
 import { linkSync, lstatSync, renameSync, statSync, unlinkSync } from 'node:fs'
 import { join } from 'node:path'
+import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { failure } from '../base/failure.ts'
 import { uniqueSuffix } from '../base/shared-files.ts'
@@ -17,7 +18,7 @@ export interface Target {
 
 interface Destination {
   readonly directory: string
-  readonly job: string
+  readonly job: NumberedJob
   readonly force: boolean
   /** The targets of all results. */
   readonly taken: ReadonlySet<string>

@@ -12,6 +12,7 @@ import type { UndoLog } from './undo-log.ts'
 
 export interface MergeTask extends TaskSource {
   readonly record: JobRecord
+  readonly number?: number | undefined
   /** The real paths of the files that have received the task's standard output and error. */
   readonly outputFiles: readonly string[]
   /** See output-names.ts. */

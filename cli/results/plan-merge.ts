@@ -102,7 +102,7 @@ async function besideObstacle(merge: Merge, change: Change): Promise<Change | un
     !(await isInUse(merge, obstacle))
   if (isReplaced) return change
   const below = change.path.slice(obstacle.length)
-  const beside = conflictCopyNames(obstacle, merge.job).find((one) => safePath(share, one + below))
+  const beside = conflictCopyNames(obstacle, merge).find((one) => safePath(share, one + below))
   if (beside === undefined) return noteCrowded(merge, obstacle)
   const problem = local(obstacle)!.status.isSymbolicLink()
     ? 'through the symbolic link'
@@ -167,7 +167,7 @@ function isFirstFreeName({ sent, record }: Merge, directory: string): boolean {
 
 /** Returns undefined if the job has reached its limit on copies of a directory that tasks share. */
 function directoryCopyOf(merge: Merge, directory: string, existing: CopyLists): string | undefined {
-  const names = conflictCopyNames(directory, merge.job)
+  const names = conflictCopyNames(directory, merge)
   const own = merge.isArray ? `${names[0]}_${merge.task}` : names[0]!
   if (isFirstFreeName(merge, directory)) return own
   const others = existing(localPath(merge.share, names[0]!)).filter(
@@ -198,12 +198,12 @@ export function planConflictCopy(
   change: Change,
   problem: string,
 ): Promise<Step | undefined> {
-  const { share, job } = merge
+  const { share } = merge
   const { path } = change
   // SQLite finds a journal by the name of its database.
   const main = databaseOf(merge, path)
   return tryPath(merge.unapplied, path, async () => {
-    for (const name of merge.crowded.has(path) ? [] : conflictCopyNames(main, job)) {
+    for (const name of merge.crowded.has(path) ? [] : conflictCopyNames(main, merge)) {
       const other = main === path ? undefined : merge.local(name)
       if (other && !(await isSame(other, merge.returned.get(main)))) continue
       const step = await copyAt(merge, change, name + path.slice(main.length))

@@ -5,6 +5,7 @@
 
 import { mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
@@ -101,7 +102,10 @@ async function restoreEntry(context: Context, job: string, entry: Displaced): Pr
     await createPart(context, job, { ...entry, location: part })
     const isResult = !local?.status.isDirectory() && (await isSame(local, entry.after))
     confirmLocks()
-    const renamedTo = local && !isResult ? renameAside(location, job) : undefined
+    const renamedTo =
+      local && !isResult
+        ? renameAside(location, openRecords(context.terminal).get(job) ?? { job })
+        : undefined
     requireUnchanged(location, local)
     if (before.kind === 'directory') rmSync(location, { force: true })
     renameSync(part, location)
@@ -132,7 +136,7 @@ async function createPart(
   setMode(location, before.kind === 'file' ? before.file.mode! : before.mode! | 0o700)
 }
 
-function renameAside(location: string, job: string): string {
+function renameAside(location: string, job: NumberedJob): string {
   const name = conflictCopyNames(location, job).find((one) => !statusOf(one))
   if (name === undefined) throw failure('conflict', 'the path has changed; use --to DIR')
   renameSync(location, name)

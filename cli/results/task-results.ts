@@ -91,7 +91,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
   const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
-  const merge = { ...source, record, outputFiles, crowded, receivesOutput }
+  const merge = { ...source, number: row.number, record, outputFiles, crowded, receivesOutput }
   const outcome = await mergeResults(merge, sent, results)
   return { ...outcome, notes: [...notes, ...outcome.notes] }
 }

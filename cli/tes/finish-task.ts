@@ -57,7 +57,13 @@ export async function finishTask(
   const isSaved = tree.files.some(({ path }) => path === savedName)
   // `changes.complete` does not apply, because executors write files that are not outputs.
   const isComplete = isSaved && row.state === 'done' && errors.length === 0
-  const delivery = { ...results, submittedEpochMs: row.submittedEpochMs, isComplete, note }
+  const delivery = {
+    ...results,
+    number: row.number,
+    submittedEpochMs: row.submittedEpochMs,
+    isComplete,
+    note,
+  }
   for (const one of found) {
     try {
       if (one.entries.length > 0) outputs.push(await deliverOutput(delivery, one, directories))

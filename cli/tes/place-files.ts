@@ -6,14 +6,13 @@
 import { linkSync, lstatSync, mkdirSync, renameSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
-import { decimalOf } from '../../protocol/base/decimal-id.ts'
+import { shownId, type NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { failure } from '../base/failure.ts'
 import { resolveLinks, statusOf } from '../submit/local-paths.ts'
 import { digestNow } from '../submit/share/file-hashes.ts'
 
-export interface Delivery {
-  readonly job: string
+export interface Delivery extends NumberedJob {
   readonly submittedEpochMs: number
   /** The task has succeeded, and all of its results have arrived. */
   readonly isComplete: boolean
@@ -51,7 +50,7 @@ export async function placeFiles(
     const isSameSize = status.isFile() && status.size === (await part.stat()).size
     if (isSameSize && (await digestNow(target)) === file.digest) continue
     const isObsolete = delivery.isComplete && status.ctimeMs < delivery.submittedEpochMs
-    replaced.set(target, isObsolete ? undefined : reserveName(target, delivery.job, taken))
+    replaced.set(target, isObsolete ? undefined : reserveName(target, shownId(delivery), taken))
   }
   if (replaced.size > 0) await delivery.note(replacementText(replaced))
   for (const { target, file } of placements) {
@@ -77,7 +76,7 @@ function checkPlacement(root: string, { target, file }: Placement): void {
 
 function reserveName(target: string, job: string, taken: Set<string>): string {
   const stem = Buffer.from(basename(target)).toString('utf8', 0, stemBytesMax)
-  const first = join(dirname(target), `${stem}.before-${decimalOf(job)}`)
+  const first = join(dirname(target), `${stem}.before-${job}`)
   let path = first
   for (let count = 2; taken.has(path) || lstatSync(path, { throwIfNoEntry: false }); count++)
     path = `${first}-${count}`

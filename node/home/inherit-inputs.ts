@@ -134,6 +134,7 @@ export async function mergeInputs(
       const omits = created.size > 0 && parent && returnsUnrequestedFiles(parent)
       add({
         job: one.job,
+        number: get(loop.tables, 'jobs', one.job)?.number,
         ...inheritedFrom(loop.tables, one),
         sent: moved(await trees.of(one.sent)),
         given: moved(

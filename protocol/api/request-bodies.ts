@@ -9,7 +9,7 @@ export type Document = unknown
 
 /** A signed job with the signed request that sets its constraints, or a script to sign [API-1]. */
 export type SubmissionBody =
-  | { job: string; alter?: string; secrets?: Document }
+  | { job: string; alter?: string; secrets?: Document; numbered?: 1 }
   | {
       script: string
       args?: readonly string[]

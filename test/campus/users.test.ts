@@ -45,7 +45,8 @@ t("a user sees another user's job in the queue, but cannot read or inherit its f
   const slurm = { cwd: 'work', compat: 'slurm' } as const
   const number = (await ada.run('sbatch -W --parsable -t 1 job.sh', slurm)).trim().split(';')[0]
   assert.equal(ada.read('work/result'), 'SECRET\n')
-  const job = idOf(await ada.run('gridnode status'))
+  assert.match(await ada.run('gridnode status'), new RegExp(`^${number} `, 'm'))
+  const { job } = await detailOf(number!)
   assert.equal(await ada.run(`gridnode logs ${job}`), 'SECRET\n')
   assert.equal(await admin.run(`gridnode logs ${job}`), 'SECRET\n')
   assert.equal(await ada.run(`GRIDNODE_USER_KEY=new.key gridnode logs ${job}`), 'SECRET\n')
@@ -110,7 +111,7 @@ t(
     }
     assert.match(
       await admin.run('gridnode people forget bob'),
-      new RegExp(`${job} .* lab\n.*gridnode cancel --operator --user bob`),
+      new RegExp(`${(await detailOf(job)).number} .* lab\n.*gridnode cancel --operator --user bob`),
     )
     assert.match(
       (await admin.attempt('gridnode people erase bob')).err,

@@ -312,14 +312,17 @@ t.slow(
     const bad = await submit('exit 9', '--sites', 'c.example', '--hold')
     const child = await submit('echo child', '--after', `afterok:${parent}`)
     const orphan = await submit('echo orphan', '--after', `afterok:${bad}`)
-    assert.match((await jobOf(home(), child)).note, `waits for job ${parent} to succeed`)
+    assert.match(
+      (await jobOf(home(), child)).note,
+      `waits for job ${(await jobOf(home(), parent)).number} to succeed`,
+    )
     await done(home(), 'release', parent, bad)
     assert.equal((await ended(home(), child)).state, 'done')
     const last = await ended(home(), orphan)
     assert.equal(last.state, 'cancelled')
     assert.match(
       last.note,
-      `dependency afterok:${bad} can never be satisfied: the job's final state is failed`,
+      `dependency afterok:${(await jobOf(home(), bad)).number} can never be satisfied: the job's final state is failed`,
     )
   },
 )

@@ -135,7 +135,7 @@ echo "$1" >both
     // The conflict withholds the deletion, and the log reports both.
     assert.match(text(`out/${id}_1.log`), /^gridnode: .* not deleted, .*: gone$/m)
     assert.match(text(`out/${id}_1.log`), /^gridnode: .*\/both was also changed/m)
-    assert.equal(text('ids.2'), `${id}\n`)
+    assert.equal(text('ids.2'), `${Number(id) + 2}\n`)
     // No task ran in the original directory.
     const { dev, ino } = statSync(directory)
     assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))

@@ -16,6 +16,8 @@ export interface Difference {
   readonly reason: string
 }
 
+const showsNumber = 'Messages name a job by the number that sbatch prints, not by a second id.'
+
 export const differences: readonly Difference[] = [
   {
     file: 'e2e/workflows.test.ts',
@@ -30,5 +32,55 @@ export const differences: readonly Difference[] = [
     now: "${'more\\n'.repeat(3)}`, true]",
     kind: 'wrong_result',
     reason: 'A partly applied result deletes nothing, because a deletion may be half of a move.',
+  },
+  {
+    file: 'e2e/workflows.test.ts',
+    was: "assert.equal(text('ids.2'), `${id}\\n`)",
+    now: "assert.equal(text('ids.2'), `${Number(id) + 2}\\n`)",
+    kind: 'wrong_result',
+    reason: 'Each array task has its own SLURM_JOB_ID, because scripts use it as a seed.',
+  },
+  {
+    file: 'e2e/job-control.test.ts',
+    was: '`waits for job ${parent} to succeed`',
+    now: '`waits for job ${(await jobOf(home(), parent)).number} to succeed`',
+    kind: 'wrong_result',
+    reason: showsNumber,
+  },
+  {
+    file: 'e2e/job-control.test.ts',
+    was: '`dependency afterok:${bad} can',
+    now: '`dependency afterok:${(await jobOf(home(), bad)).number} can',
+    kind: 'wrong_result',
+    reason: showsNumber,
+  },
+  {
+    file: 'e2e/remote/children.test.ts',
+    was: '`parent +${job}`',
+    now: '`parent +${(await jobOf(home, job)).number}`',
+    kind: 'wrong_result',
+    reason: showsNumber,
+  },
+  {
+    file: 'e2e/remote/tokens.test.ts',
+    was: 'headJob.slice(0, 4)',
+    now: 'String((await jobOf(home, headJob)).number)',
+    kind: 'wrong_result',
+    reason: showsNumber,
+  },
+  {
+    file: 'e2e/remote/sessions.test.ts',
+    was: '`to port ${port} of ${job} at ${first}.`',
+    now: 'new RegExp(`to port ${port} of \\\\d{9} at ${first}\\\\.`)',
+    kind: 'wrong_result',
+    reason: showsNumber,
+  },
+  {
+    file: 'e2e/remote/submission-paths.test.ts',
+    was: '{ id: program === site.program ? id : jobOfDecimal(id)! }',
+    now: '{ id: (await site.client.get(`/v1/jobs/${id}`)).job }',
+    kind: 'wrong_result',
+    reason:
+      'sbatch prints a number below 2^31, because the long decimal ids broke seeds and parsers.',
   },
 ]

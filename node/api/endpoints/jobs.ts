@@ -124,7 +124,7 @@ export const jobEndpoints = [
       if ('job' in submitted) {
         return submit(
           { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) },
-          submitted,
+          { ...submitted, isEarlierClient: !submitted.numbered && caller.via !== 'browser' },
         )
       }
       const bearer = bearerOf(caller)

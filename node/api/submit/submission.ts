@@ -58,11 +58,13 @@ export interface Submitted {
   /** A signed request with the owner's constraints, which apply from the first round [JOB-13]. */
   readonly alter?: string
   readonly secrets?: readonly Secret[]
+  /** The client would print the job's long decimal id, and name output files by it. */
+  readonly isEarlierClient?: boolean
 }
 
 export async function submit(
   parts: SubmissionParts,
-  { job: note, alter, secrets = [] }: Submitted,
+  { job: note, alter, secrets = [], isEarlierClient }: Submitted,
   native?: EventOf<'jobSubmitted'>['native'],
 ): Reply<SubmitResponse> {
   const { loop, chunks, uploads, watchers, viewer } = parts
@@ -98,6 +100,7 @@ export async function submit(
       job: job.value,
       ...(pieces && { pieces }),
       ...(native && { native, number: native.id }),
+      ...(isEarlierClient && document.dialect && { isUnnumbered: true }),
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
     })

@@ -5,6 +5,7 @@
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import {
+  integer,
   optional,
   record,
   schemaOf,
@@ -32,6 +33,8 @@ const signedShape = record({
   job: text(),
   alter: optional(text({ bytesMax: requestBytesMax })),
   secrets: optional(unquotedSecrets),
+  /** [JOB-19] The client shows job numbers, and names output files by them. */
+  numbered: optional(integer({ min: 1, max: 1 })),
 })
 
 type Submission = Shaped<typeof signedShape> | ScriptRequest

@@ -112,10 +112,11 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,
-    ...assignNumbers(turn, {
-      arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
-      given: event.number,
-    }),
+    ...((event.number !== undefined || !event.isUnnumbered) &&
+      assignNumbers(turn, {
+        arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
+        given: event.number,
+      })),
     name: document.name,
     user: document.user,
     submittedEpochMs,

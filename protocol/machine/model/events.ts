@@ -150,6 +150,8 @@ export type Event = { readonly at: number } & (
       readonly number?: number
       /** [NATIVE-1] The job is in that scheduler already. */
       readonly native?: Pick<NativeJob, 'id' | 'scheduler' | 'isTranslated' | 'staysBecause'>
+      /** The tasks must see the long decimal id, because the submitter has printed it. */
+      readonly isUnnumbered?: true
       readonly pieces?: JobPieces
     }
   /** Requests a quote for a job. Its document is validated but unsigned. */

@@ -3,7 +3,7 @@
 
 import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
-import { decimalOf } from '../../base/decimal-id.ts'
+import { shownId, type NumberedJob } from '../../base/decimal-id.ts'
 import type { JobId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
@@ -25,6 +25,7 @@ export type Past = readonly { readonly path: string; readonly versions: readonly
 /** The input and output files of a task. */
 export interface TaskFiles {
   readonly job: JobId
+  readonly number?: number | undefined
   readonly outputs: readonly OutputPattern[]
   /** The inputs as the owner submitted them (`sent`) and as the task received them (`given`). */
   readonly sent: Manifest
@@ -53,6 +54,7 @@ interface Inheritance {
 
 interface Change {
   readonly job: JobId
+  readonly number?: number | undefined
   /** The new version of the file. Undefined if the file was deleted. */
   readonly file: ManifestFile | undefined
   readonly version: string
@@ -111,7 +113,7 @@ export function openInheritance(): Inheritance {
   }
   return {
     add(taskFiles) {
-      const { job, left } = taskFiles
+      const { job, number, left } = taskFiles
       const [sent, given] = [filesOf(taskFiles.sent), filesOf(taskFiles.given)]
       const past = new Map(taskFiles.past.map(({ path, versions }) => [path, versions]))
       const note = (path: string, file: ManifestFile | undefined): void => {
@@ -122,7 +124,7 @@ export function openInheritance(): Inheritance {
         if (version === before && version === first && !older) return noteTouched(file, given, sent)
         const all = new Set([...(older ?? []), first, before])
         all.delete(version)
-        add(path, { job, file, version, past: all })
+        add(path, { job, number, file, version, past: all })
       }
       const kept = new Set<string>()
       for (const file of left.files) {
@@ -154,7 +156,7 @@ export function openInheritance(): Inheritance {
         // The history is cut at its start, and a later merge compares with the first version.
         const past = new Set([...known.past, ...versions.toReversed().map(versionOf)])
         past.delete(versionOf(file))
-        resolved.set(file.path, { job: known.job, file, version: versionOf(file), past })
+        resolved.set(file.path, { ...known, file, version: versionOf(file), past })
       }
       const isJoined = new Set(joined.map(({ file }) => file.path))
       const allModes = new Map(sent.directoryModes?.map((one) => [one.path, one]))
@@ -316,8 +318,8 @@ function noteDirectories(
  * Returns the names for conflict copies of a file from `job`, in order of use [INHERIT-2]. A name
  * that would be too long is truncated, and ends with a hash that keeps it distinct.
  */
-export function conflictCopyNames(path: string, job: JobId | string): string[] {
-  const suffix = `.gridnode-${decimalOf(job)}`
+export function conflictCopyNames(path: string, job: NumberedJob): string[] {
+  const suffix = `.gridnode-${shownId(job)}`
   const directory = path.slice(0, path.lastIndexOf('/') + 1)
   const name = path.slice(directory.length)
   const bytesMax =
@@ -383,8 +385,8 @@ function applyChanges(
   for (const { path, change } of [...late, ...conflicts]) {
     const both = `${change.job} ${path}`
     if (exhausted.has(both)) continue
-    const flat = conflictCopyNames(path.replaceAll('/', '_'), change.job)
-    const freeName = conflictCopyNames(path, change.job)
+    const flat = conflictCopyNames(path.replaceAll('/', '_'), change)
+    const freeName = conflictCopyNames(path, change)
       .map((name, at) => (isFree(name) ? name : flat[at]!))
       .find((name) => [absent, change.version].includes(versionOf(files.get(name))))
     if (freeName === undefined) exhausted.add(both)

@@ -140,7 +140,10 @@ t(
     const word = await eventually(async () => (await gridnode(owner, 'logs', job)).out.trim())
     const task = { GRIDNODE_TOKEN: word }
     const child = await output(task, 'submit', '-q', ...small, '--hold', '--', 'true')
-    assert.match(await output(owner, 'status', child), new RegExp(`parent +${job}`))
+    assert.match(
+      await output(owner, 'status', child),
+      new RegExp(`parent +${(await jobOf(home, job)).number}`),
+    )
 
     await Promise.all(federation.sites.map((site) => site.kill()))
     await Promise.all(federation.sites.map((site) => site.start()))

@@ -91,7 +91,7 @@ t(
     const hostName = async (): Promise<string> =>
       (await receive(await openService(local, 's'))).toString()
     const first = await hostName()
-    assert.match(forwarding.out(), `to port ${port} of ${job} at ${first}.`)
+    assert.match(forwarding.out(), new RegExp(`to port ${port} of \\d{9} at ${first}\\.`))
 
     // More than a window, in both directions at once; a broken connection ends no other.
     const [kept, broken] = await Promise.all([openService(local, 'e'), openService(local, 'o')])

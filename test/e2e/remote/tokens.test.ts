@@ -96,7 +96,7 @@ function readerToken() {
 t(
   '[TOKEN-2] a read-only token changes nothing, even if its key is used at the local socket',
   async () => {
-    assert.match(await output(reader, 'status'), headJob.slice(0, 4))
+    assert.match(await output(reader, 'status'), String((await jobOf(home, headJob)).number))
     const { seed } = readerToken()
     const path = join(folder, 'seed')
     writeFileSync(path, toHex(seed), { mode: 0o600 })

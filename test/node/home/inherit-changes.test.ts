@@ -82,6 +82,6 @@ t('[INHERIT-2] the conflict copies of long names are valid and distinct', () => 
     `${stem}a`,
     `${stem}b`,
   ])
-  const names = paths.flatMap((path) => conflictCopyNames(path, job))
+  const names = paths.flatMap((path) => conflictCopyNames(path, { job }))
   assert.equal([names.filter(pathErrorOf), new Set(names).size], [[], 16 * paths.length])
 })

@@ -72,7 +72,7 @@ t('a user finds why a task failed, and resubmits it', async (ctx) => {
   await button(/^Submit 1 /).click()
   await link('View results').waitFor()
   await portal.finish('find why a task failed and resubmit it', 6)
-  const [{ job }] = await home().client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
+  const [{ number: job }] = await home().client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
   assert.equal(await ada.run(`gridnode logs ${job} --task 2`), 'GATTACA\n')
   await page.click('p:has-text("Rerun of:") a')
   await page.getByText(`Rerun as: job ${job}, 1 of 1 task done`).waitFor()
