@@ -118,6 +118,13 @@ interface Serving {
   readonly chunks: Map<string, Buffer>
 }
 
+/** Returns the signed job alone if the body adds only `numbered`. */
+function plainSubmission(text: string): string {
+  if (!text.includes('"numbered":1')) return text
+  const { numbered: _, ...body } = JSON.parse(text) as { job: string; numbered: 1 }
+  return Object.keys(body).length === 1 ? body.job : JSON.stringify(body)
+}
+
 async function answer(
   request: IncomingMessage,
   response: ServerResponse,
@@ -132,7 +139,7 @@ async function answer(
     path: url.pathname,
     query: Object.fromEntries(url.searchParams),
     body,
-    text: body.toString(),
+    text: url.pathname === '/v1/jobs' ? plainSubmission(body.toString()) : body.toString(),
   }
   serving.asked.push(asked)
   const route = serving.routes[`${asked.method} ${asked.path}`]
