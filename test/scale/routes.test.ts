@@ -145,7 +145,11 @@ t(
 
     const detail = await call<JobDetail>(ada.via, `GET /v1/jobs/${named[0]!.slice(0, 8)}`)
     assert.equal([detail.job, detail.state, detail.tasks.cancelled], [named[0], 'cancelled', 1])
-    assert.equal(await call(token.via, 'POST /v1/jobs', script), { job: first.job, already: true })
+    assert.equal(await call(token.via, 'POST /v1/jobs', script), {
+      job: first.job,
+      number: 100_000_001,
+      already: true,
+    })
 
     const page = (query: string) =>
       call<JobsPage>(browser.via, `GET /v1/view/jobs?whose=all&${query}`)
