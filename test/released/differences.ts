@@ -83,4 +83,18 @@ export const differences: readonly Difference[] = [
     reason:
       'sbatch prints a number below 2^31, because the long decimal ids broke seeds and parsers.',
   },
+  {
+    file: 'e2e/remote/http-api.test.ts',
+    was: '      submittedEpochMs: 0,\n',
+    now: '      number: 0,\n      submittedEpochMs: 0,\n',
+    kind: 'addition',
+    reason: 'A job has a number.',
+  },
+  {
+    file: 'e2e/remote/http-api.test.ts',
+    was: '      already: true,\n',
+    now: '      number: all[0]!.number,\n      already: true,\n',
+    kind: 'addition',
+    reason: 'A job has a number.',
+  },
 ]

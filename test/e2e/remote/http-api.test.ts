@@ -298,6 +298,7 @@ t(
     const detailOf = async (job: string) => ({
       ...(await site.client.get<JobDetail>(`/v1/jobs/${job}`)),
       job: '',
+      number: 0,
       submittedEpochMs: 0,
     })
     const detail = await detailOf(posted.job)
@@ -332,6 +333,7 @@ t(
     const { job } = all[0]!
     assert.equal(await post(token, { ...request, options: { name: 'once', begin: 'now+1hour' } }), {
       job,
+      number: all[0]!.number,
       already: true,
     })
     assert.equal(
