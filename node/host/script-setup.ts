@@ -17,6 +17,10 @@ import type { TaskEnvironment } from './task-environment.ts'
 const jobName = 'job-script'
 /** Has the value of the scratch variables, which a profile may replace. */
 const scratchCopy = 'GRIDNODE_SCRATCH'
+/** `$0` must stay valid after a change of directory, but env(1) would misread a path with `=`. */
+const scriptPathLine =
+  `case $PWD in *=*) set -- ./.gridnode/${jobName} "$@" ;; ` +
+  `*) set -- "$PWD/.gridnode/${jobName}" "$@" ;; esac`
 /** The script of a job that was submitted as a command. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
 
@@ -42,7 +46,7 @@ export function scriptFiles(
   const setup = [
     '#!/bin/sh',
     `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
-    ...(isNeeded ? [`set -- ./.gridnode/${jobName} "$@"`] : []),
+    ...(isNeeded ? [scriptPathLine] : []),
     ...lines,
     ...execLines(environment),
     '',

@@ -243,6 +243,7 @@ const bodies = (corpus: Corpus): string[] => [
   '{"below":5,"mirrors":["/a"],"retention_seconds":7}',
   '{"valid_seconds":600}',
   JSON.stringify(sampleReport),
+  '{"leave":{"tasks":"1-2","defaulted":["memory"]},"rows":[{"tasks":"","state":"gone"}]}',
   '{}',
   '{"witnesses":["a","b"],"quorum":2,"authorities":[]}',
   '{"grantee":"a","name":"physics","amount":"5","starts":1,"until":2}',

@@ -2,8 +2,8 @@
 // script directives. The script comes from a file or standard input, or is generated from a
 // command.
 
-import { existsSync, statSync } from 'node:fs'
-import { basename, isAbsolute, join, resolve } from 'node:path'
+import { accessSync, constants, existsSync, statSync } from 'node:fs'
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
@@ -26,6 +26,7 @@ import type { Context } from '../../base/command.ts'
 import { failure, type CommandFailure } from '../../base/failure.ts'
 import { emptyDirectory, type JobRecord } from '../../results/records.ts'
 import { sequence } from '../../results/stream-files.ts'
+import { attempt } from '../../submit/local-paths.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
 import { scriptText, type ScriptSource, type ScriptText } from '../../submit/script-text.ts'
 import { scriptRecord } from '../../submit/submission-record.ts'
@@ -160,6 +161,13 @@ export async function readBatchScript(
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
     throw refused(conventions.command, [`directory ${directory} does not exist`])
   }
+  const streams = streamsOf(dialect, options, { name, directory })
+  const unwritable = [streams.out, streams.error].find((one) => !isWritable(one))
+  if (unwritable !== undefined) {
+    throw refused(conventions.command, [
+      `cannot create the output file ${unwritable}: permission denied`,
+    ])
+  }
   // A client with a generated script reports ignored options itself, once for all its jobs.
   const notes = generated ? [] : ignoredNotes(read.value)
   if (notes.length > 0) await terminal.err.write(notes.join(''))
@@ -175,7 +183,7 @@ export async function readBatchScript(
       directory,
       ...(workDirectory === '/' && { hasNoDirectory: true }),
       wholeEnvironment: options.wholeEnvironment ?? exportsAll(dialect, read.value),
-      streams: streamsOf(dialect, options, { name, directory }),
+      streams,
       command: found.path,
       waits: read.value.switches.wait ?? false,
       ...(!generated && {
@@ -196,6 +204,14 @@ export async function readBatchScript(
 function exportsAll(dialect: Dialect, { settings }: Directives): boolean {
   if (dialect === 'slurm') return !settings.some(({ option }) => /--export\b/.test(option))
   return dialect === 'lsf' && !settings.some(({ option }) => /-env\b/.test(option))
+}
+
+/** Copy-back would otherwise retry forever. It creates missing directories. */
+function isWritable(pattern: string): boolean {
+  if (!isAbsolute(pattern) || /[%$^]/.test(dirname(pattern))) return true
+  let path = pattern
+  while (!existsSync(path)) path = dirname(path)
+  return attempt(() => accessSync(path, constants.W_OK) ?? true) ?? false
 }
 
 export function refused(command: string, errors: readonly string[]): CommandFailure {

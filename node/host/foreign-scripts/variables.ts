@@ -33,7 +33,8 @@ export function hasPreface({ dialect, seen_at: seenAt }: JobDocument): boolean {
   return dialect !== undefined || seenAt !== undefined
 }
 
-const runScript = 'exec ./.gridnode/script "$@"\n'
+// The path is absolute, as under a scheduler, so that $0 is valid after a change of directory.
+const runScript = 'exec "$PWD/.gridnode/script" "$@"\n'
 
 /** Returns the preface of a task, or undefined if the job needs none. */
 export function dialectPreface(facts: TaskFacts): string | undefined {

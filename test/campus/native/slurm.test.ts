@@ -179,6 +179,15 @@ t("[NATIVE-4] an array's limit covers its tasks at all sites", async () => {
   await eventually(async () => (await ada.plain('squeue -h --me')) === '')
 })
 
+t('at another site, $0 is absolute, and an output file must be writable', async () => {
+  await ada.enter('remote')
+  ada.write('job.sh', '#!/bin/bash\nmkdir sub; cd sub; cp "$0" copy\n')
+  const remote = 'GRIDNODE_BATCH_OPTIONS=--sites=remote sbatch -W'
+  await ada.run(`${remote} job.sh`)
+  assert.match(ada.read('sub/copy'), 'mkdir sub')
+  assert.match((await ada.attempt(`${remote} -o /nosuch/out job.sh`)).err, 'permission denied')
+})
+
 t('resubmit passes the job to the scheduler again', async () => {
   await ada.enter('again')
   const job = await submit("--wrap 'echo $SLURM_JOB_ID >>log; test -e ok'")
