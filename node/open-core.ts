@@ -227,6 +227,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       jobsSpace,
       refreshCapacity: () => pollRequested.notify(),
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),
+      privateVariablesOf: ticketService.privateVariablesOf,
       outputBytesMax: resultBytesMax(config),
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),

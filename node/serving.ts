@@ -15,6 +15,8 @@ import { limits } from '../protocol/base/limits.ts'
 import { integer, oneOf, record, shaped, trancheId } from '../protocol/base/shape.ts'
 import { taskKey } from '../protocol/machine/model/tables.ts'
 import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
+import { peekInPlace } from './host/in-place/streams.ts'
+import { accountOf } from './host/local-account.ts'
 import type { PeerLog } from './ledger/peer-log.ts'
 import type { Loop } from './loop/loop.ts'
 import { get } from './loop/tables.ts'
@@ -24,6 +26,7 @@ import { serve } from './staging/serve.ts'
 import { loadTree } from './staging/stored-tree.ts'
 import type { Workspace } from './staging/workspace.ts'
 import { BoundedMap } from './system/bounded-map.ts'
+import { clock } from './system/clock.ts'
 
 export interface ServingParts {
   readonly loop: Loop
@@ -120,6 +123,7 @@ const peekShape = record({
   offset: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
 const peekBytesMax = 256 * 1024
+const lookupMs = 10_000
 
 /**
  * Returns the output of a running task to its home, or `over` if its directory no longer exists.
@@ -133,9 +137,18 @@ async function handlePeek(parts: ServingParts, from: SiteName, text: string): Pr
   if (tranche?.home !== from) return encode({ kind: 'over' })
   const directory = parts.workspace.directory(id, task)
   try {
-    const peeked = await parts.workspace.peek(directory, stream, { offset, bytesMax: peekBytesMax })
+    const range = { offset, bytesMax: peekBytesMax }
+    const contract = get(parts.loop.tables, 'hostContracts', tranche.contract)
+    const inPlace = tranche.asOwner?.in_place &&
+      contract && {
+        directory,
+        account: await accountOf({ contract, tranche }, clock.deadline(lookupMs)),
+      }
+    const bytes =
+      (inPlace && (await peekInPlace(inPlace, stream, range))) ??
+      (await parts.workspace.peek(directory, stream, range)).bytes
     const state = get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.state ?? 'queued'
-    return encode({ kind: 'peeked', bytes: toBase64(peeked.bytes), state })
+    return encode({ kind: 'peeked', bytes: toBase64(bytes), state })
   } catch {
     return encode({ kind: 'over' })
   }

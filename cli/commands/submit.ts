@@ -57,7 +57,11 @@ export const submit: Command = {
 async function runSubmit(context: Context): Promise<number> {
   const work = await readWorkOrFail(context)
   const layers = await mergedOptions(context, work.directives)
-  const prepared = await prepareJob(context, { work, layers, command: { name: 'submit', options } })
+  const prepared = await prepareJob(context, {
+    work,
+    layers,
+    command: { name: 'submit', options, mayRunAsOwner: true },
+  })
   const { given, words, rest } = context.args
   const command = { kind: 'submit', words, rest } as const
   return submitPrepared(context, prepared, ({ job }) =>

@@ -302,8 +302,9 @@ function taskTable(context: Context, detail: JobDetail, rows: readonly TaskGroup
   ])
 }
 
-function detailOf({ detail, message, reason, exitCode, preempted, recalled }: TaskRow): string {
+function detailOf(row: TaskRow): string {
+  const { detail, message, reason, exitCode, preempted, recalled, inPlace } = row
   const signal = reason === 'exit_code' ? signalOf(exitCode) : undefined
   const text = signal ?? message ?? detail ?? (preempted && preemptionText(preempted))
-  return [text, recalled && recallText(recalled)].filter(Boolean).join('; ')
+  return [text, recalled && recallText(recalled), inPlace && 'in place'].filter(Boolean).join('; ')
 }

@@ -62,6 +62,8 @@ export interface JobRecord extends Destination, Numbers {
   readonly hasPartialResults?: true
   /** The job is from `gridnode submit`, so the results in its own directory wait for `fetch`. */
   readonly returnsOnlyRoots?: true
+  /** [OWNER-2] Whether all tasks run in place, or those that the home gets. */
+  readonly inPlace?: 'always' | 'at_home'
   /** What was not sent. A workflow manager hides these lines, so they go to a failed task's error file. */
   readonly omissions?: readonly string[]
   /** Names the output files after the daemon has purged the job. `tasks` are ranges. */

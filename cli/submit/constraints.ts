@@ -9,15 +9,17 @@ import type { Outcome } from '../../protocol/base/outcome.ts'
 import { secretsBytesMax, type Secret } from '../../protocol/rules/jobs/data/secrets.ts'
 import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
 import { signRequest, type JobChange } from '../../protocol/rules/jobs/request.ts'
+import type { AsOwner } from '../../protocol/rules/jobs/users/as-owner.ts'
 import { timelessConstraints } from '../../protocol/scripts/job-document.ts'
 import { futureEpochMs, timeConstraints, type PastTime } from '../../protocol/scripts/job-times.ts'
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { usageFailure } from '../base/failure.ts'
+import { hasCode, usageFailure } from '../base/failure.ts'
 import { clockText } from '../base/output.ts'
 import { freshNonce, type User } from '../base/user-key.ts'
 import { orWithEarlierVersion } from '../jobs/job-filter.ts'
 import { resubmitAdvice } from '../jobs/resubmit-advice.ts'
+import { warnOfCopy } from './as-owner.ts'
 import { withParentSecrets } from './data/parent-secrets.ts'
 import { printNote } from './notes.ts'
 import { localClock } from './start-conditions.ts'
@@ -48,6 +50,8 @@ interface Posted {
   readonly constraints: JobChange | undefined
   /** [DATA-8] They are sent beside the job, and are not signed. */
   readonly secrets?: readonly Secret[] | undefined
+  /** [OWNER-3] */
+  readonly variables?: string | undefined
   /** Suppresses the note about options that this site ignores. Warnings are always printed. */
   readonly isSilent?: boolean
 }
@@ -67,9 +71,28 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitR
   return response
 }
 
+/** [OWNER-1] Like `postJob`. If the home refuses `asOwner`, the job runs like a guest's. */
+export async function postAsOwner(
+  context: Context,
+  posted: Posted,
+  asOwner: AsOwner | undefined,
+): Promise<SubmitResponse> {
+  if (!asOwner) return postJob(context, posted)
+  try {
+    return await postJob(context, {
+      ...posted,
+      constraints: { ...posted.constraints, as_owner: asOwner },
+    })
+  } catch (error) {
+    if (!hasCode(error, 'not_owner')) throw error
+    await warnOfCopy(context, error)
+    return postJob(context, posted)
+  }
+}
+
 async function post(
   context: Context,
-  { note, sid, user, constraints, secrets = [], isSilent = false }: Posted,
+  { note, sid, user, constraints, secrets = [], variables, isSilent = false }: Posted,
 ): Promise<SubmitResponse> {
   const client = context.client()
   if (JSON.stringify(secrets).length > secretsBytesMax) {
@@ -77,7 +100,7 @@ async function post(
   }
   const extra = secrets.length > 0 ? { secrets } : undefined
   const alter = await signedConstraints(context, { job: jobIdOf(sid), user, constraints, isSilent })
-  const body = { job: note, ...(alter && { alter }), ...extra }
+  const body = { job: note, ...(alter && { alter }), ...extra, ...(variables && { variables }) }
   const send = () => client.call('POST /v1/jobs', { body: alter || extra ? body : note })
   // [JOB-19] Only a job with a scheduler's variables needs the key, which 0.4.0 rejects.
   if (!note.includes('"dialect":')) return send()

@@ -16,6 +16,7 @@ export interface Preflight {
   /** The document with the budget to sign. */
   readonly document: JobDocument
   readonly notes: readonly PreflightNote[]
+  readonly startsAtHome?: true | undefined
 }
 
 export async function preflight(
@@ -25,19 +26,22 @@ export async function preflight(
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
   try {
-    const { budget, parent, notes } = await context.client().call('POST /v1/preflight', {
-      body: {
-        job: unshape({ ...document, script: '', args: [], environment: [] }),
-        wishes: {
-          ...(notify && { notify }),
-          ...(notifyTo !== undefined && { notify_to: notifyTo }),
+    const { budget, parent, notes, startsAtHome } = await context
+      .client()
+      .call('POST /v1/preflight', {
+        body: {
+          job: unshape({ ...document, script: '', args: [], environment: [] }),
+          wishes: {
+            ...(notify && { notify }),
+            ...(notifyTo !== undefined && { notify_to: notifyTo }),
+          },
+          has_budget: options.budget === undefined ? 0 : 1,
         },
-        has_budget: options.budget === undefined ? 0 : 1,
-      },
-    })
+      })
     return {
       document: { ...asChildOf(parent, document), budget: BigInt(budget) as Microcredits },
       notes,
+      startsAtHome,
     }
   } catch (error) {
     if (isUnknownRoute(error)) return { document, notes: [] }

@@ -8,6 +8,7 @@ import { unshape } from '../../protocol/base/shape.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
+import type { AsOwner } from '../../protocol/rules/jobs/users/as-owner.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { OptionLayers } from '../../protocol/scripts/option-layers.ts'
@@ -18,6 +19,7 @@ import { exitCodes } from '../base/failure.ts'
 import { jsonText } from '../base/output.ts'
 import { liveLine, type LiveLine } from '../base/progress.ts'
 import { freshNonce, openUser, userName, type User } from '../base/user-key.ts'
+import { asOwnerAt } from './as-owner.ts'
 import { constraintsOf } from './constraints.ts'
 import { summaryText } from './data/data-text.ts'
 import { readInputTree } from './data/input-tree.ts'
@@ -32,6 +34,7 @@ import { withPropagatedLimits } from './resource-limits.ts'
 import { carriedScript } from './script-text.ts'
 import type { JobShare } from './share/job-share.ts'
 import { withShellSetup } from './share/send-layers.ts'
+import { sharePolicy } from './share/share-settings.ts'
 import { shareLines } from './share/share-text.ts'
 import { planSubmitShare, returnsToRoots, withShare } from './share/submit-share.ts'
 import { beginEpochMs, findParents } from './start-conditions.ts'
@@ -45,6 +48,7 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
   readonly constraints: JobChange | undefined
   /** Set if results return to directories outside the job's own. `manifest` lists the files sent from them. */
   readonly returning: { readonly planned: JobShare; readonly manifest: Manifest } | undefined
+  readonly asOwner?: AsOwner | undefined
   readonly rerunOf?: string
   describe(user: JobRequest['user'], nonce: string): JobDocument
 }
@@ -52,6 +56,8 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
 interface JobCommand {
   readonly name: string
   readonly options: OptionTable
+  /** [OWNER-1] */
+  readonly mayRunAsOwner?: true
 }
 
 export async function prepareJob(
@@ -74,7 +80,11 @@ export async function prepareJob(
   const { data } = inputs
   const dry = args.flag('dry-run')
   const given = await readInputTree(context, inputs, line)
-  const planned = await planSubmitShare(context, work, inputs)
+  const policy = await sharePolicy(context, inputs.options)
+  // The links of a job with data lead into the cache, which only a sandbox or view protects.
+  const asOwner =
+    command.mayRunAsOwner && !data ? asOwnerAt(context, policy, inputs.options) : undefined
+  const planned = await planSubmitShare(context, work, { ...inputs, policy, asOwner })
   const {
     snapshot,
     manifest,
@@ -122,7 +132,7 @@ export async function prepareJob(
       roots,
     })
   const returning = returnsToRoots(planned) ? { planned, manifest } : undefined
-  return { options: merged, data, snapshot, line, constraints, returning, describe }
+  return { options: merged, data, snapshot, line, constraints, returning, asOwner, describe }
 }
 
 /** Creates the user's document, with the budget and the notes from the daemon. */

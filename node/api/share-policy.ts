@@ -8,7 +8,7 @@ import { hasSoftware, softwareMissingAtHome } from '../../protocol/machine/model
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Software } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
-import { accountFor } from '../../protocol/rules/jobs/users/account-map.ts'
+import { accountFor, mayExport } from '../../protocol/rules/jobs/users/account-map.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Services } from './services.ts'
 
@@ -43,6 +43,12 @@ export function sharePolicy(
   const reader = { self, view: viewOf(tables) }
   const missing = software && softwareMissingAtHome(reader, software)
   const other = missing && others.find((offer) => hasSoftware(reader, software, offer))
+  const mayLeave = [...viewOf(tables).entries('members')].some(
+    ([name]) =>
+      name !== self.site &&
+      isAllowed(name as SiteName) &&
+      mayExport(self.accounts, owner, name as SiteName),
+  )
   return {
     site: self.site,
     scheduler,
@@ -53,6 +59,7 @@ export function sharePolicy(
     matchesSoftware: true,
     ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
+    ...(!mayLeave && { isAlone: true }),
     ...site.exportRules(),
   }
 }

@@ -75,9 +75,10 @@ async function* inspectDefaults({ directory }: Site): AsyncIterable<Found> {
 async function* inspectJob(site: Site, job: Job, signed: JobDocument): AsyncIterable<Found> {
   const { id, state } = job
   const control = await find(site.store, 'jobOrders', id)
-  const { requirements, sites, place } = { ...signed, ...control?.changed }
+  const { requirements, sites, place, as_owner: asOwner } = { ...signed, ...control?.changed }
   const features = [...newFeatures({ ...signed, requirements }), ...(await newSecrets(site, id))]
   if (job.native) features.push(`job ${job.native.id} of the scheduler`)
+  if (asOwner) features.push('runs in place')
   if (features.length > 0) yield ['jobs', `${id} of ${job.user} (${features.join(', ')})`]
   if (control?.recalled) yield ['in_progress', `recall of tasks of ${id}`]
   if (state.kind === 'open' && state.assignments?.length) yield ['assignments', id]

@@ -6,12 +6,13 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobId } from '../../protocol/base/ids.ts'
-import { list, record, shaped, text, type Shaped } from '../../protocol/base/shape.ts'
+import { list, optional, record, shaped, text, type Shaped } from '../../protocol/base/shape.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { plainUrl } from '../../protocol/rules/jobs/data/data-list.ts'
 import { secretShape, secretsShape } from '../../protocol/rules/jobs/data/secrets.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
+import { privateVariablesBytesMax } from '../../protocol/rules/jobs/users/as-owner.ts'
 import { get } from '../loop/tables.ts'
 import { parseJson } from '../system/decoding.ts'
 import { codeOf } from '../system/failure.ts'
@@ -29,6 +30,8 @@ const fileShape = record({
   own: secretsShape,
   /** Copies of the secrets with which the job's ancestors upload below these URLs. */
   inherited: list(record({ url: plainUrl, secret: secretShape }), { max: inheritedSecretsMax }),
+  /** [OWNER-3] */
+  variables: optional(text({ bytesMax: privateVariablesBytesMax })),
 })
 export type JobSecrets = Omit<Shaped<typeof fileShape>, 'sid'>
 
@@ -82,7 +85,7 @@ export function openSecretFiles(parts: {
     release,
     jobs: () => stored.keys(),
     checkCapacity(user, secrets) {
-      if (secrets.own.length + secrets.inherited.length === 0) return undefined
+      if (isEmpty(secrets)) return undefined
       let bytes = JSON.stringify(secrets).length
       for (const file of stored.values()) if (file.user === user) bytes += file.bytes
       return bytes <= bytesPerUserMax
@@ -95,11 +98,11 @@ export function openSecretFiles(parts: {
       const file = shaped(fileShape, parseJson(contentOf(join(directory, job))))
       return file.ok && file.value.sid === get(tables, 'jobs', job)?.sid ? file.value : undefined
     },
-    async store({ id, sid, document }, { own, inherited }, submit) {
-      if (own.length + inherited.length === 0) return await submit()
+    async store({ id, sid, document }, secrets, submit) {
+      if (isEmpty(secrets)) return await submit()
       if (!submitting.has(id) && !get(tables, 'jobs', id)) {
         if (mkdirSync(directory, { recursive: true, mode: 0o700 })) syncDirectory(parts.directory)
-        const content = JSON.stringify({ sid, own, inherited })
+        const content = JSON.stringify({ sid, ...secrets })
         replaceFile(join(directory, id), content, 0o600)
         stored.set(id, { user: document.user, bytes: content.length })
       }
@@ -114,6 +117,10 @@ export function openSecretFiles(parts: {
       }
     },
   }
+}
+
+function isEmpty({ own, inherited, variables }: JobSecrets): boolean {
+  return own.length + inherited.length === 0 && !variables
 }
 
 function namesIn(directory: string): string[] {

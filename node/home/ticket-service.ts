@@ -65,7 +65,10 @@ export interface TicketService {
     job: SignedJob,
     secrets: readonly Secret[],
     submit: () => Promise<T>,
+    variables?: string,
   ): Promise<Outcome<T, { readonly reason: 'conflict'; readonly detail: string }>>
+  /** [OWNER-3] Returns '' if the job has none. */
+  privateVariablesOf(job: JobId): string
   /** Deletes the secrets of a job that has finished. */
   release(job: JobId): void
 }
@@ -151,9 +154,10 @@ export function openTicketService(parts: TicketServiceParts): TicketService {
         })
       }
     },
-    async admit(job, own, submit) {
+    async admit(job, own, submit, variables) {
       if (get(tables, 'jobs', job.id)) return ok(await submit())
-      const secrets = { own, inherited: inheritedSecrets({ tables, files }, job.document) }
+      const inherited = inheritedSecrets({ tables, files }, job.document)
+      const secrets = { own, inherited, ...(variables && { variables }) }
       const detail =
         (await checkSecrets({ tables, indexes }, job.document, secrets)) ??
         (await checkTokenService(parts, own)) ??
@@ -161,6 +165,7 @@ export function openTicketService(parts: TicketServiceParts): TicketService {
       if (detail !== undefined) return refuse({ reason: 'conflict', detail })
       return ok(await files.store(job, secrets, submit))
     },
+    privateVariablesOf: (job) => files.read(job)?.variables ?? '',
     release(job) {
       files.release(job)
       tokens.release(job)

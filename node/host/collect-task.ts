@@ -52,6 +52,8 @@ import {
   type HostParts,
   type Work,
 } from './host-work.ts'
+import { copyStreamsInPlace } from './in-place/streams.ts'
+import { accountOf } from './local-account.ts'
 import { UploadError, uploadOutputs } from './upload-outputs.ts'
 
 interface Results extends Collected {
@@ -85,6 +87,13 @@ export async function collectTask(
     if (await lackedInputs(parts, work, task)) {
       parts.logger.warn('input files were removed before the task started', ids)
       return parts.loop.push(nothing)
+    }
+    const isInPlace = tranche.asOwner?.in_place !== undefined
+    if (isInPlace) {
+      const directory = parts.workspace.directory(id, task)
+      const account = await accountOf(work, signal)
+      const error = await copyStreamsInPlace({ directory, account }, signal)
+      if (error !== undefined) parts.logger.warn('cannot copy the output', { ...ids, error })
     }
     const how = await requestedEnd(parts, work, task)
     const wasInterrupted = isInterrupted(
@@ -123,6 +132,7 @@ export async function collectTask(
     // omission.
     const shouldListUnmatched =
       !isCheckpoint &&
+      !isInPlace &&
       (collected.missing.length > 0 ||
         (document.outputs.length === 0 && task === tranche.tasks[0]?.[0]))
     const unmatched = shouldListUnmatched
@@ -132,7 +142,8 @@ export async function collectTask(
       count: count + unmatched.length,
       overflow,
     })
-    const unusable = wasInterrupted ? whyUnusable(work, collected, unreturned) : undefined
+    const unusable =
+      wasInterrupted && !isInPlace ? whyUnusable(work, collected, unreturned) : undefined
     if (unusable) return parts.loop.push({ ...nothing, unreturned: unusable })
     const owner = { home: tranche.home, user: document.user }
     const keptUntil = overflow && (await parts.kept?.keep({ ...ids, ...owner }, signal))

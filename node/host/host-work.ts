@@ -3,7 +3,7 @@
 // tranche, can be repeated after a crash, and reports its result in one event.
 
 import { shownId } from '../../protocol/base/decimal-id.ts'
-import { parseHash, type Hash, type TrancheId } from '../../protocol/base/ids.ts'
+import { parseHash, type Hash, type JobId, type TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
@@ -42,9 +42,10 @@ import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
+import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts'
 import { createTaskDirectories, sharesCommands, startName } from './job-directories.ts'
 import type { KeptTasks } from './kept-tasks.ts'
-import { localAccount } from './local-account.ts'
+import { accountOf } from './local-account.ts'
 import { asRental } from './rentals/rental-submission.ts'
 import { isBareCommand, scriptArguments } from './script-setup.ts'
 import { openStagingProgress } from './staging-progress.ts'
@@ -67,6 +68,8 @@ export interface HostParts {
   readonly data: HostData
   readonly pool: Pick<PoolKeeper, 'prepare' | 'assignedEpochMs' | 'inspectSoon'>
   readonly taskSubmission: Pick<TaskSubmission, 'program' | 'tokenFor'>
+  /** [OWNER-3] */
+  readonly privateVariablesOf?: (job: JobId) => string
   readonly logger: Logger
   /** Maximum size of the outputs of one task. */
   readonly outputBytesMax: number
@@ -94,7 +97,7 @@ export interface Work {
   readonly tranche: HostTranche
   readonly contract: HostContract
   readonly document: JobDocument
-  readonly job: string
+  readonly job: JobId
 }
 
 /** Returns the records of a tranche, or undefined if it has already finished. */
@@ -103,7 +106,7 @@ export function workOf(parts: HostParts, id: TrancheId): Work | undefined {
   const contract = tranche && get(parts.loop.tables, 'hostContracts', tranche.contract)
   const job = tranche && get(parts.loop.tables, 'hostJobs', tranche.contract)
   return tranche && contract && job
-    ? { tranche, contract, document: job.document, job: job.job }
+    ? { ...withoutFilesInPlace({ tranche, document: job.document }), contract, job: job.job }
     : undefined
 }
 
@@ -152,11 +155,11 @@ async function prepareTasks(
   { mayDownload, signal }: Pick<Staging, 'mayDownload' | 'signal'>,
 ): Promise<boolean> {
   const { site, workspace } = parts
-  const { id, tasks } = work.tranche
+  const { id, tasks, asOwner } = work.tranche
   const account = await accountOf(work, signal)
   if (work.contract.account) await parts.pool.prepare(work.contract.account, signal)
   // The first job of an account runs a login shell, which overlaps with the transfer.
-  void hostLogin(parts, account)
+  void hostLogin(parts, account, asOwner)
   const isBatchHost = traitsOf(parts.driver.kind).hasSchedulerCommands
   const copies = workspace.earlyCopies(id)
   try {
@@ -167,7 +170,8 @@ async function prepareTasks(
       work.tranche.maySubmit &&
       (await parts.taskSubmission.tokenFor(work.tranche, work.document.user, signal))
     const plan = { ...work, ...inputs, site, account, environment, isBatchHost, copies, token }
-    await createTaskDirectories(parts, plan, signal)
+    const privateVariables = asOwner?.in_place && parts.privateVariablesOf?.(work.job)
+    await createTaskDirectories(parts, { ...plan, privateVariables }, signal)
   } finally {
     if (hasInputs(work)) await copies.remove()
   }
@@ -212,27 +216,21 @@ export function dataDirectoryOf(
     : undefined
 }
 
-/** Returns the job account, or undefined if the job runs under the daemon's account. */
-async function accountOf(
-  { contract }: Work,
-  signal: AbortSignal,
-): Promise<LocalAccount | undefined> {
-  const { account } = contract
-  return account && (await localAccount(account.name, account.owner.user, signal))
-}
-
 async function environmentFor(
   parts: HostParts,
   { tranche, document }: Work,
   account: LocalAccount | undefined,
 ): Promise<TaskEnvironment> {
   const isHome = tranche.home === parts.site && !isForwarded(parts.driver)
-  const environment = taskEnvironmentOf(document, { ...(await hostLogin(parts, account)), isHome })
+  const login = await hostLogin(parts, account, tranche.asOwner)
+  const environment = taskEnvironmentOf(document, { ...login, isHome })
+  const directory = tranche.asOwner?.in_place?.directory
+  if (directory !== undefined && !tranche.maySubmit) return { ...environment, directory }
   const program = tranche.maySubmit && parts.taskSubmission.program
   const submitCommands = program
     ? { kind: 'allowed' as const, ...program, dialect: document.dialect }
     : refusedCommands(document)
-  return { ...environment, submitCommands, ...(account && { mayLackHome: true }) }
+  return { ...environment, submitCommands, directory, ...(account && { mayLackHome: true }) }
 }
 
 function isForwarded({ kind }: Driver): boolean {
@@ -308,7 +306,8 @@ export async function submitTranche(
       ...(account && { account }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
     }
-    const submitted = await parts.driver.submit(asRental(submission, contract), deadline)
+    const adapted = asOwnerSubmission(asRental(submission, contract), tranche.asOwner)
+    const submitted = await parts.driver.submit(adapted, deadline)
     if (submitted.ok) {
       parts.loop.push({ kind: 'trancheSubmitted', tranche: id, localId: submitted.value.localId })
     } else {

@@ -26,6 +26,7 @@ import { accountFiles } from './account-files.ts'
 import { tokenName } from './children/task-commands.ts'
 import { isDataTarget } from './data/data-directory.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
+import { inPlaceSetup, privateVariablesName } from './in-place/start.ts'
 import { initialFiles } from './initial-files.ts'
 import { scriptFiles } from './script-setup.ts'
 import { copyAsAccount, preparedName } from './sudo-workspace.ts'
@@ -46,6 +47,8 @@ export interface DirectoryPlan {
   readonly copies?: EarlyCopies
   /** [CHILD-2] The token with which the tasks submit jobs. */
   readonly token?: string | undefined
+  /** [OWNER-3] */
+  readonly privateVariables?: string | undefined
   /** Further files for `.gridnode`, by name. */
   readonly ownFiles?: ReadonlyMap<string, string>
   /** [DATA-4] Set if the tasks have different inputs. `manifest` then has the common files. */
@@ -274,11 +277,13 @@ function scriptsOf({
   isBatchHost = false,
   token,
   ownFiles,
+  privateVariables,
 }: DirectoryPlan): Map<string, string> {
   const refusesSubmissions =
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   const files = scriptFiles(document.script, environment, { refusesSubmissions })
   for (const [name, text] of ownFiles ?? []) files.set(name, text)
+  if (privateVariables) files.set(privateVariablesName, privateVariables)
   const inputs = pathsOf(manifest)
   if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)
   // Hides `.gridnode` from `git status`, also if the repository is above the task's directory.
@@ -302,7 +307,12 @@ function prefaces({
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const { home, restarts, number, firstTaskNumber } = tranche
   const numbers = { job, number, firstTaskNumber, taskIndices: document.tasks }
-  return (task) => dialectPreface({ ...numbers, document, tasks, task, home, site, restarts })
+  const inPlace = tranche.asOwner?.in_place
+  return (task) => {
+    const facts = { ...numbers, document, tasks, task, home, site, restarts }
+    const preface = dialectPreface(facts)
+    return inPlace ? `#!/bin/sh\n${inPlaceSetup(facts, inPlace)}\n${preface}` : preface
+  }
 }
 
 /**

@@ -6,14 +6,31 @@
 // name.
 
 import { userInfo } from 'node:os'
+import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import { Problem } from '../system/failure.ts'
+import { requireOwner } from './in-place/owner-work.ts'
 
 const timeoutMs = 60_000
 /** Lowest uid of regular user accounts on all common distributions. */
 export const userUidMin = 1_000
+
+/**
+ * Returns the job account of a tranche, or undefined if it runs under the daemon's account.
+ *
+ * @throws Problem `account`
+ */
+export async function accountOf(
+  { contract, tranche }: { readonly contract: HostContract; readonly tranche: HostTranche },
+  signal: AbortSignal,
+): Promise<LocalAccount | undefined> {
+  const chosen = contract.account
+  const account = chosen && (await localAccount(chosen.name, chosen.owner.user, signal))
+  if (tranche.asOwner) requireOwner(tranche.asOwner, account)
+  return account
+}
 
 /**
  * @param user the owner's user name at the home site

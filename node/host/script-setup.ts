@@ -9,7 +9,7 @@ import { quotedWord } from '../../protocol/base/shell-word.ts'
 import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { submitFiles, submitSetup } from './children/task-commands.ts'
-import { refuseSubmissions } from './foreign-scripts/own-job.ts'
+import { allowSubmissions, refuseSubmissions } from './foreign-scripts/own-job.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
@@ -17,10 +17,10 @@ import type { TaskEnvironment } from './task-environment.ts'
 const jobName = 'job-script'
 /** Has the value of the scratch variables, which a profile may replace. */
 const scratchCopy = 'GRIDNODE_SCRATCH'
+const absolutePathLine = `set -- "$PWD/.gridnode/${jobName}" "$@"`
 /** `$0` must stay valid after a change of directory, but env(1) would misread a path with `=`. */
 const scriptPathLine =
-  `case $PWD in *=*) set -- ./.gridnode/${jobName} "$@" ;; ` +
-  `*) set -- "$PWD/.gridnode/${jobName}" "$@" ;; esac`
+  `case $PWD in *=*) set -- ./.gridnode/${jobName} "$@" ;; ` + `*) ${absolutePathLine} ;; esac`
 /** The script of a job that was submitted as a command. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
 
@@ -46,7 +46,7 @@ export function scriptFiles(
   const setup = [
     '#!/bin/sh',
     `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
-    ...(isNeeded ? [scriptPathLine] : []),
+    ...(isNeeded ? [environment.directory ? absolutePathLine : scriptPathLine] : []),
     ...lines,
     ...execLines(environment),
     '',
@@ -78,6 +78,19 @@ function setupLines(environment: TaskEnvironment): string[] {
     ...(environment.submitCommands ? [submitSetup(environment.submitCommands)] : []),
     ...(environment.variables.has('MODULESHOME') ? [zshLine, bashLine] : []),
     ...moduleLines(environment),
+    ...inPlaceLines(environment),
+  ]
+}
+
+/** The owner's own commands submit jobs, as they do under the plain scheduler. */
+function inPlaceLines({ directory, submitCommands }: TaskEnvironment): string[] {
+  if (directory === undefined) return []
+  return [
+    ...(submitCommands ? [] : [allowSubmissions]),
+    `cd ${quotedWord(directory)} || exit 1`,
+    'unset OLDPWD',
+    '[ -z "$PBS_JOBDIR" ] || PBS_JOBDIR=$PWD',
+    '[ -z "$SGE_CWD_PATH" ] || SGE_CWD_PATH=$PWD',
   ]
 }
 

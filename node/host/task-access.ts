@@ -182,6 +182,8 @@ export function openTaskAccess({
           return encode(await exec({ from, tranche, task, note, vouches }, offset))
         }
         const { path, offset } = params.value
+        const inPlace = get(loop.tables, 'hostTranches', tranche)?.asOwner?.in_place
+        if (inPlace) return encode(refused(`the task runs in place; see ${inPlace.directory}`))
         const range = { offset, bytesMax: readBytesMax }
         const seen = isKept
           ? await kept.inspect(params.value, path, range)

@@ -43,6 +43,8 @@ export interface TaskEnvironment {
   readonly hasRoots?: true
   /** The submitter's modules that the host has to load. */
   readonly modules: readonly string[]
+  /** [OWNER-2] The original directory, if the script runs in place. */
+  readonly directory?: string | undefined
   readonly submitCommands?: SubmitCommands | undefined
 }
 

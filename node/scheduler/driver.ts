@@ -114,6 +114,8 @@ export interface Submission {
   readonly roots?: readonly TaskMount[]
   /** The value of HOME, in a sandbox too. Set with `roots`. */
   readonly home?: string
+  /** [OWNER-1] The tasks have no sandbox. A session's command follows `innerPrefix`. */
+  readonly asOwner?: { readonly innerPrefix: readonly string[] }
   /** The image in which the task runs. */
   readonly image?: TaskImage
   /** The image that the scheduler itself pulls, by digest. Only if its `images` are `pulled`. */

@@ -110,6 +110,7 @@ export interface PreflightNote {
     | 'runs_at_home'
     | 'foreign_parent'
     | 'from_parent'
+    | 'parent_in_place'
   readonly text: string
 }
 
@@ -138,6 +139,8 @@ export interface SharePolicy {
   readonly matchesSoftware?: true
   /** Names a part of the requested `software` that the home lacks, and a site that has all of it. */
   readonly softwareElsewhere?: string
+  /** Set if the job may run at no other member of the federation. */
+  readonly isAlone?: true
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]
@@ -156,4 +159,6 @@ export interface PreflightResponse {
     readonly allocation?: string
   }
   readonly notes: readonly PreflightNote[]
+  /** With `accounts.in_place`: set if the home has free resources for all tasks. */
+  readonly startsAtHome?: true
 }

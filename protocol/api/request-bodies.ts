@@ -9,7 +9,7 @@ export type Document = unknown
 
 /** A signed job with the signed request that sets its constraints, or a script to sign [API-1]. */
 export type SubmissionBody =
-  | { job: string; alter?: string; secrets?: Document; numbered?: number }
+  | { job: string; alter?: string; secrets?: Document; numbered?: number; variables?: string }
   | {
       script: string
       args?: readonly string[]

@@ -16,7 +16,7 @@ import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { watchJob } from '../../jobs/watch.ts'
-import { postJob } from '../../submit/constraints.ts'
+import { postAsOwner } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { hangingText } from '../../submit/notes.ts'
 import { choiceOf, quotedTimes, settleChoice, type Choice } from '../../submit/plan-selection.ts'
@@ -70,8 +70,8 @@ export async function submitPrepared(
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared
   const copyBack = returning && (await import('../../results/root-results.ts'))
-  const post = () =>
-    postJob(context, { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets })
+  const posted = { note, sid, user, constraints: signed, isSilent, secrets: data?.secrets }
+  const post = () => postAsOwner(context, posted, prepared.asOwner)
   const { response, sentBytes } = await uploadAndPost(snapshot, context.client(), line, () =>
     copyBack
       ? copyBack.withRecord(context, { ...returning, job: jobIdOf(sid), document }, post)

@@ -4,6 +4,7 @@
 import { realpathSync } from 'node:fs'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
+import type { PreflightNote } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { jobOfDecimal, shownId } from '../../../protocol/base/decimal-id.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
@@ -14,6 +15,7 @@ import {
   type Dialect,
   type JobDocument,
 } from '../../../protocol/rules/jobs/job.ts'
+import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
   overrideJobOptions,
@@ -27,7 +29,7 @@ import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { beginCopyBack, helperMayRun } from '../../results/copy-back-helper.ts'
 import { openRecords, type JobRecord } from '../../results/records.ts'
-import { listingOf, startDelayMs } from '../../results/rescan.ts'
+import { afterJobsDelayMs, listingOf, startDelayMs } from '../../results/rescan.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
@@ -52,9 +54,10 @@ import {
   statedSeriesNames,
   truncatedOutputs,
 } from './directory-effects.ts'
+import { requireNoObstacle, submitInPlaceOrSend, type HomePlan } from './in-place.ts'
 import { readId, resolveIds } from './job-ids.ts'
 import { withStartDirectory } from './start-directory.ts'
-import { variableOptions } from './variables.ts'
+import { privateVariables, variableOptions } from './variables.ts'
 
 export interface BatchJob {
   readonly dialect: Dialect
@@ -130,11 +133,14 @@ async function inputsOf(context: Context, batch: BatchJob): Promise<JobInputs> {
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
   const inputs = await inputsOf(context, batch)
   try {
-    return await submitWithRetries(
-      context,
-      await withStartDirectory(context.terminal, batch),
+    const started = await withStartDirectory(context.terminal, batch)
+    const { response, document } = await submitInPlaceOrSend(context, {
+      batch: started,
       inputs,
-    )
+      findParents: () => parentsOf(context, batch, inputs.options),
+      send: (plan) => submitWithRetries(context, started, { ...inputs, ...plan }),
+    })
+    return { job: response.job, id: shownId(response), response, document }
   } finally {
     inputs.data?.localImage?.close()
   }
@@ -143,7 +149,7 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
 async function submitWithRetries(
   context: Context,
   batch: BatchJob,
-  inputs: JobInputs,
+  inputs: JobInputs & HomePlan,
 ): Promise<Submitted> {
   for (let tries = 1; ; tries++) {
     try {
@@ -162,12 +168,12 @@ async function submitWithRetries(
 async function prepareOnce(
   context: Context,
   batch: BatchJob,
-  inputs: JobInputs,
+  inputs: JobInputs & Partial<HomePlan>,
   deferred?: Deferred,
 ) {
   const { terminal } = context
   const directory = realpathSync(batch.directory)
-  const { data } = inputs
+  const { data, policy, asOwner, afterJobs = [] } = inputs
   const planned = await planJobShare(context, {
     script: batch.script,
     args: batch.args,
@@ -178,12 +184,14 @@ async function prepareOnce(
     ),
     inheritsEnvironment: batch.wholeEnvironment,
     sends: 'directory',
+    ...(policy && { policy, asOwner }),
     declared: inputs.local.map(({ from, path }) => resolve(from, path)),
     isMoved: batch.hasNoDirectory ?? false,
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
   deferred?.check(planned)
+  if (asOwner) requireNoObstacle(planned)
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   const line = liveLine(terminal)
@@ -212,18 +220,14 @@ async function prepareOnce(
     }),
     ...streamOptions(batch.streams, relative(share.root, directory)),
   })
-  const records = openRecords(terminal)
-  const after = await findParents(
-    context,
-    await plainIds(context, options.dependencies, batch.dialect),
-    batch.dialect === 'grid_engine' ? (job) => records.get(job)?.whole === false : undefined,
-  )
+  const after = await parentsOf(context, batch, options)
   const now = terminal.nowEpochMs()
   const constraints = constraintsOf(options, now)
   const begins = beginEpochMs(options.begin, now) ?? 0
   // A command that blocks on the job writes no further files, so no rescan is needed. The tree of
   // a job with data is fixed, because its signed sizes describe it.
-  const isLate = !batch.waits && !data && helperMayRun(terminal)
+  const isLate = afterJobs.length > 0 || (!batch.waits && !data && helperMayRun(terminal))
+  const delayMs = afterJobs.length > 0 ? afterJobsDelayMs : startDelayMs
   const draft = jobDocument({
     options,
     fallbackName: batch.fallbackName,
@@ -239,7 +243,7 @@ async function prepareOnce(
     env: terminal.env,
     dialect: batch.dialect,
     after,
-    beginEpochMs: isLate ? Math.max(begins, now + startDelayMs) : begins || undefined,
+    beginEpochMs: isLate ? Math.max(begins, now + delayMs) : begins || undefined,
     ...(!batch.hasNoDirectory && { seenAt: share.root, roots }),
   })
   const { document, notes } = await preflight(context, draft, options)
@@ -266,6 +270,7 @@ async function prepareOnce(
     naming: { user: user.name, array: document.array === 1, tasks: document.tasks },
     ...(after.length > 0 && { after: after.map(({ job }) => job) }),
     ...(isPartial && { hasPartialResults: true }),
+    ...(asOwner && { inPlace: 'at_home' }),
     brought: [],
     whole: false,
   }
@@ -289,10 +294,10 @@ async function prepareOnce(
 async function submitOnce(
   context: Context,
   batch: BatchJob,
-  inputs: JobInputs,
+  inputs: JobInputs & HomePlan,
 ): Promise<Submitted> {
   const { terminal } = context
-  const { data } = inputs
+  const { data, asOwner, afterJobs } = inputs
   const prepared = await prepareOnce(context, batch, inputs)
   const { document, note, sid, user, constraints, notes, planned, options, record } = prepared
   const { share, archives, snapshot, now, begins, isLate } = prepared
@@ -308,6 +313,7 @@ async function submitOnce(
         tree: snapshot.treeHash,
         epochMs: now,
         beginEpochMs: begins,
+        ...(afterJobs.length > 0 && { afterJobs }),
       },
       isLate,
     )
@@ -317,7 +323,8 @@ async function submitOnce(
       note,
       sid,
       user,
-      constraints,
+      constraints: asOwner ? { ...constraints, as_owner: asOwner } : constraints,
+      variables: asOwner && privateVariables(options, terminal.env),
       secrets: data?.secrets,
       isSilent: true,
     })
@@ -326,7 +333,13 @@ async function submitOnce(
     if (batch.invocation) recordSubmission(terminal, job, batch.invocation, { options, data })
     for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
     await reportVariables(terminal, options)
-    await printNotes(context, notes, 'gridnode')
+    const isSolved = ({ code }: PreflightNote): boolean =>
+      code === 'parent_in_place' && afterJobs.length > 0
+    await printNotes(
+      context,
+      notes.filter((one) => !isSolved(one)),
+      'gridnode',
+    )
     await beginCopyBack(context, record)
     return { job, id: shownId(response), response, document }
   } catch (error) {
@@ -334,6 +347,20 @@ async function submitOnce(
     if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(record.job)
     throw error
   }
+}
+
+async function parentsOf(
+  context: Context,
+  { dialect }: BatchJob,
+  { dependencies }: JobOptions,
+): Promise<ResolvedDependencies> {
+  const isPending = (job: string): boolean =>
+    openRecords(context.terminal).get(job)?.whole === false
+  return findParents(
+    context,
+    await plainIds(context, dependencies, dialect),
+    dialect === 'grid_engine' ? isPending : undefined,
+  )
 }
 
 /** Normalizes dependency ids: `12.server` and `12[]` refer to job 12, never to a prefix. */

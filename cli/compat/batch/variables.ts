@@ -1,11 +1,20 @@
 // Builds the environment options of a job that a batch command submits.
 
+import { exceedsBytes } from '../../../protocol/base/encoding.ts'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import {
+  isPlainName,
+  isPossibleVariable,
+  isSchedulerVariable,
+} from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   encodeProcessSettings,
   processVariable,
   propagateVariable,
 } from '../../../protocol/rules/jobs/process-settings.ts'
+import { privateVariablesBytesMax } from '../../../protocol/rules/jobs/users/as-owner.ts'
+import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
 import type {
   EnvironmentOption,
   JobOptions,
@@ -16,7 +25,7 @@ import { propagatedLimits } from '../../submit/resource-limits.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-interface Batch {
+export interface BatchVariables {
   readonly dialect: Dialect
   readonly options: JobOptions
   readonly wholeEnvironment: boolean
@@ -32,7 +41,7 @@ const whereVariables: Readonly<Record<Dialect, string>> = {
 }
 
 export function variableOptions(
-  batch: Batch,
+  batch: BatchVariables,
   { directory, env }: { readonly directory: string; readonly env: Environment },
 ): JobOptions {
   const named = resolved(batch.options.environment ?? [], env)
@@ -52,6 +61,37 @@ export function variableOptions(
     ],
     ...(batch.wholeEnvironment && { wholeEnvironment: true }),
   }
+}
+
+/** Every scheduler sets these, whatever a job exports. */
+const loginNames = /^(HOME|USER|LOGNAME|SHELL)$/
+/** The task's shell or gridnode sets these. */
+const taskNames = new RegExp(
+  '^(_|PWD|OLDPWD|SHLVL|HOSTNAME|BASHOPTS|SHELLOPTS|PPID|E?UID|OPTIND|NODE_(DISABLE_)?COMPILE_CACHE|' +
+    'GRIDNODE_(?!(DIR|USER_KEY|BATCH_.*|SHARE.*)$).*)$',
+)
+
+/**
+ * [OWNER-3] Returns shell code that exports what the plain scheduler would pass to the job, and the
+ * signed job omits because other sites may read it.
+ */
+export function privateVariables(options: JobOptions, env: Environment): string {
+  const { sent, withheld } = inheritedVariables({ options, env })
+  const named = new Set(
+    [...(options.runVariables ?? []), ...(options.environment ?? [])].map(({ name }) => name),
+  )
+  let code = ''
+  for (const [name, value] of Object.entries(env)) {
+    if (value === undefined || sent.has(name) || named.has(name)) continue
+    if (!isPlainName(name) || !isPossibleVariable(name, value) || taskNames.test(name)) continue
+    if (!options.wholeEnvironment && !loginNames.test(name)) continue
+    // Those of a scheduler's job describe the job from which this one is submitted.
+    const isScheduler = isSchedulerVariable(name)
+    if (isScheduler && !withheld.scheduler.includes(name) && name !== 'SLURM_CONF') continue
+    const line = `${isScheduler ? `[ -n "$${name}" ] || ` : ''}export ${name}=${quotedWord(value)}\n`
+    if (!exceedsBytes(code + line, privateVariablesBytesMax)) code += line
+  }
+  return code
 }
 
 function resolved(named: readonly EnvironmentOption[], env: Environment): EnvironmentOption[] {

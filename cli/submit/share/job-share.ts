@@ -5,6 +5,7 @@
 
 import { userInfo } from 'node:os'
 import { isAbsolute, resolve } from 'node:path'
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   isInside,
@@ -13,6 +14,7 @@ import {
   treePathOf,
 } from '../../../protocol/rules/jobs/roots.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import { formatDirectiveError } from '../../../protocol/scripts/directives.ts'
 import {
   planSelection,
@@ -44,7 +46,7 @@ import {
   topOf,
 } from './share-settings.ts'
 
-interface ShareRequest extends ScannedWork {
+export interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
   /** The real paths of the files that `--in` sends. */
   readonly inputs?: readonly string[]
@@ -56,6 +58,10 @@ interface ShareRequest extends ScannedWork {
   readonly image?: string
   /** The task does not see its directory at the path `directory`, so it cannot have roots. */
   readonly isMoved?: boolean
+  /** The site's policy, if the caller has it. */
+  readonly policy?: SharePolicy
+  /** [OWNER-1] Set if the tasks at the home see all of the user's files. */
+  readonly asOwner?: AsOwner | undefined
 }
 
 export interface JobShare extends Arrangement {
@@ -102,7 +108,9 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   }
 
   const hasImage = options.image !== undefined
-  const policy = await sharePolicy(context, options)
+  const policy = asSeenBy(request.asOwner, request.policy ?? (await sharePolicy(context, options)))
+  // A caller with the policy has already decided.
+  const mayRunInPlace = request.policy ? request.asOwner?.in_place : policy.inPlace
   const isHomeChosen = options.place === 'home' || (sites.length === 1 && sites[0] === policy.site)
   const mayStay = options.place !== 'remote' && (sites.length === 0 || sites.includes(policy.site))
   const selection = selectionAt(policy, options)
@@ -130,7 +138,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     skipped: request.image === undefined ? [] : [request.image],
 
     homeAccess: mayStay && !isOverridden ? policy.homeAccess : 'none',
-    mayRunInPlace: !!policy.inPlace && mayStay && !isOverridden && sends === 'directory',
+    mayRunInPlace: !!mayRunInPlace && mayStay && !isOverridden && sends === 'directory',
     hasDeclaredInputs: scan.declaresInputs || !!request.declared?.length,
     runsAsUser: [userInfo().username, 'root'].includes(policy.account),
     noExport: policy.noExport.map((path) => resolveLinks(path).real),
@@ -197,6 +205,12 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
       scriptFacts: scriptFacts(request, scan, treePathsIn(arranged)),
     },
   }
+}
+
+/** A task in place needs no mounts to see the originals. */
+function asSeenBy(asOwner: AsOwner | undefined, policy: SharePolicy): SharePolicy {
+  const seesAll = asOwner && (asOwner.in_place || policy.homeAccess === 'sandbox')
+  return seesAll ? { ...policy, homeAccess: 'view' } : policy
 }
 
 function selectionAt(home: Home, options: JobOptions): SelectionPlan | undefined {

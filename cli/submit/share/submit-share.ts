@@ -19,7 +19,7 @@ import { inputNames, type JobInputs } from '../data/job-inputs.ts'
 import { packSnapshot, sentPaths } from '../inputs.ts'
 import { taskDirectory, type Work } from '../job-script.ts'
 import { resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
-import { planJobShare, type JobShare } from './job-share.ts'
+import { planJobShare, type JobShare, type ShareRequest } from './job-share.ts'
 import { listShare } from './list-share.ts'
 import { sendLayers, type SentLayers } from './send-layers.ts'
 import { isUnder } from './share-draft.ts'
@@ -32,10 +32,12 @@ interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
   readonly seenAt: string | undefined
 }
 
+type SubmitInputs = JobInputs & Pick<ShareRequest, 'policy' | 'asOwner'>
+
 export async function planSubmitShare(
   context: Context,
   work: Work,
-  inputs: JobInputs,
+  inputs: SubmitInputs,
 ): Promise<JobShare> {
   const { options } = inputs
   if (!options.dependencies) return planWithout(context, work, inputs, () => false)
@@ -58,7 +60,7 @@ export async function planSubmitShare(
 async function planDependent(
   context: Context,
   work: Work,
-  inputs: JobInputs,
+  inputs: SubmitInputs,
 ): Promise<JobShare | undefined> {
   let planned: JobShare
   try {
@@ -106,11 +108,11 @@ async function planDependent(
 function planWithout(
   context: Context,
   work: Work,
-  inputs: JobInputs,
+  inputs: SubmitInputs,
   isInherited: (path: string) => boolean,
 ): Promise<JobShare> {
   const { cwd } = context.terminal
-  const { options, local, data } = inputs
+  const { options, local, data, policy, asOwner } = inputs
   const { dialect } = work.directives
   const directory = realpathSync(cwd)
   const names = new Set(inputNames(inputs))
@@ -139,6 +141,7 @@ function planWithout(
     sends: dialect === undefined ? 'named_files' : 'named',
     inputs: local.map(({ from, path }) => resolveLinks(resolve(from, path)).real),
     isProvided,
+    ...(policy && { policy, asOwner }),
     isMoved: taskDirectory(options, cwd) !== undefined,
     ...(data?.localImage && { image: resolveLinks(resolve(cwd, options.image!)).real }),
   })

@@ -6,6 +6,7 @@ import type { DraftResponse } from '../../../protocol/api/drafts.ts'
 import type { PreflightNote, PreflightResponse } from '../../../protocol/api/quotes.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
 import { nearest } from '../../../protocol/base/nearest.ts'
+import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { formatCredits } from '../../../protocol/base/units.ts'
 import { inherits, isSameOwner } from '../../../protocol/machine/home/inherited-inputs.ts'
@@ -14,7 +15,9 @@ import {
   defaultBudget,
   homeSoftwareGap,
   sitesWithoutPlatform,
+  whyUnfit,
 } from '../../../protocol/machine/home/prices/default-budget.ts'
+import { coresLeft, gpusLeft, memoryLeft } from '../../../protocol/machine/host/capacity.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import { payerNames, projectName } from '../../../protocol/machine/model/payers.ts'
 import { defaultBudgetMin } from '../../../protocol/rules/jobs/budget.ts'
@@ -22,7 +25,7 @@ import {
   constraintsShape,
   type NoticeConstraints,
 } from '../../../protocol/rules/jobs/constraints.ts'
-import { jobDocumentShape, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { jobDocumentShape, tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { projectKey } from '../../../protocol/rules/jobs/users/project-name.ts'
 import {
   asChildOf,
@@ -57,6 +60,7 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
     budget: String(budget),
     ...(parent && { parent }),
     ...(self.accounts?.inPlace && needsHomeQueue(turn, job) && { needsHomeQueue: true }),
+    ...(self.accounts?.inPlace && startsAtHome(site, job) && { startsAtHome: true }),
     notes: [
       ...replacedNotes(request.job, job),
       ...(hasBudget ? [] : budgetNotes({ budget, needed })),
@@ -67,6 +71,27 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
       ...parentNotes(site, job),
     ],
   }
+}
+
+/** [OWNER-5] Jobs that already wait get the free resources first. */
+function startsAtHome({ self, tables }: Site, job: JobDocument): boolean {
+  const reader = { self, view: viewOf(tables), now: clock.now() }
+  const offer = reader.view.get('offers', self.site)?.offer
+  const all = tasksOf(job)
+  const { seen_at: _, ...inPlace } = job
+  if (!offer || !all.ok || whyUnfit(reader, inPlace, offer) !== undefined) return false
+  const tasks = rangesSize(all.value)
+  const needed = { cores: tasks * job.cores, memory: tasks * job.memory_mib }
+  for (const [, { first, jobs, cores, memoryMib }] of reader.view.entries('jobClasses')) {
+    const waiting = jobs * rangesSize(reader.view.get('jobs', first)?.waiting ?? [])
+    needed.cores += waiting * cores
+    needed.memory += waiting * memoryMib
+  }
+  return (
+    needed.cores <= coresLeft(reader) &&
+    needed.memory <= memoryLeft(reader) &&
+    tasks * (job.gpus ?? 0) <= Math.max(0, gpusLeft(reader))
+  )
 }
 
 /** Adds the default budget and the notes to a draft of the web console. */
@@ -140,7 +165,15 @@ function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
       return [{ code: 'foreign_parent', text }]
     }
     const text = `job ${id} belongs to another user, so this job waits for it but gets no files`
-    return parent && !isSameOwner(view, parent, job) ? [{ code: 'foreign_parent', text }] : []
+    if (parent && !isSameOwner(view, parent, job)) return [{ code: 'foreign_parent', text }]
+    if (parent?.state.kind === 'ended' || job.place === 'home') return []
+    const { as_owner: asOwner, roots } = documentNow(view, id) ?? {}
+    const files = asOwner?.in_place ? 'its files' : 'files outside its own directory'
+    const note = {
+      code: 'parent_in_place',
+      text: `if job ${id} runs at this site, it writes ${files} in place, and this job does not inherit them`,
+    } as const
+    return asOwner && (asOwner.in_place ?? roots) ? [note] : []
   })
 }
 

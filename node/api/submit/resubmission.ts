@@ -112,6 +112,7 @@ export function resubmissionDraft(
     .filter(([, field]) => isSet(job[field]) && differsFromScript(field) && !retained.has(field))
     .map(([label]) => label)
   if (inherited.size > 0 && !copied.includes('environment')) leftOut.push("the shell's variables")
+  if (job.as_owner?.in_place && job.inputs === '') leftOut.push('the files that it used in place')
   const args = job.args.map(quotedWord).join(' ')
   const tasks = parseRanges(job.tasks, { last: limits.taskNumberMax })!
   const subsetOptions = arrayVariables(job.dialect, tasks).flatMap(([name, value]) =>

@@ -29,6 +29,7 @@ import type { Users } from '../../users/users.ts'
 import { whyInputsExceedShare } from '../../views/site/spool-share.ts'
 import { verifyRequest } from '../request-target.ts'
 import type { Uploads } from '../uploads.ts'
+import { checkAsOwner } from './as-owner.ts'
 
 interface SubmissionParts {
   readonly directory: string
@@ -60,11 +61,13 @@ export interface Submitted {
   readonly secrets?: readonly Secret[]
   /** The client would print the job's long decimal id, and name output files by it. */
   readonly isEarlierClient?: boolean
+  /** [OWNER-3] */
+  readonly variables?: string
 }
 
 export async function submit(
   parts: SubmissionParts,
-  { job: note, alter, secrets = [], isEarlierClient }: Submitted,
+  { job: note, alter, secrets = [], isEarlierClient, variables }: Submitted,
   native?: EventOf<'jobSubmitted'>['native'],
 ): Reply<SubmitResponse> {
   const { loop, chunks, uploads, watchers, viewer } = parts
@@ -88,7 +91,10 @@ export async function submit(
       ? ok(undefined)
       : readConstraints(parts, job.value, alter)
   if (!constraints.ok) return constraints
-  const noChildren = constraints.value?.change?.may_submit && (await admitParent(parts, document))
+  const change = constraints.value?.change
+  const notOwner = change?.as_owner && (await checkAsOwner(parts, { ...document, ...change }))
+  if (notOwner) return notOwner
+  const noChildren = change?.may_submit && (await admitParent(parts, document))
   if (noChildren) return noChildren
   const inputs = parseHash(document.inputs)
   const unretained = inputs && (await retain(parts, { id, user, inputs }))
@@ -104,7 +110,9 @@ export async function submit(
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
     })
-  const admitted = await parts.ticketService.admit(job.value, secrets, push).catch(stagingRefusal)
+  const admitted = await parts.ticketService
+    .admit(job.value, secrets, push, change?.as_owner && variables)
+    .catch(stagingRefusal)
   if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
   if (!admitted.ok) return admitted
   const response = admitted.value

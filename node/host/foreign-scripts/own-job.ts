@@ -93,6 +93,9 @@ done
 chmod -R 700 .gridnode/bin
 PATH=$PWD/.gridnode/bin:$PATH`
 
+/** Shell code that removes the commands with which the preface rejects submissions. */
+export const allowSubmissions = `rm -f ${submitCommands.map((name) => `.gridnode/bin/${name}`).join(' ')}`
+
 /**
  * Returns shell code for the preface that writes the commands to `.gridnode/bin`. It must run
  * before that directory is added to PATH and before the variables of the host's scheduler are

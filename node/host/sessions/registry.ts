@@ -84,7 +84,7 @@ interface Session extends Pick<VerifiedRequest, 'from' | 'user' | 'tranche' | 't
   warn?: () => void
 }
 
-export type SessionDriver = Partial<Pick<Driver, 'enter'>>
+export type SessionDriver = Partial<Pick<Driver, 'enter' | 'isolation'>>
 
 const enterMs = 10_000
 const sweepMs = 1_000
@@ -189,6 +189,13 @@ export function openSessions({
       const isTarget = id !== '' && job.job.startsWith(id) && exec.task === task
       if (!isTarget || (open && !isSameTask(open, request))) {
         return refused('conflict', 'the request is for another task')
+      }
+      // [OWNER-1] Other keys of the user would gain access to the account.
+      const isAccount =
+        key === job.document.key ||
+        (get(loop.tables, 'keys', key)?.account ?? -1) === known.asOwner?.uid
+      if (known.asOwner && !isAccount && driver.isolation?.sandbox === 'bubblewrap') {
+        return refused('conflict', `the task runs in place; enter it from a login at ${site}`)
       }
       const user = assignment?.assignee ?? job.document.user
       const needsIsolation = assignment?.shared_account === 0

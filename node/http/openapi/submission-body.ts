@@ -17,6 +17,7 @@ import {
 import { secretsShape, type Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
+import { privateVariablesBytesMax } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import { json, noteOr, type Encoded, type ParamsParser } from '../params.ts'
 import { scriptRequestShape, type ScriptRequest } from './script-request.ts'
 
@@ -29,12 +30,22 @@ const unquotedSecrets: Shape<readonly Secret[]> = {
   },
 }
 
+const variablesShape = text({ bytesMax: privateVariablesBytesMax })
+const unquotedVariables: Shape<string> = {
+  takes: 'shell code',
+  decode(value, path) {
+    const variables = shaped(variablesShape, value)
+    return variables.ok ? variables.value : variablesShape.decode(0, path)
+  },
+}
+
 const signedShape = record({
   job: text(),
   alter: optional(text({ bytesMax: requestBytesMax })),
   secrets: optional(unquotedSecrets),
   /** [JOB-19] The client shows job numbers, and names output files by them. */
   numbered: optional(integer({ min: 1, max: 1 })),
+  variables: optional(unquotedVariables),
 })
 
 type Submission = Shaped<typeof signedShape> | ScriptRequest

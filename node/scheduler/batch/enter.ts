@@ -30,7 +30,7 @@ export async function enterBatchTask(
   }
   const start = taskStart(submission, task.taskIndex)
   // A process in one user namespace cannot see the sockets of another, so `forward` stays outside.
-  const innerPrefix = start.prefix
+  const innerPrefix = submission.asOwner?.innerPrefix ?? start.prefix
   if (!dialect.enter) {
     const prefix = execArguments(task.base, submission.account)
     return ok({ prefix, innerPrefix, environment: shell.environment, cwd: '/' })

@@ -39,11 +39,12 @@ interface Executor {
 
 /** Returns why the submission is rejected, or undefined if it is accepted. */
 export function submitRefusal(
-  { config, abilities, sandbox }: Executor,
+  { config, abilities, sandbox: configured }: Executor,
   taskQueue: TaskQueue,
   submission: Submission,
 ): SubmitRefusal | undefined {
   const queue = queueName(config)
+  const sandbox = submission.asOwner ? undefined : configured
   const { coresPerTask, memoryBytesPerTask, walltimeSeconds } = submission.resources
   const problem = checkSubmission(submission)
   if (problem) return { reason: 'refused', words: problem }

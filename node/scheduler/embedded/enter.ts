@@ -16,6 +16,7 @@ import type { SandboxOptions } from '../processes/sandbox.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { ownerPrefix } from './as-owner.ts'
 import { awaitProcesses } from './control.ts'
 import type { Task } from './queue.ts'
 
@@ -60,6 +61,11 @@ export async function enterTask(
   await awaitProcesses(task)
   if (!isRunning(task)) return refuse({ reason: 'state', words: 'the task is not running' })
   const own = taskEnvironment(submission, task.taskIndex)
+  if (submission.asOwner) {
+    const { variables, prefix } = ownerPrefix(submission, own)
+    const { innerPrefix } = submission.asOwner
+    return ok({ prefix, innerPrefix, environment: { ...inherited, ...variables }, cwd: directory })
+  }
   const image = submission.image && imageEntry(submission, own, sandbox)
   const imagePart = image && { innerPrefix: image.prefix }
   if (!sandbox) {

@@ -24,6 +24,7 @@ import { firstTask, nextTask, type SupervisedTask } from '../processes/superviso
 import { readStart } from '../processes/task-records.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { ownerPrefix } from './as-owner.ts'
 import { nextBookingEpochMs, rentalElapsedMs } from './bookings.ts'
 import { tasksToPreempt } from './preemption.ts'
 import { setRunning, type Task, type TaskQueue } from './queue.ts'
@@ -92,11 +93,23 @@ function entryOf(
   own: Readonly<Record<string, string>>,
   sandbox: SandboxOptions | undefined,
 ): RenamedVariables {
+  if (submission.asOwner) return ownerEntry(submission, own)
   if (!submission.image) {
     return sandbox ? renamedForSandbox(own, sandbox) : { variables: own, prefix: [] }
   }
   const { variables, prefix } = imageEntry(submission, own, sandbox)
   return { variables, prefix: [...(sandbox?.restore ?? []), ...prefix] }
+}
+
+function ownerEntry(
+  submission: Submission,
+  own: Readonly<Record<string, string>>,
+): RenamedVariables {
+  const { account } = submission
+  const { variables, prefix } = ownerPrefix(submission, own)
+  // The supervisor has changed to the task's directory.
+  const streams = streamArguments({ account, directory: '.' })
+  return { variables, prefix: [...prefix, ...streams] }
 }
 
 /**
@@ -247,7 +260,7 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
  */
 function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const { sandbox, recent } = launcher
-  if (!sandbox) return ''
+  if (!sandbox || tranche.submission.asOwner) return ''
   const parent = dirname(directory)
   const nowMs = clock.monotonicMs()
   const isSame = recent?.tag === tranche.submission.tag && recent.parent === parent

@@ -129,6 +129,7 @@ function areAlike(a: Submission, b: Submission): boolean {
     one.readOnly,
     one.roots,
     one.image,
+    one.asOwner,
     one.startsEpochMs,
   ]
   return isDeepStrictEqual(parts(a), parts(b))

@@ -22,7 +22,7 @@ import type { FileStream } from '../../http/endpoint.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
-import { loadTree } from '../../staging/stored-tree.ts'
+import { emptyManifest, loadTree } from '../../staging/stored-tree.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
 
@@ -47,7 +47,10 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
   const hasAttributes =
     changes !== undefined || links.length > 0 || files.some((file) => file.modifiedEpochUs)
   const inherited = firstInputs(viewOf(parts.tables), task)
-  const given = inherited ? (await loadTree(parts.chunks, inherited)).manifest : undefined
+  // A command of version 0.4.0 would delete every file that it has sent and does not find here.
+  const given = task.inPlace
+    ? emptyManifest
+    : inherited && (await loadTree(parts.chunks, inherited)).manifest
   const lines = await linesOfChanged(parts.chunks, given, files)
   const { document } = get(parts.tables, 'jobNotes', job)!
   const { data } = document

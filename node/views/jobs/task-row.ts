@@ -16,7 +16,7 @@ export function taskRow(task: HomeTask): TaskRow {
     state: shownState(task),
     site: task.host,
     contract: task.contract,
-    ...(task.isNative && { inPlace: true }),
+    ...((task.isNative ?? task.inPlace) && { inPlace: true }),
     ...(task.nativeId !== undefined && { nativeId: task.nativeId }),
     ...(report?.state === 'ended' && !isRentalOver && { exitCode: report.exit_code }),
     ...(reason && { reason }),

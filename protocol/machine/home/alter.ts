@@ -88,6 +88,9 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
   if (constraint.interruptible !== undefined) {
     return { reason: 'malformed', detail: '--interruptible can be set only at submission' }
   }
+  if (constraint.as_owner) {
+    return { reason: 'malformed', detail: 'as_owner can be set only at submission' }
+  }
   const committed = job.spent + job.reserved
   if (constraint.budget !== undefined && constraint.budget < committed) {
     return {

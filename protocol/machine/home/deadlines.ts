@@ -59,7 +59,6 @@ interface Fastest {
 function fastestFor(turn: Turn, document: ConstrainedJob): Fastest | undefined {
   const { cores, memory_mib, requirements, sites, place, walltime_seconds: walltime } = document
   const compiled = requirements === '' ? undefined : compileRequirement(requirements)
-  const needs = needsOf(document)
   let found: Fastest | undefined
   for (const [, { offer, expiresEpochMs }] of turn.view.entries('offers')) {
     const { site, speed_permille: speedPermille } = offer
@@ -72,6 +71,7 @@ function fastestFor(turn: Turn, document: ConstrainedJob): Fastest | undefined {
     if ((place === 'home' && !own) || (place === 'remote' && own)) continue
     if (sites.length > 0 && !sites.includes(site)) continue
     if (walltime > offer.walltime_seconds_max) continue
+    const needs = needsOf(document, own)
     if (!checkResources({ cores, memory_mib, needs }, offerResources(offer)).ok) continue
     const met = compiled?.ok
       ? compiled.value(attributesOf(turn, document, offer, requirements))

@@ -153,8 +153,8 @@ export function newParentOutputs(view: Reads, id: JobId): readonly ParentOutput[
       if (rangesHave(known.get(parent.id) ?? emptyRanges, number)) continue
       const task = view.get('homeTasks', taskKey(parent.id, number))
       const left = parseHash(task?.report?.tree ?? '')
-      // The results of a native task are only its output, which would mean that it deleted all files.
-      if (!task || !left || !isOver(task) || task.isNative) continue
+      // The results of a task in place are only its output, which would mean that it deleted all files.
+      if (!task || !left || !isOver(task) || task.isNative || task.inPlace) continue
       const given = firstInputs(view, task) ?? signed
       found.push({
         left: { job: parent.id, task: number, site: task.host, sent, given, left },

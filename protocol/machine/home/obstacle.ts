@@ -228,7 +228,7 @@ function unsuitable(
     }))
   }
   const site = offerResources(candidate.offer)
-  const { abilities = [], data } = needsOf(document) ?? {}
+  const { abilities = [], data } = needsOf(document, candidate.own) ?? {}
   const missing = abilities.find((ability) => !site.abilities.includes(ability))
   if (missing === 'gpus' || missing === 'nodes') {
     const sizes = { ...site, gpusTotal: 0, nodesTotal: 1, walltimeSecondsMax: 0 }
@@ -310,7 +310,7 @@ function tooSmall(document: ConstrainedJob, candidate: Candidate): Miss | undefi
     memoryMibPerTaskMax: offer.memory_mib_per_task_max || offer.memory_mib_total,
     walltimeSecondsMax: offer.walltime_seconds_max || document.walltime_seconds,
   }
-  const task = { ...document, needs: needsOf(document) }
+  const task = { ...document, needs: needsOf(document, candidate.own) }
   const sized = (reason: SizeReason): Miss => {
     const shortfall: Shortfall = shortfallOf(reason, document, site)
     const explain = (sites: string): Obstacle => sizeObstacle(shortfall, document, sites)

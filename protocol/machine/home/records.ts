@@ -183,7 +183,7 @@ export function placeAgain(
   { isAttempt = true, failure }: { isAttempt?: boolean; failure?: TaskReason } = {},
 ): void {
   const again: [number, number][] = []
-  let [failed, cancelled] = [0, 0]
+  let [failed, cancelled, hasRunInPlace] = [0, 0, false]
   const job = turn.view.get('jobs', id)
   const control = turn.view.get('jobOrders', id)
   let lostCheckpoints = job?.lostCheckpoints
@@ -225,6 +225,8 @@ export function placeAgain(
     if (over === 'waiting' && control?.changed.checkpoint && !isAdoptable) {
       lostCheckpoints = withLostCheckpoint(lostCheckpoints, known, detail)
     }
+    const hasStarted = known.runsSinceEpochMs !== undefined || !!known.report?.started_ms
+    hasRunInPlace ||= over === 'waiting' && known.inPlace === true && hasStarted
     const left = { ...withoutTree(known), attempts }
     turn.view.put('homeTasks', taskKey(id, task), { ...left, state: over, ...why })
   }
@@ -232,6 +234,7 @@ export function placeAgain(
     const open = subtractRanges(control.again, tasks)
     change(turn, 'jobOrders', id, { again: open })
   }
+  if (hasRunInPlace) keepAtHome(turn, job)
   const { free, parked } = splitPlaceable(control, again)
   changeJob(turn, id, {
     waiting: addRanges(job.waiting, free),
@@ -240,6 +243,16 @@ export function placeAgain(
     cancelled: job.cancelled + cancelled,
     ...(lostCheckpoints && { lostCheckpoints }),
   })
+}
+
+/** [OWNER-4] The files of a run in place are in no tree, so no other site could continue it. */
+function keepAtHome(turn: Turn, job: Job): void {
+  const { view, self } = turn
+  const { changed } = view.get('jobOrders', job.id)!
+  change(turn, 'jobOrders', job.id, { changed: { ...changed, sites: [self.site] }, avoid: [] })
+  for (const contract of openContracts(turn, job)) {
+    if (contract.host !== self.site) closeContract(turn, contract)
+  }
 }
 
 /** [RUN-15] Adds an attempt that has started and left no complete checkpoint. */

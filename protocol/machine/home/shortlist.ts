@@ -69,14 +69,22 @@ export function callsFor(
   auction: Pick<Auction, 'id' | 'entries'>,
 ): Calls {
   const call = callFor(turn, auctionRequest, auction)
-  return auctionRequest.document.interruptible === 1
-    ? { call, interruptibleCall: callFor(turn, auctionRequest, auction, { interruptible: 1 }) }
-    : { call }
+  const { interruptible, as_owner: asOwner } = auctionRequest.document
+  return {
+    call,
+    ...(interruptible === 1 && {
+      interruptibleCall: callFor(turn, auctionRequest, auction, { interruptible: 1 }),
+    }),
+    ...(asOwner?.in_place && {
+      ownCall: callFor(turn, { ...auctionRequest, inputsBytes: 0 }, auction, { isOwn: true }),
+    }),
+  }
 }
 
 /** [SPARE-1] Sites without the ability may reject a call that has the key `interruptible`. */
 export function callTo({ view, self }: Turn, site: SiteName, calls: Calls): string {
-  if (calls.interruptibleCall === undefined || site === self.site) return calls.call
+  if (site === self.site) return calls.ownCall ?? calls.call
+  if (calls.interruptibleCall === undefined) return calls.call
   const isAble = view.get('offers', site)?.offer.abilities?.includes('interruptible')
   return isAble ? calls.interruptibleCall : calls.call
 }
@@ -85,7 +93,7 @@ export function callFor(
   turn: Turn,
   { document, tasks, inputsBytes }: AuctionRequest,
   auction: Pick<Auction, 'id' | 'entries'>,
-  more: { readonly interruptible?: 1 } = {},
+  { isOwn, ...more }: { readonly interruptible?: 1; readonly isOwn?: true } = {},
 ): string {
   const grant = grantFor(turn, document)?.sid
   // Inherited sources may add origins beyond the limit of a call. The shortlist has checked all.
@@ -93,7 +101,7 @@ export function callFor(
     ...document.data,
     origins: document.data.origins.slice(0, originsMax),
   }
-  const needs = needsOf({ ...document, ...(data && { data }) })
+  const needs = needsOf({ ...document, ...(data && { data }) }, isOwn)
   return sealAnnouncement(
     {
       fed: turn.self.federation,

@@ -41,6 +41,7 @@ import { change, count, isUp, send, sendBehind, setTimer, type Turn } from '../m
 import { leftInTime, scheduleStartCheck } from './deadlines.ts'
 import { inheritedInputs, inputBytes } from './inherited-inputs.ts'
 import { leaseUntil, renewWithHeartbeats } from './leases.ts'
+import { asOwnerFor } from './locality/as-owner.ts'
 import { oweProof } from './proofs.ts'
 import { trackTranche } from './queue/backlog.ts'
 import {
@@ -137,6 +138,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   }
   // Nothing below can fail.
   const named = hold === '' ? sha256Hex('gridnode/v1/own\n', turns) : hold
+  const asOwner = asOwnerFor(turn, contract, tasks)
   const tranche: HomeTranche = {
     id: trancheIdOf(named),
     contract: id,
@@ -145,6 +147,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     hold,
     ...given,
     ...(checkpoint && { restarts: checkpoint.restarts }),
+    ...(asOwner && { asOwner }),
     ...(rentalEnd && {
       machine: { stage: 'requested', leaseUntilEpochMs: rentalEnd + leaseAfterRentalMs },
     }),
@@ -214,6 +217,7 @@ function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
     state: 'queued',
     detail: '',
     tries: 0,
+    ...(tranche.asOwner?.in_place && { inPlace: true }),
     ...(known?.checkpoint && { checkpoint: known.checkpoint }),
     ...(known?.preempted && { preempted: known.preempted }),
     ...(known?.recalled && { recalled: known.recalled }),

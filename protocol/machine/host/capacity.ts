@@ -34,6 +34,8 @@ export function inQueue(queue?: string): LoadFilter {
   return (one) => one.queue === queue
 }
 
+type Reader = Pick<Turn, 'view' | 'now'>
+
 /** Returns the latest capacity of such a queue, or of the site if no queue is given. */
 export function capacityIn(
   { view }: Pick<Turn, 'view'>,
@@ -65,7 +67,7 @@ function seenRunning({ view }: Pick<Turn, 'view'>, filter: LoadFilter): Load {
 }
 
 /** Sums the open bids, unfinished tasks and idle slots of open contracts. */
-export function committed(turn: Turn, filter: LoadFilter = inQueue()): Committed {
+export function committed(turn: Reader, filter: LoadFilter = inQueue()): Committed {
   const { view, now } = turn
   let [cores, memoryMib, bids] = [0, 0, 0]
   for (const [, bid] of view.entries('openBids')) {
@@ -92,16 +94,16 @@ function slotsTaken(contract: HostContract, now: number): number {
 }
 
 /** Returns the cores that are neither used nor committed. Negative if tasks are already queued. */
-export function coresLeft(turn: Turn, queue?: string): number {
+export function coresLeft(turn: Reader, queue?: string): number {
   return leftByOthers(turn, queue).cores - committed(turn, inQueue(queue)).cores
 }
 
-export function memoryLeft(turn: Turn, queue?: string): number {
+export function memoryLeft(turn: Reader, queue?: string): number {
   return leftByOthers(turn, queue).memoryMib - committed(turn, inQueue(queue)).memoryMib
 }
 
 /** Returns the capacity that is free or used only by gridnode tasks. */
-export function leftByOthers(turn: Turn, queue?: string): Load {
+export function leftByOthers(turn: Reader, queue?: string): Load {
   const capacity = capacityIn(turn, queue)
   if (!capacity) return { cores: 0, memoryMib: 0 }
   const ours = seenRunning(turn, inQueue(queue))
@@ -130,7 +132,7 @@ export function holdingsOf(capacity: CapacityRecord): SiteResources {
  * Returns the free GPUs plus those of running gridnode tasks, less all that are committed or in
  * use.
  */
-export function gpusLeft(turn: Turn, queue?: string): number {
+export function gpusLeft(turn: Reader, queue?: string): number {
   const { view, now } = turn
   const more = capacityIn(turn, queue)?.more
   const filter = inQueue(queue)

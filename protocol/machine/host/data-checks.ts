@@ -46,7 +46,10 @@ export function whyDataDeclined(
   job: SignedJob,
   tranche: HostTranche,
 ): string | undefined {
-  const needs = needsOf(job.document)
+  const needs = needsOf(
+    { ...job.document, ...(tranche.asOwner && { as_owner: tranche.asOwner }) },
+    true,
+  )
   const capacity = view.get('capacity', 'own') ?? { data: unobserved }
   const mismatch = needs && whyNoData(needs, dataResources(self, capacity, contract.home))
   if (mismatch !== undefined || contract.sid === '') return mismatch

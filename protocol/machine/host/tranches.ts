@@ -93,6 +93,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     view.put('hostTasks', taskKey(tranche.id, task), fresh)
   }
   const { restarts } = message
+  const asOwner = from === turn.self.site && view.get('homeTranches', tranche.id)?.asOwner
   // [INHERIT-5] Inputs may be added only if the owner's signed job permits it.
   const isUnauthorized = inputs !== undefined && job.value.document.inherits !== 1
   changeTranche(turn, tranche.id, {
@@ -104,6 +105,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(message.children === 1 && { maySubmit: true }),
     ...(message.number && { number: message.number }),
     ...(message.first_task_number && { firstTaskNumber: message.first_task_number }),
+    ...(asOwner && { asOwner }),
   })
   const received = view.get('hostTranches', tranche.id)!
   if (!isStored) {

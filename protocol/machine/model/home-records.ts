@@ -9,6 +9,7 @@ import type { CopyBackReport } from '../../rules/jobs/data/copy-back-report.ts'
 import type { UploadTotals } from '../../rules/jobs/data/upload-report.ts'
 import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
+import type { AsOwner } from '../../rules/jobs/users/as-owner.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
 import type { IneligibleReason } from '../../rules/market/announce.ts'
@@ -273,6 +274,8 @@ export interface HomeTranche {
    * How often its single task was requeued with its files, which are then `inputs`. Defaults to 0.
    */
   readonly restarts?: number
+  /** [OWNER-1] Only if the host is this site. */
+  readonly asOwner?: AsOwner
   /** Present if the job is a rental. */
   readonly machine?: Machine
   /** Absent in old records. */
@@ -393,6 +396,8 @@ export interface HomeTask {
   readonly reason?: TaskReason
   readonly report?: TaskReport
   readonly checkpoint?: Checkpoint
+  /** [OWNER-2] Its results have only the output streams, and say nothing about other files. */
+  readonly inPlace?: true
   readonly preempted?: Preempted
   readonly recalled?: Recalled
   /** [DATA-6] The host of each placement that failed because of a source of this task. */

@@ -5,6 +5,7 @@ import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { Peer } from '../../rules/jobs/peers.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
+import type { AsOwner } from '../../rules/jobs/users/as-owner.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { CalledSize, ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
@@ -88,6 +89,8 @@ export interface HostTranche {
   /** [JOB-19] Absent if the home has sent none. */
   readonly number?: number
   readonly firstTaskNumber?: number
+  /** [OWNER-1] Only for a job of this site. */
+  readonly asOwner?: AsOwner
   readonly phase: HostPhase
   readonly directive: 'none' | 'go' | 'stop' | 'lapsed'
   readonly leaseUntilEpochMs: number

@@ -16,6 +16,8 @@ export interface Calls {
   readonly call: string
   /** [SPARE-1] For an interruptible job: the call to sites that have the ability. */
   readonly interruptibleCall?: string
+  /** [OWNER-2] For a job that runs in place: the call to the home, which needs no inputs. */
+  readonly ownCall?: string
 }
 
 /** It retains its calls for sites that are still being connected. */

@@ -15,6 +15,7 @@ import {
 } from '../../base/shape.ts'
 import { formatCredits } from '../../base/units.ts'
 import { checkpointPatternsShape } from './checkpoint.ts'
+import { asOwnerShape } from './users/as-owner.ts'
 
 /** Maximum bid prices in microcredits, by resource. An absent field means no limit. */
 export const ceilingsShape = record({
@@ -128,6 +129,8 @@ export const constraintFields = {
   interruptible: optional(integer({ min: 0, max: 1 })),
   /** [RUN-14] The files that an interrupted task keeps. Each host receives these patterns. */
   checkpoint: optional(checkpointPatternsShape),
+  /** [OWNER-1] Can be set only at submission. */
+  as_owner: optional(asOwnerShape),
   /** Events of which the owner is notified. An empty list disables notifications. */
   notify: optional(list(oneOf(...everyNoticeKind), { max: everyNoticeKind.length })),
   /** Mail addresses, separated by commas. */

@@ -13,6 +13,7 @@ import { dataMismatch, dataNeedsOf, dataNeedsShape, type SiteData } from './data
 import type { JobData } from './data/job-data.ts'
 import { addSizes } from './data/upload-report.ts'
 import type { Roots } from './roots.ts'
+import type { AsOwner } from './users/as-owner.ts'
 
 /** Capabilities of a scheduler, as configured at a site. */
 export const abilityNames = [
@@ -79,11 +80,17 @@ export interface ResourceRequest {
   readonly data?: JobData
   readonly roots?: Roots
   readonly may_submit?: bigint
+  readonly as_owner?: AsOwner
 }
 
-/** Returns undefined for a job that needs only cores, memory and time, as most do. */
-export function needsOf(job: ResourceRequest): Needs | undefined {
-  const { chunks, gpus = 0, licences = [], data, roots } = job
+/**
+ * Returns undefined for a job that needs only cores, memory and time, as most do.
+ *
+ * @param isHome the needs are those at the job's home, where a task in place mounts nothing
+ */
+export function needsOf(job: ResourceRequest, isHome = false): Needs | undefined {
+  const { chunks, gpus = 0, licences = [], data } = job
+  const { seen_at: seenAt, roots } = isHome && job.as_owner?.in_place ? {} : job
   const layerBytes = roots?.layers.reduce((sum, { bytes }) => addSizes(sum, bytes), 0) ?? 0
   const abilities: Ability[] = []
   const several = chunks !== undefined && (chunks.length > 1 || chunks[0]!.nodes > 1)
@@ -91,7 +98,7 @@ export function needsOf(job: ResourceRequest): Needs | undefined {
   if (chunks !== undefined && chunks.length > 1) abilities.push('chunks')
   if (gpus > 0) abilities.push('gpus')
   if (licences.length > 0) abilities.push('licences')
-  if (job.seen_at !== undefined) abilities.push('seen_at')
+  if (seenAt !== undefined) abilities.push('seen_at')
   if (roots) abilities.push('roots')
   const isCached = data !== undefined || layerBytes > 0
   if (isCached) abilities.push('data')

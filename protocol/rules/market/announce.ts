@@ -197,7 +197,7 @@ export function ineligibilityOf(
     return { reason: 'draining', detail: closedText(offer) }
   }
   const { cores, memory_mib, walltime_seconds } = job
-  const [task, has] = [{ cores, memory_mib, needs: needsOf(job) }, offerResources(offer)]
+  const [task, has] = [{ cores, memory_mib, needs: needsOf(job, own) }, offerResources(offer)]
   const resources = checkResources(task, has)
   if (!resources.ok) return resources.refusal
   if (job.walltime_seconds > offer.walltime_seconds_max) {

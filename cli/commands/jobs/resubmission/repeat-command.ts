@@ -69,7 +69,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
     const prepared = await prepareJob(earlier, {
       work,
       layers,
-      command: { name: 'resubmit', options: {} },
+      command: { name: 'resubmit', options: {}, mayRunAsOwner: true },
     })
     return submitPrepared(context, { ...prepared, rerunOf }, (job, document) => {
       recordSubmission(earlier.terminal, job.job, record, prepared)

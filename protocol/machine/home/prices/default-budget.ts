@@ -153,7 +153,7 @@ export function homeSoftwareGap(
 }
 
 /** Ignores connections and open debts, which may change while the job waits. */
-function whyUnfit(
+export function whyUnfit(
   { view, self, now }: Reader,
   document: JobDocument,
   offer: ClusterOffer,

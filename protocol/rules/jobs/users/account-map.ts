@@ -40,7 +40,7 @@ export interface AccountRules {
   /** How long a pool account must be unused before it passes to another user. Default: 0. */
   readonly reassignAfterSeconds?: number
   /** Batch jobs at their home run as their owner, in the original directories. */
-  readonly inPlace?: boolean
+  readonly inPlace?: boolean | undefined
   /** Default `all`. */
   readonly unisolated?: UnisolatedUse
 }

@@ -139,7 +139,10 @@ export async function openRig(
       get(routes, name: string) {
         if (name === 'POST /v1/jobs') {
           return ({ text }: { text: string }) => {
-            sealed = parseSealed(text, { bytesMax: 1_000_000 })
+            const note = text.includes('"alter":')
+              ? (JSON.parse(text) as { job: string }).job
+              : text
+            sealed = parseSealed(note, { bytesMax: 1_000_000 })
             return { json: { job: job().id, already: false } }
           }
         }

@@ -57,7 +57,7 @@ export async function shareBench(
   const policy = {
     site: 'a.example' as SharePolicy['site'],
     homeAccess: 'view' as const,
-    account: 'root',
+    account: given.inPlace ? userInfo().username : 'root',
     isOffered: true,
     noExport: [],
     exportedSoftware: [],
@@ -86,7 +86,7 @@ export async function shareBench(
     assert.equal(code, 0, err)
     const { body } = rig.job()
     const roots = body['roots'] ? mapped(body['roots'] as Roots, short) : undefined
-    const files = Object.keys(sent(rig))
+    const files = Object.keys(body['inputs'] === '' ? {} : sent(rig))
       .filter((path) => !isArchivePath(path))
       .map((path) => short(absolutePathOf((body['seen_at'] as string) ?? rig.cwd, path)))
       .filter((path) => !generatedStartupFiles.includes(path.slice('~/'.length)))

@@ -9,6 +9,7 @@ import {
   chownSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   readFileSync,
   rmSync,
   statSync,
@@ -128,6 +129,32 @@ t('a fork bomb under another account stops at its limit, and other tasks continu
   const grown = grownIn(grows)
   assert.ok(grown > 10 && grown < bombsMost / 2, `${grown} processes`)
 })
+
+t(
+  '[OWNER-1] a task of its owner has no sandbox, and its variables do not affect root',
+  async (ctx) => {
+    const root = needs(ctx)
+    const driver = await opened(ctx, configOf(root, true))
+    const script = `id -u; test -d ${root}/state && echo visible; until [ -e stop ]; do sleep 0.1; done`
+    const task = {
+      ...taskOf(root, 'a'.repeat(16), script, nobody),
+      environment: { LD_DEBUG: 'libs', LD_DEBUG_OUTPUT: join(root, 'loaded') },
+      asOwner: { innerPrefix: [] },
+    }
+    chmodSync(root, 0o777)
+    assert.accepted(await driver.submit(task, never))
+    await eventually(() => outputOf(task) === `${uid}\nvisible\n`)
+    const { prefix, environment, cwd } = assert.accepted(await driver.enter(task.tag, 0, never))
+    assert.equal(
+      spawnSync(prefix[0]!, [...prefix.slice(1), 'touch', 'stop'], { env: environment, cwd })
+        .status,
+      0,
+    )
+    assert.equal((await endOf(driver, task)).exitCode, 0)
+    const loaded = readdirSync(root).filter((name) => name.startsWith('loaded'))
+    assert.equal([...new Set(loaded.map((name) => statSync(join(root, name)).uid))], [uid])
+  },
+)
 
 /** Runs the task to completion with an unprivileged daemon whose directory is `root`. */
 async function runByNobody(
