@@ -39,12 +39,12 @@ export const accountsSchema = v.object({
     fields.flag(),
     { otherwise: 'allowed, with a health warning', example: 'true' },
   ),
-  in_place: key(
+  in_place: optionalKey(
     'Whether jobs of the batch commands that run at their home do so as their owner, in the ' +
       "original directories. Otherwise they run in a copy, like guest jobs. 'gridnode init' " +
       'sets it to true.',
     fields.flag(),
-    false,
+    { otherwise: 'false, with a note in health', example: 'true' },
   ),
   pool: key(
     'Pool accounts for map. Each stays with its user until another user needs it.',

@@ -88,6 +88,7 @@ export function appliedDefaults(sources: readonly ConfigSource[], merged: string
 function newSiteEntries(): Entry[] {
   return [
     ['accounts.shared', 'false'],
+    ['accounts.in_place', 'true'],
     ['data.allow', '["public"]'],
     ['credit.default_limit', '"10000 cr"'],
     ['site.time_zone', JSON.stringify(machineTimeZone())],

@@ -75,3 +75,8 @@ export function checkStrayJobs({ strayJobs = [] }: HealthFacts): Found | undefin
     sinceEpochMs: strayJobs[0]!.epochMs,
   }
 }
+
+export const inPlaceAdvice: Found = {
+  text: "batch jobs of this site's users run in a copy of their directory, even at this site",
+  todo: 'set accounts.in_place = true to run them in the original directories, or false to keep this',
+}

@@ -34,6 +34,8 @@ export interface HealthFacts {
   readonly accountErrors?: readonly string[]
   /** Why pool accounts are not cleaned. */
   readonly poolFaults?: readonly Pick<Finding, 'text' | 'todo'>[]
+  /** The configuration predates `accounts.in_place`, and tasks could see the site's files. */
+  readonly lacksInPlace?: boolean
   readonly strayJobs?: readonly StrayJobRow[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined

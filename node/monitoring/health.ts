@@ -24,7 +24,7 @@ import { manualDrain } from '../views/site/admission-status.ts'
 import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
-import { checkJobAccounts, checkPool, checkStrayJobs } from './account-findings.ts'
+import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './account-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
@@ -134,6 +134,7 @@ const checks: Readonly<Checks> = {
 
   data: checkData,
   images: checkImages,
+  in_place: ({ lacksInPlace }) => (lacksInPlace ? inPlaceAdvice : undefined),
   config_names: checkWrongNames,
   pending_names: checkPendingNames,
 

@@ -5,6 +5,7 @@ import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { HealthResponse, NetworkStatus } from '../../protocol/api/health.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { configFileName, type Config } from '../config/config.ts'
 import { configStamp } from '../config/files/sources.ts'
 import { settingsOf } from '../config/settings.ts'
@@ -131,6 +132,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       ...(await isolationFacts(parts.config())),
       driverFindings: await parts.driver.findings?.(siteFacts(parts)),
       poolFaults: parts.pool.faults(),
+      lacksInPlace:
+        accounts.inPlace === undefined && traitsOf(parts.config().scheduler.kind).seesSiteFiles,
       strayJobs: parts.pool.strays(),
       sandboxFault: parts.driver.isolation?.sandboxFault,
       preemptionFault: await preemptionFault(parts.config()),

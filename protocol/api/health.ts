@@ -46,6 +46,7 @@ export const healthChecks = {
   config: 'info',
   pending_names: 'info',
   images: 'info',
+  in_place: 'info',
   federation_costs: 'info',
   test_pod: 'info',
 } as const

@@ -33,7 +33,7 @@ const ctx: Context = {
 }
 
 try {
-  const campus = await openCampus(ctx, JSON.parse(plan) as CampusPlan)
+  const campus = await openCampus(ctx, { inPlace: true, ...(JSON.parse(plan) as CampusPlan) })
   await writeCommands(campus, directory)
   process.on('SIGUSR2', () => {
     Promise.all(campus.sites.map((site) => site.restart())).then(

@@ -22,6 +22,8 @@ export type { CampusSite, Flavour, SiteId, SiteOptions, User, UserRunOptions } f
 export interface CampusPlan {
   /** The sites to start; slurm, sge and embedded by default. The first founds the federation. */
   readonly sites?: Readonly<Partial<Record<SiteId, SiteOptions>>>
+  /** Keeps the default of `init`. Otherwise jobs run in a copy at their home too. */
+  readonly inPlace?: boolean
   /** Config keys for all sites, with TOML values. A site's own `set` overrides them. */
   readonly set?: Readonly<Record<string, string>>
 }
@@ -59,7 +61,11 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
           ...wanted[id],
           id,
           mounts,
-          set: { ...plan.set, ...wanted[id]?.set },
+          set: {
+            ...(!plan.inPlace && id !== 'released' && { 'accounts.in_place': 'false' }),
+            ...plan.set,
+            ...wanted[id]?.set,
+          },
           network: network.within(id),
           listen: network.listen(id),
           found: index === 0 ? 'campus' : undefined,

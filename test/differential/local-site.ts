@@ -1,7 +1,7 @@
 // Runs a whole site and its user's commands inside this process, from the sources of any checkout.
 // Only the tasks are separate processes, in the sandbox of the embedded executor.
 
-import { mkdirSync, mkdtempSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Terminal } from '../../cli/base/terminal.ts'
@@ -41,6 +41,8 @@ export async function openLocalSite({
   const top = mkdtempSync(join(parent, 'site-'))
   const [directory, pipes] = [join(top, 'data'), join(top, 'pipes')]
   mkdirSync(pipes)
+  // A released version lacks the key.
+  const hasInPlace = existsSync(join(checkout, 'node/host/in-place'))
   await init({
     directory,
     site: 'home.test',
@@ -51,6 +53,7 @@ export async function openLocalSite({
     memoryBytes: 2 ** 36,
     set: {
       'accounts.shared': 'true',
+      ...(hasInPlace && { 'accounts.in_place': 'false' }),
       'scheduler.sandbox': '"bubblewrap"',
       'scheduler.sandbox_paths': JSON.stringify([pipes]),
       'staging.spool_max': `"${2 * resultLimits.bytes}B"`,

@@ -27,6 +27,8 @@ export interface SitePlan {
 }
 
 export interface FederationPlan {
+  /** Keeps the default of `init`. Otherwise jobs run in a copy at their home too. */
+  readonly inPlace?: boolean
   readonly sites: readonly SitePlan[]
   readonly set?: Readonly<Record<string, string>>
   /** Whether the sites accept remote commands (remote/switch.ts). */
@@ -91,6 +93,7 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
       set: {
         ...quick,
         'accounts.shared': 'true',
+        ...(!plan.inPlace && { 'accounts.in_place': 'false' }),
         // Test tasks record what they did in files outside their directory.
         ...((one.scheduler ?? 'embedded') === 'embedded' && {
           'scheduler.sandbox': '"none"',

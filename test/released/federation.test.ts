@@ -26,6 +26,7 @@ import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { randomBytes } from '../seed.ts'
+import { copyOptions } from './pair.ts'
 import { allReleased, predates, programOf, released } from './versions.ts'
 
 const set = [
@@ -79,6 +80,7 @@ for (const version of released) {
         '2',
         '--memory',
         '2GiB',
+        ...copyOptions(own),
         ...set,
         ...(sites.length === 0 ? ['--found', 'testers'] : []),
         `${name}.example`,

@@ -46,6 +46,11 @@ export async function openPair(
   return { folder, earlier, today }
 }
 
+/** Returns the options of `init` with which jobs run in a copy at their home, as in released versions. */
+export function copyOptions(own: string): string[] {
+  return own === program ? ['--set=accounts.in_place=false'] : []
+}
+
 /** Creates and starts the site `NAME.example` in `folder`. */
 export async function addSite(ctx: Context, folder: string, plan: SitePlan): Promise<Site> {
   const { name, program: own, options, sponsor } = plan
@@ -58,6 +63,7 @@ export async function addSite(ctx: Context, folder: string, plan: SitePlan): Pro
     directory,
     '--listen',
     listen,
+    ...copyOptions(own),
     ...options,
     ...(sponsor ? [] : ['--found', 'testers']),
     `${name}.example`,

@@ -59,7 +59,7 @@ t('the documented defaults are the actual ones', () => {
 t('the file that init writes sets only a few keys, and names the reference', () => {
   const text = configText(choices, machine)
   const written = read(text)
-  assert.equal(text.match(/^\w+ = /gm)?.length, 13)
+  assert.equal(text.match(/^\w+ = /gm)?.length, 14)
   assert.match(text, "'gridnode help config'")
   const defaults = read(smallest)
   // New sites get larger limits. A config without these keys keeps the values that it always had.
@@ -72,7 +72,7 @@ t('the file that init writes sets only a few keys, and names the reference', () 
   assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
   assert.equal([written.queues?.fairPoints, defaults.queues], [10_000, undefined])
   const unset = text
-    .replace(/^(default_limit|default_budget|walltime_max|allow|fair_share) = .*\n/gm, '')
+    .replace(/^(default_limit|default_budget|walltime_max|allow|fair_share|in_place) = .*\n/gm, '')
     .replace('\nshared = false\n', '\n')
     .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)

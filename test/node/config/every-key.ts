@@ -14,6 +14,6 @@ export function configWithEveryKey(machine: Machine): string {
   )
   const listen = ['/ip4/127.0.0.1/tcp/7700']
   const text = configText({ site: 'site-a.example', listen, scheduler: 'embedded', set }, machine)
-  // This key has no default, and init sets it.
-  return text.replace('\nshared = false\n', '\n')
+  // These keys have no default, and init sets them.
+  return text.replaceAll(/^(shared = false|in_place = true)\n/gm, '')
 }

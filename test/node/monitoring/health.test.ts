@@ -89,6 +89,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   scheduler: ({ world }) => ({
     schedulerSilent: { sinceEpochMs: world.nowMs - 60_000, words: 'no response' },
   }),
+  in_place: () => ({ lacksInPlace: true }),
   disk: () => ({ diskBytesFree: gibibyte - 1 }),
   database: () => ({ commitSeconds: 11 }),
   submissions({ home, world }) {
