@@ -24,9 +24,11 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const isWide = terminal.out.columns() >= wideColumns
+  // Scripts read the ID of `submit --quiet` in the first column.
+  const { tty } = terminal.out
   const withColumns = (optional: readonly string[]): string =>
     itemTable(context, jobs, [
-      { title: 'JOB', cell: jobLabel },
+      { title: 'JOB', cell: (job) => (tty ? jobLabel(job) : job.job) },
       context.args.flag('all-users') && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
       { title: 'NAME', shrinkTo: 10, cell: (job) => job.name },
       { title: 'STATE', paint: (text) => paintState(text, style), cell: shownState },
@@ -50,6 +52,7 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
             cell: (job) =>
               shortWords(briefReason(job, now), wordMax) || cut(sitesText(job), wordMax),
           },
+      !tty && { title: 'NUMBER', cell: jobLabel },
     ])
   // A blank line means that the table continues in a second block.
   for (const optional of [['cost', 'time'], ['cost']]) {

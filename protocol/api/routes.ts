@@ -78,7 +78,7 @@ import type {
   SnapshotResponse,
 } from './ledger.ts'
 import type { LogLine } from './log-lines.ts'
-import type { NativeJobs, OutputRead } from './native-jobs.ts'
+import type { NativeJobs, OutputRead } from './native/native-jobs.ts'
 import type { PricesResponse } from './prices.ts'
 import type {
   PreflightNote,

@@ -62,13 +62,6 @@ export const differences: readonly Difference[] = [
     reason: showsNumber,
   },
   {
-    file: 'e2e/remote/tokens.test.ts',
-    was: 'headJob.slice(0, 4)',
-    now: 'String((await jobOf(home, headJob)).number)',
-    kind: 'wrong_result',
-    reason: showsNumber,
-  },
-  {
     file: 'e2e/remote/sessions.test.ts',
     was: '`to port ${port} of ${job} at ${first}.`',
     now: 'new RegExp(`to port ${port} of \\\\d{9} at ${first}\\\\.`)',

@@ -3,7 +3,7 @@
 //
 // Invariant: the daemon gets a task only after the scheduler has confirmed that it is held.
 
-import type { NativeWork } from '../../../protocol/api/native-jobs.ts'
+import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import {
   addRanges,

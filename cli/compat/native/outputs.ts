@@ -66,22 +66,23 @@ export function withLocalOutput(context: Context, home: JobHome): JobHome {
   return {
     ...home,
     async *log(request, signal) {
-      for (let offset = 0; ; await context.terminal.sleep(followMs, signal)) {
+      following: for (let offset = 0; ; await context.terminal.sleep(followMs, signal)) {
         const [row] = (await home.status(String(request.task))).taskRows
-        if (!row?.inPlace) return yield* home.log(request, signal)
+        if (!row?.inPlace) break
         const path = pathOf(names, row, request.stream)
         if (path === undefined) return
         const isLast = !request.follow || finalStates.includes(row.state)
         // Until the task starts, the file is that of an earlier job.
         while (row.startedEpochMs !== undefined || !request.follow) {
           const piece = await readPiece(path, offset, readBytesMax)
-          if (!piece && offset === 0 && isLast) return yield* home.log(request, signal)
+          if (!piece && offset === 0 && isLast) break following
           if (!piece || piece.bytes.length === 0) break
           offset += piece.bytes.length
           yield piece.bytes
         }
         if (isLast) return
       }
+      yield* home.log(request, signal)
     },
   }
 }

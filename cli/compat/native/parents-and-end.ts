@@ -49,7 +49,7 @@ async function argumentsFor(
   context: Context,
   dialect: Dialect,
   { args, optionCount }: NativeReading,
-  { list, any }: DependenciesOption,
+  { list, any: needsOne }: DependenciesOption,
 ): Promise<readonly string[] | undefined> {
   const named = list.filter(({ kind }) => kind !== 'singleton').map(({ job }) => job)
   const ids = named.filter((job) => readId(job) !== undefined)
@@ -77,7 +77,7 @@ async function argumentsFor(
       const delay = delaySeconds > 0 ? `+${Math.ceil(delaySeconds / 60)}` : ''
       return kind === 'singleton' ? kind : `${kind}:${job}${delay}`
     })
-    .join(any ? '?' : ',')
+    .join(needsOne ? '?' : ',')
   for (const row of settled) {
     const resolved = afterParent(text, { id: row.number!, unsuccessful: unsuccessfulTasks(row) })
     if (!resolved) continue

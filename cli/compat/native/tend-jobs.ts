@@ -4,7 +4,7 @@
 //
 // Invariant: each step can be repeated, and a job that has not left needs none of them in order to run.
 
-import type { NativeJobs, NativeWork } from '../../../protocol/api/native-jobs.ts'
+import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import { addRanges, formatRanges, subtractRanges } from '../../../protocol/base/ranges.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { sizeOf } from '../../../protocol/scripts/job-document.ts'
@@ -161,7 +161,7 @@ async function close({ context, records, attempts }: Tending, job: string): Prom
   if (!record?.registration) {
     const [row] = await rowsOf(context, [job])
     if (row && row.endedEpochMs === undefined) return
-    // The output stays in its files if the daemon has no room for it.
+    // The output stays in its files if the daemon has no space for it.
     if (row) await storeOutputs(context, row).catch(unlessRefused)
     return records.jobs.remove(job)
   }

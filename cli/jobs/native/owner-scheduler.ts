@@ -3,7 +3,7 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { NativeJobs, NativeWork } from '../../../protocol/api/native-jobs.ts'
+import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import {
   nativeDetailBytesMax,

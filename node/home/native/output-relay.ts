@@ -3,7 +3,7 @@
 //
 // Invariant: a request names a task and a stream, never a path.
 
-import type { OutputRead } from '../../../protocol/api/native-jobs.ts'
+import type { OutputRead } from '../../../protocol/api/native/native-jobs.ts'
 import { fromBase64, sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash, JobId } from '../../../protocol/base/ids.ts'
 import type { TaskOutput } from '../../../protocol/rules/jobs/native/native-job.ts'

@@ -117,13 +117,13 @@ export function countingTransfers<Logged>(
 /**
  * Counts a local user's task that has finished at any site.
  *
- * @param isFailed by default, what the report implies for a task that returns results
+ * @param failed by default, what the report implies for a task that returns results
  */
 export function countOwnTask(
   turn: Turn,
   task: { readonly job: string; readonly host: SiteName },
   report: TaskReport,
-  isFailed?: boolean,
+  failed?: boolean,
 ): void {
   const { site: home } = turn.self
   const job = turn.view.get('jobs', task.job as JobId)
@@ -142,7 +142,8 @@ export function countOwnTask(
       startedEpochMs,
     ),
   }
-  isFailed ??= hasFailed(report, job?.rental !== undefined, documentNow(turn.view, task.job))
+  const isFailed =
+    failed ?? hasFailed(report, job?.rental !== undefined, documentNow(turn.view, task.job))
   if (countTask(turn, group, report, { isNew, isFailed, job: counted, details }) && isNew) {
     turn.view.put('jobs', job.id, { ...job, counted: 1 })
   }

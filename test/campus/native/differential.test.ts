@@ -39,13 +39,12 @@ t('each case leaves the same files and output as under plain Slurm', async (ctx)
   const campus = await openCampus(ctx, { sites: { slurm: {} }, set: inPlace })
   const [ada, root] = ['ada', 'root'].map((name) => campus.site('slurm').user(name))
   const seeds = new Set(
-    kinds.flatMap((kind) =>
-      seedsWhere(seed, (one) =>
+    kinds.flatMap((kind) => {
+      const matching = seedsWhere(seed, (one) =>
         operationsOf(one).some(({ known, obstacle }) => (known?.kind ?? obstacle) === kind),
       )
-        .take(casesPerKind)
-        .toArray(),
-    ),
+      return Array.from({ length: casesPerKind }, () => matching.next().value!)
+    }),
   )
   const sides = { plain: '/usr/bin/sbatch', grid: 'sbatch' }
   for (const one of seeds) {

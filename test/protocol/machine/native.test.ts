@@ -51,7 +51,13 @@ function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '
   const update = (change: object, more = {}) =>
     respond({ kind: 'nativeUpdated', update: change, ...more })?.kind
   return {
-    ...{ world, home, host, job, light, reader, update },
+    world,
+    home,
+    host,
+    job,
+    light,
+    reader,
+    update,
     task: (task: number) => pair.view(home).get('homeTasks', taskKey(id, task))!,
     standing: () => allowanceFor(reader(), light.document)!.standing,
     observe: (rows: readonly NativeRow[], isIncomplete = false) =>
@@ -67,8 +73,11 @@ function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '
       return update({ leave: { tasks, defaulted } }, { ...signed })
     },
     ran: (tasks: string, exit_code = 0): NativeRow => ({
-      ...{ tasks, state: 'exited', exit_code },
-      ...{ started_ms: world.nowMs - 10_000, ended_ms: world.nowMs },
+      tasks,
+      state: 'exited',
+      exit_code,
+      started_ms: world.nowMs - 10_000,
+      ended_ms: world.nowMs,
     }),
   }
 }
@@ -142,7 +151,7 @@ t('[NATIVE-6] a task that is killed at a limit that it did not request returns',
   for (const defaulted of [['walltime'], ['memory']]) {
     const { world, home, host, job, leave, task } = scene({}, {})
     leave('0', {}, defaulted)
-    const [{ id: tranche }] = pair.hostTranches(host) as [{ id: never }]
+    const tranche = pair.hostTranches(host)[0]!.id
     const times = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs + 60_000 }
     const status = { kind: 'ended', how: 'walltime', exitCode: 143, ...times } as const
     const result = { tranche, task: 0, tree: 'cd'.repeat(32) as never, treeBytes: 1, missing: [] }

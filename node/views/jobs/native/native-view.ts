@@ -1,7 +1,7 @@
 // Builds the views of jobs that their owners have submitted to the home's scheduler.
 
 import type { JobSummary } from '../../../../protocol/api/jobs.ts'
-import type { NativeJobs, NativeWork } from '../../../../protocol/api/native-jobs.ts'
+import type { NativeJobs, NativeWork } from '../../../../protocol/api/native/native-jobs.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import {
   formatRanges,

@@ -1,7 +1,7 @@
 // Response types of the local API for jobs that their owners have submitted to the home's scheduler.
 
-import type { HostVerb } from '../machine/model/control-records.ts'
-import type { TaskRow } from './jobs.ts'
+import type { HostVerb } from '../../machine/model/control-records.ts'
+import type { TaskRow } from '../jobs.ts'
 
 /** A job that needs its owner's process. All tasks are ranges. */
 export interface NativeWork {
