@@ -35,7 +35,7 @@ export const orders: Readonly<Record<string, string>> = {
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
     'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
-  'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → native → batch',
+  'cli/compat': 'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → native → batch',
 }
 
 /**
@@ -71,6 +71,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'cli/commands/daemon/start.ts',
       'cli/commands/daemon/systemd-unit.ts',
       'cli/submit/data/local-image.ts',
+      'cli/base/real-command.ts',
       'cli/base/sign-ssh.ts',
       'cli/base/remote/ssh.ts',
       'cli/base/bridge.ts',
@@ -167,6 +168,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/parallel.ts',
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
+    'node/system/real-program.ts',
     'node/system/entropy.ts',
     'node/system/failure.ts',
     'node/system/machine-identity.ts',

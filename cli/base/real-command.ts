@@ -4,14 +4,12 @@
 // scheduler with that of the site before they run it.
 
 import { spawn } from 'node:child_process'
-import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs'
-import { constants as osConstants } from 'node:os'
+import { constants } from 'node:os'
 import { join, resolve } from 'node:path'
+import { isRealProgram, startOf } from '../../node/system/real-program.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { failure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
-
-/** Wrappers that released versions created are recognized by this exact line. */
-export const wrapperMark = '# Made by gridnode compat.'
 
 type Place = Pick<Terminal, 'env' | 'cwd'>
 
@@ -37,10 +35,11 @@ export function findRealCommand(
   scheduler?: string,
 ): string | undefined {
   const isAmbiguous = scheduler !== undefined && name.startsWith('q')
+  const hasQconf = isAmbiguous && traitsOf(scheduler).hasQconf === true
   for (const entry of env['PATH']?.split(':') ?? []) {
     const directory = resolve(cwd, entry)
-    if (!isReal(join(directory, name))) continue
-    if (isAmbiguous && isReal(join(directory, 'qconf')) !== (scheduler === 'grid-engine')) continue
+    if (!isRealProgram(join(directory, name))) continue
+    if (isAmbiguous && isRealProgram(join(directory, 'qconf')) !== hasQconf) continue
     return join(directory, name)
   }
   return undefined
@@ -113,7 +112,7 @@ function run(
     child.once('error', (error) => fail(failure('not_run', `cannot run ${path}: ${error.message}`)))
     child.once('close', (code, signal) =>
       done({
-        code: code ?? 128 + osConstants.signals[signal!],
+        code: code ?? 128 + constants.signals[signal!],
         out: Buffer.concat(out),
         err: Buffer.concat(err),
       }),
@@ -127,28 +126,4 @@ function run(
 function isInForeground(): boolean {
   const fields = startOf('/proc/self/stat')?.split(') ').at(-1)?.split(' ')
   return fields === undefined || fields[2] === fields[5]
-}
-
-function isReal(path: string): boolean {
-  try {
-    if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return false
-    accessSync(path, constants.X_OK)
-  } catch {
-    return false
-  }
-  return !startOf(path)?.includes(wrapperMark)
-}
-
-/** Returns the first bytes of a file, or undefined if it is unreadable. */
-function startOf(path: string): string | undefined {
-  let file: number | undefined
-  try {
-    file = openSync(path, 'r')
-    const bytes = Buffer.alloc(256)
-    return bytes.toString('latin1', 0, readSync(file, bytes))
-  } catch {
-    return undefined
-  } finally {
-    if (file !== undefined) closeSync(file)
-  }
 }

@@ -29,7 +29,12 @@ export function stateDirectory(
 
 /** Returns whether this account has jobs that need its background process. It creates nothing. */
 export function hasOpenJobs(terminal: Terminal): boolean {
-  return hasOwnFiles(join(stateDirectory(terminal), 'open')) || hasNativeJobs(terminal)
+  return awaitsCopyBack(terminal) || hasNativeJobs(terminal)
+}
+
+/** Returns whether it has jobs that the daemon runs, and whose copy-back is not complete. */
+export function awaitsCopyBack(terminal: Terminal): boolean {
+  return hasOwnFiles(join(stateDirectory(terminal), 'open'))
 }
 
 /** Returns whether it has jobs or placeholders in the scheduler of a home. */

@@ -4,14 +4,16 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { shellWord, singleQuoted } from '../../protocol/base/shell-word.ts'
+import { wrapperMark } from '../../node/system/real-program.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime } from '../base/output.ts'
-import { wrapperMark } from '../base/real-command.ts'
 import { uniqueSuffix } from '../base/shared-files.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
-import { commandSets, ownSet } from '../compat/command-set.ts'
+import { dispatch } from '../compat/coexist/dispatch.ts'
+import { wrapperText } from '../compat/coexist/wrapper.ts'
+import { commandSets, ownSet, type Run } from '../compat/command-set.ts'
 import { compatNotes, compatSummary } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
@@ -82,15 +84,20 @@ async function runCompat(context: Context): Promise<number> {
   const wrappers = flavors.flatMap((flavor) =>
     Object.keys(commandSets[flavor]).map((name) => ({ flavour: flavor, name })),
   )
+  const program = fileURLToPath(new URL('../gridnode', import.meta.url))
+  const wrapped = { program, site: context.directory }
   for (const { name } of wrappers) requireOurs(join(directory, name))
   for (const { flavour, name } of wrappers) {
-    write(join(directory, name), launcherText(context.directory, `${flavour}/${name}`))
+    write(join(directory, name), wrapperText({ ...wrapped, flavor: flavour, name }))
   }
   const names = wrappers.map(({ name }) => name)
   if (args.flag('drmaa')) {
     const { buildLibrary, helperName, libraryName } = await import('../compat/drmaa/library.ts')
     buildLibrary(directory)
-    write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
+    write(
+      join(directory, helperName),
+      wrapperText({ ...wrapped, flavor: 'own', name: `drmaa-${flavors[0]}` }),
+    )
     names.push(libraryName, helperName)
   }
   return printResult(
@@ -108,18 +115,6 @@ function requireOurs(path: string): void {
   throw failure(
     'exists',
     `${path} already exists and was not created by gridnode; choose another directory`,
-  )
-}
-
-function launcherText(site: string, as: string): string {
-  const program = fileURLToPath(new URL('../gridnode', import.meta.url))
-  // dash would remove exported functions from the environment. With -p, bash reads no BASH_ENV.
-  const shell = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
-  return (
-    `#!${shell}\n${wrapperMark}\ngn_site=${singleQuoted(site)}\n` +
-    // --dir would override a token.
-    `[ -z "$GRIDNODE_TOKEN$GRIDNODE_TOKEN_FILE" ] || exec ${singleQuoted(program)} compat --as ${as} -- "$@"\n` +
-    `exec ${singleQuoted(program)} compat --dir "\${GRIDNODE_DIR:-$gn_site}" --as ${as} -- "$@"\n`
   )
 }
 
@@ -144,20 +139,23 @@ async function runAs(context: Context, as: string, args: readonly string[]): Pro
       `--as: unknown command '${as}'; run 'gridnode compat DIR' again to update the wrappers`,
     )
   const about = flavor === 'own' ? undefined : aboutText(flavor as Flavor, name, args)
-  if (about !== undefined) {
+  const own: Run = async (ownContext, ownArgs) => {
+    if (about === undefined) return (await load())(ownContext, ownArgs)
     await context.terminal.out.write(about)
     return exitCodes.done
   }
   try {
-    return await (
-      await load()
-    )(context, args)
+    if (flavor === 'own') return await own(context, args)
+    return await dispatch(
+      { context, flavor: flavor as Flavor, name, args, own },
+      about !== undefined,
+    )
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error
     // Callers expect error messages to start with the command name.
-    const own = error.code === 'not_found' || error.message.startsWith(name)
+    const isNamed = error.code === 'not_found' || error.message.startsWith(name)
     const message = inLocalTime(error.message, context.terminal.nowEpochMs())
-    await context.terminal.err.write(`${own ? '' : `${name}: error: `}${message}\n`)
+    await context.terminal.err.write(`${isNamed ? '' : `${name}: error: `}${message}\n`)
     return error.exitCode
   }
 }

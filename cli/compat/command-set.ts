@@ -28,8 +28,6 @@ function drmaaOf(dialect: Dialect): () => Promise<Run> {
   return async () => (await import('./drmaa/session.ts')).drmaaSession(dialect)
 }
 
-const slurmControl = () => import('./slurm/control.ts')
-const slurmQueries = () => import('./slurm/queries.ts')
 const pbs = () => import('./pbs/commands.ts')
 const pbsNodes = () => import('./pbs/nodes.ts')
 const pbsControl = () => import('./pbs/control.ts')
@@ -58,11 +56,12 @@ function pbsSet(flavor: PbsFlavor): CommandSet {
 export const commandSets: Readonly<Record<Flavor, CommandSet>> = {
   slurm: {
     sbatch: async () => (await import('./slurm/submit.ts')).sbatch,
-    squeue: async () => (await slurmQueries()).squeue,
-    sacct: async () => (await slurmQueries()).sacct,
+    squeue: async () => (await import('./slurm/squeue.ts')).squeue,
+    sacct: async () => (await import('./slurm/sacct.ts')).sacct,
+    sstat: async () => (await import('./slurm/sstat.ts')).sstat,
     seff: async () => (await import('./slurm/seff.ts')).seff,
-    scancel: async () => (await slurmControl()).scancel,
-    scontrol: async () => (await slurmControl()).scontrol,
+    scancel: async () => (await import('./slurm/scancel.ts')).scancel,
+    scontrol: async () => (await import('./slurm/scontrol.ts')).scontrol,
     sinfo: async () => (await import('./slurm/sinfo.ts')).sinfo,
     srun: async () => (await import('./slurm/submit.ts')).srun,
     sshare: async () => (await import('./slurm/accounts.ts')).sshare,

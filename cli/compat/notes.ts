@@ -7,7 +7,7 @@ export const compatSummary = [
     '.gridnodeignore, in gitignore(5) format. A file that you changed in the meantime is never ' +
     "overwritten: the task's version is saved next to it.",
   "GRIDNODE_BATCH_OPTIONS sets submit options for all jobs, such as '--budget=50'. Interactive " +
-    'jobs are not supported. docs/WORKFLOWS.md has recipes for workflow managers.',
+    "jobs and queries about the cluster go to your site's own scheduler. docs/WORKFLOWS.md has recipes for workflow managers.",
 ].join('\n\n')
 
 export const compatNotes = [
@@ -93,9 +93,20 @@ export const compatNotes = [
     'with every task. An exit code of 130 or 141 is reported as SIGINT or SIGPIPE. If ' +
     "drmaa_v_env is a copy of the client's environment, its unchanged variables are filtered as " +
     'they are for sbatch.',
-  'Other differences. Interactive jobs, scontrol update, qmsg and configuration changes with ' +
-    'qconf are not supported. scontrol shows jobs, the configuration, partitions, nodes and ' +
-    'licenses, and holds, releases, requeues, suspends and resumes jobs. -M with site names ' +
+  'Your own scheduler. If the site uses the scheduler whose commands these replace, its commands ' +
+    'further down the PATH still handle interactive jobs, its own job ids and queries about the ' +
+    'cluster. To ask about the federation, name a site or gridnode: sinfo -M gridnode, scontrol ' +
+    'show node SITE, pbsnodes gridnode, qstat -Q gridnode, qselect -q gridnode, bhosts gridnode. ' +
+    "Listings, scancel -u, qdel -u and bkill 0 cover both kinds of job, each once. gridnode's jobs " +
+    "follow the scheduler's, also with a sort option. With an option that gridnode lacks, or while " +
+    'the daemon is down, only the scheduler answers, and a warning says so. A command about jobs ' +
+    'then exits with 3 if the daemon is down and you have unfinished jobs in gridnode. In the ' +
+    "scheduler's jobs, the replacements work without gridnode; run 'gridnode compat DIR' again if " +
+    'version 0.4.0 or earlier created them.',
+  "Other differences. For gridnode's own jobs, qmsg is not supported, and scontrol update changes " +
+    'only TimeLimit, JobName, Dependency, ArrayTaskThrottle, StartTime and Partition. Their only ' +
+    'step in squeue -s and sstat is batch. Comment and SubmitLine are shown only to the submitter. ' +
+    'Without a scheduler, interactive jobs and configuration changes are not supported. -M with site names ' +
     'selects those sites; any other cluster name selects the entire federation, with a warning. ' +
     'sshare and sacctmgr list your own projects. squeue --start shows begin times and the same ' +
     "estimates as `gridnode status`, and then lists jobs in the order of the home's queue. If the site has priorities, " +

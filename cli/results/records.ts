@@ -43,6 +43,9 @@ export interface JobRecord extends Destination, Numbers {
   readonly directory: string
   readonly submittedEpochMs: number
   readonly command: string
+  /** For Slurm's fields of these names. */
+  readonly comment?: string
+  readonly submitLine?: string
   /** File name patterns in the scheduler's syntax; '' for none. */
   readonly streams: {
     readonly out: string

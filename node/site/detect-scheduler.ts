@@ -18,6 +18,7 @@ import { torqueDialect } from '../scheduler/pbs/torque.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { slurmDialect } from '../scheduler/slurm/driver.ts'
 import { messageOf } from '../system/failure.ts'
+import { isRealProgram } from '../system/real-program.ts'
 
 type BatchKind = Exclude<DriverKind, 'embedded' | 'kubernetes' | 'federation' | 'none' | 'fake'>
 
@@ -141,10 +142,12 @@ async function detectOne(
 ): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
   const { argv, pattern, variables, hasGpusKey } = probes[kind]
   const path = environment['PATH'] ?? ''
-  const program = path
+  const programs = path
     .split(':')
     .map((directory) => join(directory || '/', argv[0] ?? ''))
-    .find((candidate) => existsSync(candidate))
+    .filter((candidate) => existsSync(candidate))
+  // A wrapper of `gridnode compat` would answer for the scheduler, but hide the daemon's jobs.
+  const program = programs.find(isRealProgram)
   if (program === undefined) return undefined
   const output = await outputOf([program, ...argv.slice(1)], environment)
   const version = pattern.exec(output)?.[1]
@@ -158,7 +161,8 @@ async function detectOne(
     return undefined
   if (version === undefined) return { program, words: output.trim().split('\n').at(-1) ?? '' }
   const directory = dirname(program)
-  const isStandardPath = ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
+  const isStandardPath =
+    program === programs[0] && ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
   const locations = {
     ...(isStandardPath ? {} : { bin: directory }),
     ...locationsOf(variables, environment),

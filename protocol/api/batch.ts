@@ -56,6 +56,18 @@ export interface BatchRow extends JobSummary {
    * own.
    */
   readonly seenAt: string
+  /** The conditions whose jobs have not finished. Absent unless tasks are parked or held. */
+  readonly dependencies?: {
+    /** `id` is the id that users see, or '' for `singleton`. */
+    readonly list: readonly {
+      readonly kind: string
+      readonly id: string
+      readonly delaySeconds: number
+    }[]
+    readonly isAny: boolean
+  }
+  /** The jobs of the home's scheduler in which the daemon runs tasks. `id` lasts while they run. */
+  readonly schedulerJobs?: readonly { readonly name: string; readonly id?: string }[]
   /** All tasks that are no longer waiting. */
   readonly taskRows: readonly TaskRow[]
 }

@@ -7,6 +7,8 @@ import { failure, type CommandFailure } from '../../base/failure.ts'
 export interface Given {
   readonly name: string
   readonly value: string
+  /** The option as separate arguments. Absent if it comes from a variable. */
+  readonly words?: readonly string[]
 }
 
 export interface Parsed {
@@ -53,7 +55,7 @@ export function getopt(args: readonly string[], rules: GetoptRules): Parsed {
     return value
   }
   for (; at < args.length; at++) {
-    const word = args[at]!
+    const [word, start] = [args[at]!, at]
     if (word === '--') {
       operands.push(...args.slice(at + 1))
       break
@@ -70,27 +72,30 @@ export function getopt(args: readonly string[], rules: GetoptRules): Parsed {
         spec || !rules.joined
           ? undefined
           : specs.find(({ name, takes }) => takes === '=' && named.startsWith(name))
-      if (begins) given.push({ name: begins.name, value: named.slice(begins.name.length) })
+      if (begins)
+        given.push({ name: begins.name, value: named.slice(begins.name.length), words: [word] })
       else if (spec) {
-        given.push({ name: spec.name, value: spec.takes === '=' ? valueAfter(word) : '' })
+        const value = spec.takes === '=' ? valueAfter(word) : ''
+        given.push({ name: spec.name, value, words: args.slice(start, at + 1) })
       } else throw unknown(rules, word)
     } else if (word.startsWith('--')) {
       const equals = word.indexOf('=')
       const spec = longOption(specs, word.slice(2, equals < 0 ? undefined : equals), rules)
       const joined = equals < 0 ? undefined : word.slice(equals + 1)
       const value = joined ?? (spec.takes === '=' ? valueAfter(word) : '')
-      given.push({ name: spec.name, value })
+      given.push({ name: spec.name, value, words: args.slice(start, at + 1) })
     } else {
       for (let letter = 1; letter < word.length; letter++) {
         const spec = specs.find((one) => one.letter === word[letter])
         if (!spec) throw unknown(rules, `-${word[letter]}`)
         const rest = word.slice(letter + 1)
         if (spec.takes === '') {
-          given.push({ name: spec.name, value: '' })
+          given.push({ name: spec.name, value: '', words: [`-${spec.letter}`] })
           continue
         }
         const value = rest !== '' || spec.takes === '?' ? rest : valueAfter(`-${word[letter]}`)
-        given.push({ name: spec.name, value })
+        const words = [`-${spec.letter}${rest}`, ...args.slice(start + 1, at + 1)]
+        given.push({ name: spec.name, value, words })
         break
       }
     }

@@ -38,6 +38,8 @@ export interface ControlRequest {
   readonly unknownCode: number
   /** Formats the line to print for each changed job. If omitted, nothing is printed. */
   done?(text: string): string
+  /** Formats a line for standard error that precedes each request. */
+  announce?(text: string): string
   readonly quiet?: boolean
   /** The command name, used as a prefix for the daemon's error messages. */
   readonly command: string
@@ -55,6 +57,7 @@ export async function sendToEachJob(
   const resolved = await resolveIds(context, ids)
   for (const text of ids) {
     const named = resolved.get(text)
+    if (request.announce) await err.write(`${request.announce(text)}\n`)
     try {
       if (!named) throw failure('not_found', '')
       await sendJobRequest(context, named, request.verb, request.params)
@@ -83,7 +86,7 @@ export function signalOf(command: string, name: string): NonNullable<RequestPara
   )
 }
 
-function signalNumber(name: string): number | undefined {
+export function signalNumber(name: string): number | undefined {
   return constants.signals[`SIG${name}` as keyof typeof constants.signals]
 }
 

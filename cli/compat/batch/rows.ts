@@ -72,6 +72,11 @@ export interface Line extends TaskMetrics {
   readonly endedEpochMs: number | undefined
 }
 
+/** A context in which queries return only a part of each line, or none of it. */
+export interface NarrowedContext extends Context {
+  narrow(line: Line): Line | undefined
+}
+
 interface LineQuery {
   /** Decimal job ids, optionally with tasks: `12`, `12_3`, `12[3-5]`, `12.3`, `12.site`. */
   readonly ids?: readonly string[]
@@ -164,6 +169,9 @@ async function linesAfterCopyBack(
       line.state === 'parked' && records.awaitsRescan(line.row.job)
         ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
         : line,
+    )
+    .flatMap((line) =>
+      'narrow' in context ? ((context as NarrowedContext).narrow(line) ?? []) : line,
     )
   // Print after computing the lines, so that a job never shows as finished before its messages.
   const notes = records.takeNotes(jobs && [...jobs, expiredJobs])

@@ -49,6 +49,8 @@ interface Repetition {
   readonly overrides?: JobOptions
 }
 
+const submitLineLengthMax = 4_096
+
 export interface BatchScript {
   readonly job: BatchJob
   readonly directives: Directives
@@ -185,6 +187,7 @@ export async function readBatchScript(
       wholeEnvironment: options.wholeEnvironment ?? exportsAll(dialect, read.value),
       streams,
       command: found.path,
+      ...(dialect === 'slurm' && !generated && { slurmFields: slurmFieldsOf(args, read.value) }),
       waits: read.value.switches.wait ?? false,
       ...(!generated && {
         invocation: {
@@ -212,6 +215,11 @@ function isWritable(pattern: string): boolean {
   let path = pattern
   while (!existsSync(path)) path = dirname(path)
   return attempt(() => accessSync(path, constants.W_OK) ?? true) ?? false
+}
+
+function slurmFieldsOf(args: readonly string[], { switches: { comment } }: Directives) {
+  const submitLine = ['sbatch', ...args].join(' ').slice(0, submitLineLengthMax)
+  return { submitLine, ...(comment !== undefined && { comment }) }
 }
 
 export function refused(command: string, errors: readonly string[]): CommandFailure {

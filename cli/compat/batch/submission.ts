@@ -78,6 +78,7 @@ export interface BatchJob {
   readonly wholeEnvironment: boolean
   readonly streams: JobRecord['streams']
   readonly command: string
+  readonly slurmFields?: Pick<JobRecord, 'comment' | 'submitLine'>
   /** The command blocks until the job has finished. */
   readonly waits: boolean
   /** Absent if the job does not come from a command line. */
@@ -265,6 +266,7 @@ async function prepareOnce(
     directory,
     submittedEpochMs: terminal.nowEpochMs(),
     command: batch.command,
+    ...batch.slurmFields,
     streams: batch.streams,
     umask: ownUmask(),
     naming: { user: user.name, array: document.array === 1, tasks: document.tasks },

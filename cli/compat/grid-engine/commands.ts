@@ -99,17 +99,23 @@ const qstatOptions = [
   'help -',
 ]
 
-export async function qstat(context: Context, args: readonly string[]): Promise<number> {
+/** `jobs` are the ids and names after -j. */
+export function readQstat(args: readonly string[]) {
   // -j takes an optional list of ids.
   const at = args.indexOf('-j')
   const rest = at < 0 ? args : args.filter((_, index) => index < at || index > at + 1)
   const parsed = getopt(rest, { command: 'qstat', options: qstatOptions, words: true })
+  return { parsed, jobs: at < 0 ? undefined : splitIds([args[at + 1] ?? '']) }
+}
+
+export async function qstat(context: Context, args: readonly string[]): Promise<number> {
+  const { parsed, jobs } = readQstat(args)
   const unsupported = ['F', 'l', 'pe'].find((name) => parsed.has(name))
   if (unsupported) throw badUsage('qstat', `-${unsupported} is not supported by gridnode`)
   if (parsed.value('g') === 'c')
     throw badUsage('qstat', "-g c is not supported; use 'gridnode sites'")
-  if (at >= 0 && parsed.has('xml')) throw badUsage('qstat', '-xml cannot be combined with -j')
-  if (at >= 0) return showJobs(context, await namedIds(context, splitIds([args[at + 1] ?? ''])))
+  if (jobs && parsed.has('xml')) throw badUsage('qstat', '-xml cannot be combined with -j')
+  if (jobs) return showJobs(context, await namedIds(context, jobs))
   const users = parsed.values('u').flatMap((text) => text.split(','))
   if (users.length === 0) users.push(userName(context.terminal))
   const allUsers = users.includes('*')
@@ -245,8 +251,10 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<numbe
   return exitCodes.done
 }
 
+export const qacctOptions = ['j - =', 't - =']
+
 export async function qacct(context: Context, args: readonly string[]): Promise<number> {
-  const parsed = getopt(args, { command: 'qacct', options: ['j - =', 't - ='], words: true })
+  const parsed = getopt(args, { command: 'qacct', options: qacctOptions, words: true })
   const [id, ...others] = splitIds(parsed.values('j'))
   if (id === undefined || others.length > 0) {
     throw badUsage('qacct', 'expected -j with one job id or name')
@@ -340,7 +348,7 @@ export async function qdel(context: Context, args: readonly string[]): Promise<n
   )
 }
 
-const selectionOptions = ['u - =', 't - =']
+export const selectionOptions = ['u - =', 't - =']
 
 /**
  * Returns the ids selected by the arguments: all jobs of a user, or the specified jobs or tasks.

@@ -76,7 +76,7 @@ function controlRequest(
  * Returns the ids that the arguments select. With only a filter option, this is the user's most
  * recent matching job; with the id `0`, it is all matching jobs.
  */
-async function selectedIds(
+export async function selectedIds(
   context: Context,
   command: string,
   parsed: Parsed,
@@ -103,12 +103,16 @@ async function selectedIds(
 }
 
 const selectionOptions = ['J - =', 'u - =', 'q - =', 'm - =', 'g - =']
+export const controlOptions = {
+  bkill: [...selectionOptions, 's - =', 'd -', 'r -', 'b -', 'l -'],
+  bstop: [...selectionOptions, 'a -', 'd -'],
+} as const
 
 export async function bkill(context: Context, args: readonly string[]): Promise<number> {
   const parsed = getopt(args, {
     command: 'bkill',
     words: true,
-    options: [...selectionOptions, 's - =', 'd -', 'r -', 'b -', 'l -'],
+    options: controlOptions.bkill,
   })
   const ids = await selectedIds(context, 'bkill', parsed)
   const name = parsed.value('s')?.replace(/^SIG/, '')
@@ -128,7 +132,7 @@ export function bstopOf(stop: boolean) {
     const parsed = getopt(args, {
       command,
       words: true,
-      options: [...selectionOptions, 'a -', 'd -'],
+      options: controlOptions.bstop,
     })
     const ids = await selectedIds(context, command, parsed)
     const { lines, named } = await findLines(context, { ids, state: 'open' })

@@ -57,6 +57,12 @@ const bjobsOptions = [
   'hms -',
 ]
 
+export const listingOptions = {
+  bjobs: bjobsOptions,
+  bhist: ['l -', 'a -', 'd -', 'r -', 'p -', 'w -', 'u - =', 'n - =', 'J - =', 'q - ='],
+  bacct: ['l -', 'd -', 'e -', 'u - =', 'q - =', 'J - =', 'm - =', 'P - =', 'b -', 'w -', 'x -'],
+} as const
+
 export async function bjobs(context: Context, args: readonly string[]): Promise<number> {
   const parsed = getopt(args, {
     command: 'bjobs',
@@ -168,7 +174,7 @@ function formatOf(text: string): Format {
 }
 
 /** Returns the format from -o or LSB_BJOBS_FORMAT. */
-function requestedFormat({ terminal }: Context, parsed: Parsed): string | undefined {
+export function requestedFormat({ terminal }: Context, parsed: Parsed): string | undefined {
   return parsed.value('o') ?? (isPlain(parsed) ? terminal.env['LSB_BJOBS_FORMAT'] : undefined)
 }
 
@@ -293,7 +299,7 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
   const parsed = getopt(args, {
     command: 'bhist',
     words: true,
-    options: ['l -', 'a -', 'd -', 'r -', 'p -', 'w -', 'u - =', 'n - =', 'J - =', 'q - ='],
+    options: listingOptions.bhist,
   })
   const { lines: found, unknown, hasIds } = await selectLines(context, parsed)
   const lines = found.filter((line) => matchesFilters(line, parsed, hasIds))
@@ -335,19 +341,7 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
     command: 'bacct',
     words: true,
     joined: true,
-    options: [
-      'l -',
-      'd -',
-      'e -',
-      'u - =',
-      'q - =',
-      'J - =',
-      'm - =',
-      'P - =',
-      'b -',
-      'w -',
-      'x -',
-    ],
+    options: listingOptions.bacct,
   })
   const { lines: found, owner } = await selectLines(context, parsed, { withFinished: true })
   const lines = found.filter((line) => {

@@ -55,12 +55,17 @@ export function runSubmitCommand(
     const match = command.submitted.exec(start)
     if (match) id.resolve(Number(match.slice(1).find(Boolean)))
   }
-  const [program = path, ...rest] = [...callersLimits(), path, ...args]
-  const place = { cwd: terminal.cwd, env: callersEnvironment(terminal.env) }
-  const exitCode = runWithOutput(place, program, rest, { input, onOutput, signal: stop.signal })
+  const options = { input, onOutput, signal: stop.signal }
+  const exitCode = runWithOutput(...asCaller(terminal, path, args), options)
   const ended = (): void => id.resolve(undefined)
   exitCode.then(ended, ended)
   return { id: id.promise, exitCode, abandon: () => stop.abort() }
+}
+
+/** Returns the arguments of `runRealCommand` for a command that passes its environment to a job. */
+export function asCaller(terminal: Terminal, path: string, args: readonly string[]) {
+  const [program = path, ...rest] = [...callersLimits(), path, ...args]
+  return [{ cwd: terminal.cwd, env: callersEnvironment(terminal.env) }, program, rest] as const
 }
 
 /** Node raises its limit on open files, which the scheduler would pass on to the job. */

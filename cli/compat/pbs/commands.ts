@@ -39,7 +39,7 @@ export function qsubOf(flavor: PbsFlavor) {
   }
 }
 
-const qstatOptions: Readonly<Record<PbsFlavor, readonly string[]>> = {
+export const qstatOptions: Readonly<Record<PbsFlavor, readonly string[]>> = {
   pbs: [
     'full f',
     'history x',
@@ -354,7 +354,7 @@ function numbersIn(all: Readonly<Record<string, string | Record<string, string>>
   )
 }
 
-const qselectOptions = [
+export const qselectOptions = [
   'states s =',
   'user u =',
   'name N =',

@@ -13,6 +13,13 @@ import { refused } from '../batch/script.ts'
 import { unknownJobCode } from './commands.ts'
 import { pbsQueue, type PbsFlavor } from './fields.ts'
 
+export const controlOptions = {
+  qdel: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
+  qhold: ['holds h =', 'array t ='],
+  qsig: ['signal s =', 'async a'],
+  qrerun: ['force f', 'wait W ='],
+} as const
+
 function controlRequest(
   command: string,
   flavor: PbsFlavor,
@@ -38,7 +45,7 @@ export function qdelOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const parsed = getopt(args, {
       command: 'qdel',
-      options: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
+      options: controlOptions.qdel,
     })
     const ids = idsOf('qdel', parsed.operands).map((id) => withTasks(id, parsed.value('array')))
     return sendToEachJob(context, ids, controlRequest('qdel', flavor, 'cancel'))
@@ -57,7 +64,7 @@ function selectsUserHold(command: string, text: string | undefined): boolean {
 export function qholdOf(flavor: PbsFlavor, verb: 'hold' | 'release') {
   const command = verb === 'hold' ? 'qhold' : 'qrls'
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const parsed = getopt(args, { command, options: ['holds h =', 'array t ='] })
+    const parsed = getopt(args, { command, options: controlOptions.qhold })
     const ids = idsOf(command, parsed.operands).map((id) => withTasks(id, parsed.value('array')))
     if (!selectsUserHold(command, parsed.value('holds'))) return 0
     return sendToEachJob(context, ids, controlRequest(command, flavor, verb))
@@ -66,7 +73,7 @@ export function qholdOf(flavor: PbsFlavor, verb: 'hold' | 'release') {
 
 export function qsigOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const parsed = getopt(args, { command: 'qsig', options: ['signal s =', 'async a'] })
+    const parsed = getopt(args, { command: 'qsig', options: controlOptions.qsig })
     const ids = idsOf('qsig', parsed.operands)
     const name = (parsed.value('signal') ?? 'TERM').replace(/^SIG/, '')
     if (name === 'suspend' || name === 'resume') {
@@ -108,7 +115,7 @@ export function qmoveOf(flavor: PbsFlavor) {
 
 export function qrerunOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const parsed = getopt(args, { command: 'qrerun', options: ['force f', 'wait W ='] })
+    const parsed = getopt(args, { command: 'qrerun', options: controlOptions.qrerun })
     return sendToEachJob(
       context,
       idsOf('qrerun', parsed.operands),

@@ -42,7 +42,7 @@ export function squeueDocument(lines: readonly Line[], now: number): string {
         batch_host: line.site,
         cluster: 'gridnode',
         command: record?.command ?? '',
-        comment: '',
+        comment: record?.comment ?? '',
         cpus: row.cores,
         current_working_directory: directoryOf(line),
         eligible_time: seconds(eligibleEpochMs(line)),

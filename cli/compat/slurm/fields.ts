@@ -16,6 +16,7 @@ export interface SlurmField {
   /** The letter for `squeue --format`. */
   readonly letter?: string
   readonly squeueTitle?: string
+  /** A negative width aligns to the left. */
   readonly sacctWidth?: number
   /** Never truncated, because a prefix of an id is a different id. */
   readonly whole?: true
@@ -52,13 +53,40 @@ const notMeasured =
   'MaxDiskWriteNode MaxDiskWriteTask MaxPages MaxPagesNode MaxPagesTask MaxRSSNode ' +
   'MaxRSSTask MaxVMSize MaxVMSizeNode MaxVMSizeTask McsLabel MinCPU MinCPUNode MinCPUTask ' +
   'Planned PlannedCPU PlannedCPURAW QOSRAW ReqCPUFreq ReqCPUFreqGov ReqCPUFreqMax ' +
-  'ReqCPUFreqMin ReqNodes ReservationId Reserved ResvCPU ResvCPURAW SubmitLine Suspended ' +
+  'ReqCPUFreqMin ReqNodes ReservationId Reserved ResvCPU ResvCPURAW Suspended ' +
   'SystemComment SystemCPU UserCPU WCKeyID'
 const usages = ['In', 'Out'].flatMap((way) =>
   ['Ave', 'Max', 'MaxNode', 'MaxTask', 'Min', 'MinNode', 'MinTask', 'Tot'].map(
     (kind) => `TRESUsage${way}${kind}`,
   ),
 )
+
+/** sacct's widths of these fields, where they are neither 10 nor the length of the name. */
+const widths: Readonly<Record<string, number>> = {
+  AdminComment: 15,
+  AssocID: 7,
+  AveDiskRead: 14,
+  AveDiskWrite: 14,
+  BlockID: 16,
+  Constraints: 19,
+  Container: 19,
+  Flags: 19,
+  Layout: 9,
+  MaxDiskRead: 12,
+  MaxPages: 8,
+  MaxPagesTask: 14,
+  MaxVMSizeNode: 14,
+  MaxVMSizeTask: 14,
+  McsLabel: 12,
+  QOSRAW: 6,
+  ReqNodes: 8,
+  ReservationId: 8,
+  SystemComment: 15,
+}
+
+function widthOf(name: string): number {
+  return widths[name] ?? Math.max(10, name.length)
+}
 
 /** squeue fields for node and CPU selection, which the host decides. */
 const notChosen: Readonly<Record<string, readonly [name: string, title: string, value: string]>> = {
@@ -78,8 +106,8 @@ const notChosen: Readonly<Record<string, readonly [name: string, title: string, 
 }
 
 export const slurmFields: readonly SlurmField[] = [
-  { ...field('JobID', 'i', 'JOBID', 20, taskId), whole: true },
-  { ...field('JobIDRaw', 'A', 'JOBID', 20, plainId), whole: true },
+  { ...field('JobID', 'i', 'JOBID', -12, taskId), whole: true },
+  { ...field('JobIDRaw', 'A', 'JOBID', -12, plainId), whole: true },
   { ...field('ArrayJobID', 'F', 'ARRAY_JOB_ID', 15, ({ id }) => id), whole: true },
   field('ArrayTaskID', 'K', 'ARRAY_TASK_ID', 12, ({ task, waiting }) =>
     task === undefined ? waiting || 'N/A' : String(task),
@@ -155,18 +183,26 @@ export const slurmFields: readonly SlurmField[] = [
   field('PriorityFraction', 'p', 'PRIORITY', 10, priorityFraction),
   field('WorkDir', 'Z', 'WORK_DIR', 20, directoryOf),
   field('Command', 'o', 'COMMAND', 20, ({ record }) => record?.command ?? ''),
-  field('Comment', 'k', 'COMMENT', 14, () => ''),
+  field(
+    'Comment',
+    'k',
+    'COMMENT',
+    14,
+    ({ record }) => record?.comment ?? '',
+    ({ record }) => record?.comment ?? '(null)',
+  ),
+  field('SubmitLine', undefined, undefined, 20, ({ record }) => record?.submitLine ?? ''),
   field('Cluster', undefined, undefined, 10, ({ cluster }) => cluster ?? federationCluster),
   field('UID', 'U', 'UID', 6, () => String(uid())),
   field('GID', 'G', 'GROUP', 6, () => String(process.getgid?.() ?? 0)),
   field('Group', 'g', 'GROUP', 9, () => ''),
-  field('Dependency', 'E', 'DEPENDENCY', 20, () => '(null)'),
+  field('Dependency', 'E', 'DEPENDENCY', 20, dependency),
   field('TresPerNode', 'b', 'TRES_PER_NODE', 13, ({ row }) =>
     row.gpus > 0 ? `gres:gpu:${row.gpus}` : 'N/A',
   ),
   field('Licenses', 'W', 'LICENSES', 12, () => '(null)'),
   field('Features', 'f', 'FEATURES', 12, () => '(null)'),
-  field('Reservation', 'v', 'RESERVATION', 12, () => '(null)'),
+  field('Reservation', 'v', 'RESERVATION', 20, () => '(null)'),
   field('OverSubscribe', 'h', 'OVER_SUBSCRIBE', 14, () => 'OK'),
   field('CPUTimeRAW', undefined, undefined, 10, (line, now) =>
     String(line.row.cores * elapsedSeconds(line, now)),
@@ -203,7 +239,7 @@ export const slurmFields: readonly SlurmField[] = [
       name,
       undefined,
       undefined,
-      10,
+      widthOf(name),
       /^TRESUsageIn(Ave|Max|Min|Tot)$/.test(name) ? tresUsage : () => '',
     ),
   ),
@@ -273,6 +309,28 @@ const squeueOnly: ReadonlySet<string> = new Set([
 
 export function findLetter(letter: string): SlurmField | undefined {
   return slurmFields.find((one) => one.letter === letter)
+}
+
+/** Returns whether the line has a running step. Its only step is `batch`. */
+export function hasStep({ state }: Line): boolean {
+  return state === 'running' || state === 'suspended'
+}
+
+/** Returns the field as it describes a step. */
+export function ofStep(one: SlurmField): SlurmField {
+  if (one.letter === 'j' || one.name === 'Name') return { ...one, value: () => 'batch' }
+  if (one.letter !== 'i') return one
+  return { ...one, squeueTitle: 'STEPID', value: (line) => `${taskId(line)}.batch` }
+}
+
+/** Returns the conditions that a pending job still waits for. */
+export function dependency(line: Line): string {
+  const { list = [], isAny } = (isPending(line) && line.row.dependencies) || {}
+  const texts = list.map(({ kind, id, delaySeconds }) => {
+    const delay = delaySeconds > 0 ? `+${Math.ceil(delaySeconds / 60)}` : ''
+    return `${kind}${id === '' ? '' : `:${id}`}${delay}(unfulfilled)`
+  })
+  return texts.join(isAny ? '?' : ',') || '(null)'
 }
 
 /** sacct has no state for a job whose files are being copied back. */

@@ -8,6 +8,8 @@ import { cpus, eligibleTime, exitCode, findField, findLetter, type SlurmField } 
 const letters: Readonly<Record<string, string>> = {
   jobarrayid: 'i',
   jobid: 'A',
+  stepid: 'i',
+  stepname: 'j',
   feature: 'f',
   gres: 'b',
   groupid: 'G',

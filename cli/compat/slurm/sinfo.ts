@@ -3,9 +3,10 @@
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
-import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
+import { badUsage, getopt, withVariables, type Parsed } from '../batch/getopt.ts'
 import { sitesOfClusters } from './clusters.ts'
 import { partitionDefault, sacctTime } from './fields.ts'
+import { dateLine } from './queries.ts'
 
 export async function offersOf(context: Context): Promise<readonly OfferRow[]> {
   return context.client().call('GET /v1/offers')
@@ -81,6 +82,7 @@ const fields: readonly (readonly [letter: string, name: string, title: string])[
   ['O', 'CPUsLoad', 'CPU_LOAD'],
   ['E', 'Reason', 'REASON'],
   ['u', 'User', 'USER'],
+  ['U', 'UserLong', 'USER'],
   ['H', 'Timestamp', 'TIMESTAMP'],
   ['w', 'Weight', 'WEIGHT'],
   ['d', 'Disk', 'TMP_DISK'],
@@ -120,6 +122,7 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
       (!names || names.includes(row.site)) &&
       (!sites || sites.includes(row.site)) &&
       (!states || states.some((one) => one === state || one === shortStates[state])) &&
+      (!parsed.has('list-reasons') || reasonOf(row) !== 'none') &&
       (!parsed.has('dead') || !row.up) &&
       (!parsed.has('responding') || row.up)
     )
@@ -127,12 +130,7 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
   const isSummary = parsed.has('summarize')
   const format = parsed.has('Format')
     ? longFormat(parsed.value('Format')!)
-    : (parsed.value('format') ??
-      (isSummary
-        ? '%9P %.5a %.10l %.16F %N'
-        : parsed.has('Node')
-          ? '%N %.6D %.9P %6t'
-          : '%9P %.5a %.10l %.6D %.6t %N'))
+    : (parsed.value('format') ?? defaultFormat(parsed, offers))
   // As in Slurm, if GRES is shown, nodes share a line only if their GRES is the same.
   const hasGres = /%\.?-?\d*G/.test(format)
   const groups = Map.groupBy(offers, (row) =>
@@ -154,8 +152,29 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
       .trimEnd()
   const titles = Object.fromEntries(fields.map(([letter, , title]) => [letter, title]))
   const lines = [...(parsed.has('noheader') ? [] : [titles]), ...[...groups.values()].map(cellsOf)]
-  await context.terminal.out.write(lines.map((cells) => `${print(cells)}\n`).join(''))
+  const date =
+    parsed.has('long') && !parsed.has('noheader')
+      ? `${dateLine(context.terminal.nowEpochMs())}\n`
+      : ''
+  await context.terminal.out.write(date + lines.map((cells) => `${print(cells)}\n`).join(''))
   return exitCodes.done
+}
+
+function defaultFormat({ has }: Parsed, offers: readonly OfferRow[]): string {
+  if (has('summarize')) return '%9P %.5a %.10l %.16F %N'
+  if (has('list-reasons')) return has('long') ? '%20E %12U %19H %6t %N' : '%20E %9u %19H %N'
+  if (has('Node')) {
+    const nodes = `%${Math.max(9, ...offers.map(({ site }) => site.length))}N %.6D %.9P`
+    return has('long') ? `${nodes} %.11T %4c %.8z %.6m %.8d %.6w %.8f %20E` : `${nodes} %6t`
+  }
+  return has('long')
+    ? '%9P %.5a %.10l %.10s %.4r %.8h %.10g %.6D %.11T %N'
+    : '%9P %.5a %.10l %.6D %.6t %N'
+}
+
+function reasonOf(row: OfferRow): string {
+  const state = nodeState(row)
+  return state === 'down' ? 'Not responding' : state === 'drained' ? 'No cores offered' : 'none'
 }
 
 /** Converts a --Format value such as `partition:20,nodes:.6` to a --format string. */
@@ -213,8 +232,9 @@ function cellsOf(rows: readonly OfferRow[]): Readonly<Record<string, string>> {
     g: 'all',
     h: 'NO',
     r: 'no',
-    E: 'none',
+    E: reasonOf(first!),
     u: 'Unknown',
+    U: 'Unknown',
     H: 'Unknown',
     w: '1',
     d: '0',

@@ -12,13 +12,12 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
   if (typeof read === 'number') return read
   const { job, directives } = read
   const { switches } = directives
-  const { out, err } = context.terminal
-  if (switches.testOnly) {
-    await err.write('sbatch: Job is valid; its site is selected at submission\n')
-    return exitCodes.done
-  }
+  const { out } = context.terminal
   const sites = await sitesOfClusters(context, 'sbatch', switches.clusters)
   const options = { ...job.options, ...(sites && { sites }) }
+  if (switches.testOnly) {
+    return (await import('./test-only.ts')).testJob(context, { ...job, options })
+  }
   const { id } = await submitBatch(context, { ...job, options })
   // With several sites, the auction decides later, so report the federation as the cluster.
   const cluster =

@@ -1,6 +1,7 @@
 // The list for the batch commands: all jobs with all their tasks in one response.
 
 import type { BatchRow } from '../../../protocol/api/batch.ts'
+import { shownId } from '../../../protocol/base/decimal-id.ts'
 import {
   commonRanges,
   formatRanges,
@@ -9,9 +10,12 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { get, viewOf } from '../../loop/tables.ts'
+import { jobNameOf } from '../../scheduler/batch/job-script.ts'
 import { clock } from '../../system/clock.ts'
+import { localIdOf } from '../site/guests-view.ts'
 import { effectivePriority, schedulingOf } from '../site/queue-order.ts'
 import { jobWithNumber, keysSpokenFor } from './archived-jobs.ts'
 import { firstJobs, type JobsQuery } from './job-list.ts'
@@ -195,6 +199,31 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
     queue: document.queue ?? '',
     project: document.project ?? '',
     seenAt: document.seen_at ?? '',
+    ...(parked.length + onHold.length > 0 && dependenciesOf(tables, document)),
+    ...schedulerJobsOf(source, placed),
     taskRows: placed.map(taskRow),
   }
+}
+
+function dependenciesOf(tables: Tables, document: JobDocument): Pick<BatchRow, 'dependencies'> {
+  const list = (document.after ?? []).flatMap(({ kind, job, delay_seconds: delaySeconds }) => {
+    if (kind === 'singleton') return { kind, id: '', delaySeconds }
+    const parent = get(tables, 'jobs', job)
+    if (!parent || parent.state.kind === 'ended') return []
+    return { kind, id: shownId({ ...parent, job }), delaySeconds }
+  })
+  return list.length === 0 ? {} : { dependencies: { list, isAny: document.after_any === 1 } }
+}
+
+function schedulerJobsOf(
+  { tables, self }: ForecastSource,
+  placed: readonly HomeTask[],
+): Pick<BatchRow, 'schedulerJobs'> {
+  const atHome = placed.filter(({ host }) => host === self.site)
+  const schedulerJobs = [...new Set(atHome.map(({ tranche }) => tranche))].map((tag) => {
+    const hosted = get(tables, 'hostTranches', tag)
+    const [id] = hosted ? localIdOf(hosted) : []
+    return { name: jobNameOf(tag), ...(id !== undefined && { id }) }
+  })
+  return schedulerJobs.length === 0 ? {} : { schedulerJobs }
 }

@@ -66,7 +66,7 @@ function guestOf(tables: Tables, tranches: readonly HostTranche[]): Guest | unde
 }
 
 /** A running tranche stores its scheduler id in `detail`. */
-function localIdOf({ phase, detail }: HostTranche): string[] {
+export function localIdOf({ phase, detail }: HostTranche): string[] {
   return phase === 'running' && detail !== '' ? [detail] : []
 }
 

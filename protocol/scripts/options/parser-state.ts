@@ -85,6 +85,8 @@ export interface SubmitSwitches {
   readonly parsable?: boolean
   /** The value of `sbatch -M`. Only the submission command knows which names are sites. */
   readonly clusters?: string
+  /** The value of `sbatch --comment`, which squeue and sacct show to its owner. */
+  readonly comment?: string
   readonly quiet?: boolean
   readonly testOnly?: boolean
   readonly wait?: boolean

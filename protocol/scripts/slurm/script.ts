@@ -248,10 +248,10 @@ function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): b
     case 'layout':
       return true
     case 'ignored':
-      if (item.name === 'clusters') {
-        // sbatch itself applies -M, so it must not report it as ignored.
+      if (item.name === 'clusters' || item.name === 'comment') {
+        // sbatch itself applies these, so it must not report them as ignored.
         overridden(reading, item, treatment.why)
-        reading.switches.clusters = item.value
+        reading.switches[item.name] = item.value
       } else ignore(reading, item, treatment.why)
       return false
     case 'refused': {

@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { detectSchedulers, parseComplexes } from '../../../node/site/detect-scheduler.ts'
+import { wrapperMark } from '../../../node/system/real-program.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('detection of schedulers')
@@ -41,6 +42,13 @@ t("does not mistake gridnode's own batch commands for a scheduler", async (ctx) 
     qstat: 'echo SGE 8.1.9-gridnode; echo pbs_version = PBSPro_20.0-gridnode',
   })
   assert.equal((await detectSchedulers(own)).found, [])
+})
+
+t('finds the scheduler behind the wrappers, and names its directory', async (ctx) => {
+  const wrappers = machineWith(ctx, { sinfo: `${wrapperMark}\necho slurm 23.02.1` })
+  const real = machineWith(ctx, { sinfo: 'echo slurm 23.02.1' })
+  const { found } = await detectSchedulers({ PATH: `${wrappers.PATH}:${real.PATH}` })
+  assert.equal(found[0]?.keys['bin'], JSON.stringify(real.PATH))
 })
 
 t('detects Slurm, its resources, and the paths of its commands and configuration', async (ctx) => {

@@ -47,6 +47,8 @@ interface SchedulerTraits {
   readonly seesSiteFiles: boolean
   /** Tasks could call the commands of the scheduler, so the host intercepts their submissions. */
   readonly hasSchedulerCommands: boolean
+  /** Its commands include qconf, which tells its qsub from that of another scheduler. */
+  readonly hasQconf?: true
   /** The scheduler also runs jobs that the daemon has not submitted. */
   readonly hasOtherUsers: boolean
   /** A price row can name a queue. */
@@ -84,7 +86,13 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
     rentals: 'reserved',
   },
   slurm: { ...batch, title: 'Slurm', hasQueues: true, rentals: 'reserved' },
-  'grid-engine': { ...batch, title: 'Grid Engine', hasQueues: true, rentals: 'reserved' },
+  'grid-engine': {
+    ...batch,
+    title: 'Grid Engine',
+    hasQueues: true,
+    hasQconf: true,
+    rentals: 'reserved',
+  },
   pbs: { ...batch, title: 'PBS', hasQueues: true, rentals: 'queue' },
   torque: { ...batch, title: 'Torque', hasQueues: true, rentals: 'queue' },
   lsf: { ...batch, title: 'LSF', hasQueues: true, rentals: 'queue' },

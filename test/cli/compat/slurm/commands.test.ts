@@ -26,9 +26,9 @@ t('squeue prints the default format', async (ctx) => {
   assert.equal(
     ran.out,
     `\
-               JOBID PARTITION     NAME     USER ST       TIME  NODES NODELIST(REASON)
-                1001  gridnode    waits    alice PD       0:00      1 (Resources)
-                1002  gridnode     runs    alice  R       1:15      1 b.example
+             JOBID PARTITION     NAME     USER ST       TIME  NODES NODELIST(REASON)
+              1001  gridnode    waits    alice PD       0:00      1 (Resources)
+              1002  gridnode     runs    alice  R       1:15      1 b.example
 `,
   )
 })
@@ -147,8 +147,8 @@ t('sacct prints the fields that Toil and Parsl request', async (ctx) => {
     '--job',
     '1003,1007',
   ])
-  assert.match(parsl.out, / +1003 +COMPLETED \n/)
-  assert.match(parsl.out, / +1007_1 +COMPLETED \n/)
+  assert.match(parsl.out, /^1003 +COMPLETED \n/)
+  assert.match(parsl.out, /\n1007_1 +COMPLETED \n/)
 })
 
 t('sacct prints a header and a separator, and marks truncated values with +', async (ctx) => {
@@ -199,9 +199,9 @@ t('scontrol shows blocks of KEY=VALUE', async (ctx) => {
 })
 
 t('an unsupported command fails with an explanatory message', async (ctx) => {
-  const ran = await call(ctx, 'slurm/scontrol', ['update', 'JobId=1001'])
+  const ran = await call(ctx, 'slurm/scontrol', ['update', 'NodeName=n1'])
   assert.equal(ran.code, 1)
-  assert.match(ran.err, "scontrol: error: 'update JobId=1001' is not supported by gridnode")
+  assert.match(ran.err, "scontrol: error: 'update nodename' is not supported by gridnode")
 })
 
 t('scontrol accepts every syntax for a job id, and any cluster name', async (ctx) => {

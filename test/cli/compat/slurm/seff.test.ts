@@ -41,5 +41,5 @@ t('reports pending, unmeasured and unknown jobs, and a missing id', async (ctx) 
 
 t('sacct --long includes the usage', async (ctx) => {
   const { out } = await call(ctx, 'slurm/sacct', ['-nPl', '-j', '1003'])
-  assert.match(out, /\|3072K\|01:01\.230\|.*\|cpu=00:01:01,mem=3072K\n$/)
+  assert.match(out, /\|3072K\|+01:01\.230\|.*\|cpu=00:01:01,mem=3072K\|+\n$/)
 })

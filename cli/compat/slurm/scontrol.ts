@@ -1,37 +1,26 @@
-// Emulates `scancel` and `scontrol`: cancels, holds and controls jobs, and shows jobs, sites and
-// settings.
+// Emulates `scontrol`: holds, controls and changes jobs, and shows jobs, sites and settings.
 
-import { readFileSync } from 'node:fs'
-import { isAbsolute, join } from 'node:path'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { isAbsolute, join, resolve } from 'node:path'
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
-import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
+import { badUsage, getopt } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
-import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
-import {
-  directoryOf,
-  elapsedSeconds,
-  filesOf,
-  findLines,
-  hasEnded,
-  idsOfLines,
-  isOwn,
-  type Line,
-} from '../batch/rows.ts'
+import { sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
+import { directoryOf, elapsedSeconds, filesOf, findLines, type Line } from '../batch/rows.ts'
 import { slurmInstant } from '../batch/value-text.ts'
 import { aboutText } from '../batch/version-help.ts'
-import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
+import { clusterName } from './clusters.ts'
 import {
+  dependency,
   eligibleTime,
   endTime,
   exitCode,
   partition,
   partitionDefault,
   plainId,
-  qos,
   reason,
   sacctTime,
   slurmStates,
@@ -39,96 +28,10 @@ import {
   uid,
 } from './fields.ts'
 import { hostlist, hostnames } from './hostlist.ts'
+import { updateJobs } from './job-update.ts'
 import { tres } from './long-names.ts'
 import { minJobAgeMs } from './queries.ts'
 import { gres, nodeState, offersOf } from './sinfo.ts'
-
-const scancelOptions = [
-  'user u =',
-  'me -',
-  'name n =',
-  'jobname - =',
-  'state t =',
-  'partition p =',
-  'quiet Q',
-  'verbose v',
-  'full f',
-  'batch b',
-  'signal s =',
-  'interactive i',
-  'account A =',
-  'hurry H',
-  'ctld -',
-  'cron -',
-  'clusters M =',
-  'nodelist w =',
-  'qos q =',
-]
-/** Environment variables that provide defaults for options. */
-const scancelVariables: Readonly<Record<string, string>> = {
-  SCANCEL_ACCOUNT: 'account',
-  SCANCEL_NAME: 'name',
-  SCANCEL_PARTITION: 'partition',
-  SCANCEL_QOS: 'qos',
-  SCANCEL_STATE: 'state',
-  SCANCEL_USER: 'user',
-}
-
-export async function scancel(context: Context, args: readonly string[]): Promise<number> {
-  const parsed = withVariables(
-    getopt(args, { command: 'scancel', options: scancelOptions }),
-    context.terminal.env,
-    scancelVariables,
-  )
-  const ids = splitIds(parsed.operands)
-  const filtered = [
-    'user',
-    'me',
-    'name',
-    'jobname',
-    'state',
-    'partition',
-    'account',
-    'nodelist',
-    'qos',
-  ].some(parsed.has)
-  if (ids.length === 0 && !filtered) throw badUsage('scancel', 'No job identification provided')
-  const signal = parsed.value('signal')?.replace(/^SIG/i, '').toUpperCase()
-  const request: ControlRequest = {
-    ...(signal === undefined || signal === 'KILL' || signal === '9'
-      ? { verb: 'cancel' }
-      : { verb: 'signal', params: { signal: signalOf('scancel', signal) } }),
-    command: 'scancel: error',
-    quiet: parsed.has('quiet'),
-    unknownCode: 1,
-    unknown: (text) => `scancel: error: Kill job error on job id ${text}: Invalid job id specified`,
-  }
-  const sites = await sitesOfClusters(context, 'scancel', parsed.value('clusters'))
-  // Explicit ids need no listing, so that many jobs can be cancelled quickly.
-  if (!filtered) return sendToEachJob(context, ids, request)
-  const { lines } = await findLines(context, {
-    ...(ids.length > 0 && { ids }),
-    state: 'open',
-    user: parsed.value('user'),
-  })
-  const name = parsed.value('name') ?? parsed.value('jobname')
-  const states = parsed.value('state')?.toUpperCase().split(',')
-  // Ids are unique across the federation, so -M narrows only a selection by filter options.
-  const selected = atSites(lines, ids.length > 0 ? undefined : sites).filter((line) => {
-    const { short, long } = slurmStates[line.state]
-    return (
-      !hasEnded(line) &&
-      (!parsed.has('me') || isOwn(context, line)) &&
-      (name === undefined || line.row.name === name) &&
-      (!states || states.includes(short) || states.includes(long)) &&
-      (!parsed.has('partition') || partition(line) === parsed.value('partition')) &&
-      (!parsed.has('account') || isSameProject(line.row.project, parsed.value('account')!)) &&
-      (!parsed.has('nodelist') || parsed.value('nodelist')!.split(',').includes(line.site)) &&
-      (!parsed.has('qos') || parsed.value('qos') === qos)
-    )
-  })
-  return sendToEachJob(context, idsOfLines(selected, lines), request)
-}
 
 const scontrolVerbs: Readonly<Record<string, ControlRequest['verb']>> = {
   hold: 'hold',
@@ -139,7 +42,23 @@ const scontrolVerbs: Readonly<Record<string, ControlRequest['verb']>> = {
   resume: 'resume',
 }
 
-export async function scontrol(context: Context, args: readonly string[]): Promise<number> {
+/** Words that may be abbreviated, with their shortest form. */
+const verbs = 'show:s update:u version:ve ping:p write:wr hold:ho release:rel requeue:req'
+const entities =
+  'job:j node:n partition:p config:c licenses:li reservation:r hostnames:hostn ' +
+  'hostlist:hostlist hostlistsorted:hostlists batch_script:batch'
+
+/** Returns the complete lowercase word. A plural or `jobid` selects the singular. */
+function completed(word: string, words: string): string {
+  const typed = word.toLowerCase().replace(/^jobid$/, 'job')
+  const forms = words.split(' ').map((one) => one.split(':') as [string, string])
+  const isMatch = ([whole, shortest]: readonly [string, string]): boolean =>
+    typed.startsWith(shortest) && `${whole}s`.startsWith(typed)
+  return forms.findLast(isMatch)?.[0] ?? typed
+}
+
+/** `names` are the words other than the verb, the entity and the ids of jobs. */
+export function readScontrol(args: readonly string[]) {
   const parsed = getopt(args, {
     command: 'scontrol',
     options: [
@@ -153,10 +72,34 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
       'clusters M =',
     ],
   })
-  const [verb = '', entity = '', ...rest] = parsed.operands
-  // `show job=12` is equivalent to `show job 12`.
-  const named = verb === 'show' ? /^([a-z]+)=(.*)$/i.exec(entity) : null
-  const [what = '', ...names] = named ? [named[1], named[2]!, ...rest] : [entity, ...rest]
+  const [word = '', ...words] = parsed.operands
+  const verb = completed(word, verbs)
+  if (Object.hasOwn(scontrolVerbs, verb) || verb === 'requeuehold' || verb === 'top') {
+    const names = words.filter((one) => /^(state=|incomplete$)/i.test(one))
+    const ids = splitIds(words.filter((one) => !names.includes(one)))
+    const plain = ids.map((id) => id.replace(/^job(id)?=/i, ''))
+    return { parsed, verb, entity: '', names, ids: plain, isAboutJobs: ids.length > 0 }
+  }
+  // `update` may name its job anywhere, and `show job=12` is equivalent to `show job 12`.
+  const at = verb === 'update' ? words.findIndex((one) => /^job(id)?(=|$)/i.test(one)) : 0
+  const [first = '', ...rest] = [
+    ...words.slice(Math.max(0, at)),
+    ...words.slice(0, Math.max(0, at)),
+  ]
+  const [, what = '', value] = /^([^=]*)(?:=(.*))?$/s.exec(first)!
+  const entity = completed(what, entities)
+  const all = value === undefined ? rest : [value, ...rest]
+  const isAboutJobs =
+    verb === 'write' ? entity === 'batch_script' : /^(show|update)$/.test(verb) && entity === 'job'
+  const idWords = !isAboutJobs ? 0 : verb === 'show' ? all.length : 1
+  const ids = splitIds(all.slice(0, idWords))
+  return { parsed, verb, entity, names: all.slice(idWords), ids, isAboutJobs }
+}
+
+export async function scontrol(context: Context, args: readonly string[]): Promise<number> {
+  const { parsed, verb, entity: what, names, ids, isAboutJobs } = readScontrol(args)
+  if (verb === 'update' && isAboutJobs) return updateJobs(context, ids, names)
+  if (verb === 'write' && isAboutJobs) return writeScript(context, ids[0] ?? '', names[0])
   if (verb === 'version') {
     await context.terminal.out.write(aboutText('slurm', 'scontrol', ['--version'])!)
     return exitCodes.done
@@ -167,8 +110,8 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
     return exitCodes.done
   }
   if (verb === 'show') {
-    const blocks = await showEntity(context, what, names)
-    const isPlain = /^host/i.test(what)
+    const blocks = await showEntity(context, what, isAboutJobs ? ids : names)
+    const isPlain = /^host|^reservation/.test(what)
     const text = isPlain
       ? blocks.map((line) => `${line}\n`).join('')
       : parsed.has('oneliner')
@@ -179,7 +122,7 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
   }
   const action = Object.hasOwn(scontrolVerbs, verb) ? scontrolVerbs[verb] : undefined
   if (action) {
-    return sendToEachJob(context, splitIds([what, ...names]), {
+    return sendToEachJob(context, ids, {
       verb: action,
       command: 'scontrol',
       unknownCode: 1,
@@ -189,8 +132,21 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
   throw badUsage(
     'scontrol',
     `'${[verb, what].join(' ').trim()}' is not supported by gridnode; use show job, config, ` +
-      `partition, node or licenses, or ${Object.keys(scontrolVerbs).join(', ')}`,
+      `partition, node or licenses, update job, write batch_script, or ${Object.keys(scontrolVerbs).join(', ')}`,
   )
+}
+
+async function writeScript(context: Context, id: string, file = `slurm-${id}.sh`): Promise<number> {
+  const { out, cwd } = context.terminal
+  const job = (await findLines(context, { ids: [id], state: 'all' })).named.get(id)?.job
+  const detail = job && (await context.client().call('GET /v1/jobs/:id', { id: job }))
+  if (!detail || detail.isSummary) {
+    const why = detail ? 'Access/permission denied' : 'Invalid job id specified'
+    throw failure('not_found', `job script retrieval failed: ${why}`)
+  }
+  if (file !== '-') writeFileSync(resolve(cwd, file), detail.script)
+  await out.write(file === '-' ? detail.script : `batch script for job ${id} written to ${file}\n`)
+  return exitCodes.done
 }
 
 async function showEntity(
@@ -198,25 +154,23 @@ async function showEntity(
   what: string,
   names: readonly string[],
 ): Promise<readonly string[]> {
-  switch (what.toLowerCase()) {
+  switch (what) {
     case 'job':
-    case 'jobs':
-    case 'jobid':
-      return showJobs(context, splitIds(names))
+      return showJobs(context, names)
     case 'config':
       return [await showConfig(context)]
     case 'partition':
-    case 'partitions':
+      if (names.some((name) => name !== partitionDefault)) {
+        throw failure('not_found', `Partition ${names.join(' ')} not found`)
+      }
       return [await showPartition(context)]
     case 'node':
-    case 'nodes':
       return showNodes(context, names)
-    case 'lic':
-    case 'license':
+    case 'reservation':
+      return ['No reservations in the system']
     case 'licenses':
       return showLicenses(context, names)
-    case 'hostnames':
-    case 'hostname': {
+    case 'hostnames': {
       const list = names.length > 0 ? names.join(',') : context.terminal.env['SLURM_JOB_NODELIST']
       if (list === undefined) throw badUsage('scontrol', 'host list is empty')
       return hostnames(list)
@@ -289,7 +243,7 @@ function jobBlock(line: Line, now: number): string {
     `JobId=${plainId(line)}${array} JobName=${row.name}`,
     `UserId=${row.user}(${uid()}) GroupId=${row.user}(${process.getgid?.() ?? 0}) MCS_label=N/A`,
     `Priority=${row.effectivePriority ?? row.priority} Nice=0 Account=${row.project || '(null)'} QOS=normal`,
-    `JobState=${slurmStates[line.state].long} Reason=${reason(line)} Dependency=(null)`,
+    `JobState=${slurmStates[line.state].long} Reason=${reason(line)} Dependency=${dependency(line)}`,
     `Requeue=1 Restarts=0 BatchFlag=1 Reboot=0 ExitCode=${exitCode(line)}`,
     `RunTime=${ran} TimeLimit=${limit} TimeMin=N/A`,
     `SubmitTime=${submitted} EligibleTime=${eligibleTime(line)}`,
@@ -306,6 +260,7 @@ function jobBlock(line: Line, now: number): string {
     'OverSubscribe=OK Contiguous=0 Licenses=(null) Network=(null)',
     `Command=${record?.command ?? '(null)'}`,
     `WorkDir=${directoryOf(line)}`,
+    ...(record?.comment === undefined ? [] : [`Comment=${record.comment} `]),
     `StdErr=${absolute(files?.error)}`,
     'StdIn=/dev/null',
     `StdOut=${absolute(files?.out)}`,
