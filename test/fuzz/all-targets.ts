@@ -14,6 +14,7 @@ import { federationTargets } from './federation-targets.ts'
 import { kubernetesTargets } from './kubernetes-targets.ts'
 import { leaderTokenTarget } from './leader-token-target.ts'
 import { metricsTargets } from './metrics-targets.ts'
+import { nativeTargets } from './native/native-targets.ts'
 import { nodeTargets } from './node-targets.ts'
 import { routeTargets } from './route-targets.ts'
 import { rulesTargets } from './rules-targets.ts'
@@ -34,6 +35,7 @@ export function allTargets(): Target[] {
     ...kubernetesTargets,
     ...federationTargets,
     ...calendarTargets,
+    ...nativeTargets,
     ...metricsTargets,
     ...userTargets(),
     ...apiTargets,

@@ -10,14 +10,16 @@ import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
 import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { findLines } from '../batch/rows.ts'
-import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { submitNative } from '../native/submit-native.ts'
 import { lsfQueue, lsfStat } from './fields.ts'
 import { isNamed, rejectGroups, unknownCode } from './jobs.ts'
 
 export async function bsub(context: Context, args: readonly string[]): Promise<number> {
-  const { job, directives } = await readBatchScript(context, 'lsf', args)
+  const read = await submitNative(context, 'lsf', args)
+  if (typeof read === 'number') return read
+  const { job, directives } = read
   const { out, err, env } = context.terminal
   await warnIfScript(context, directives.operands[0])
   const { id } = await submitBatch(context, job)

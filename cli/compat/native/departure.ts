@@ -31,6 +31,7 @@ import type { JobShare } from '../../submit/share/job-share.ts'
 import { obstacleText } from '../../submit/share/share-text.ts'
 import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
+import { placeholderLock } from './parents-and-end.ts'
 
 export interface Departure {
   readonly context: Context
@@ -56,6 +57,7 @@ export async function depart(
   sent: Request | undefined,
 ): Promise<{ readonly tasks: number; readonly request: Request }> {
   const { context, work } = departure
+  await requireMovable(departure)
   const room = roomOf(departure)
   const isFixed = work.isSent || work.away !== ''
   const prepared = isFixed && sent ? undefined : await prepare(departure)
@@ -100,6 +102,16 @@ async function lowerThrottle(
   await dialect.throttle(shell, work.id, set, signal)
 }
 
+/** [NATIVE-10] */
+async function requireMovable({ scheduler, work }: Departure): Promise<void> {
+  const { dialect, shell, signal } = scheduler
+  if (work.array && dialect.whyArraysStay) throw failure('not_portable', dialect.whyArraysStay)
+  const dependent = await dialect.dependentOf?.(shell, work, signal)
+  if (dependent === undefined) return
+  const why = 'and the scheduler would not learn the outcome from another site'
+  throw failure('not_portable', `job ${dependent} depends on it, ${why}`)
+}
+
 function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
   const { batch, env, cwd, variables } = plan
   const silent = { ...context.terminal.err, write: async () => undefined }
@@ -137,7 +149,8 @@ async function slotsFor(context: Context, request: Request, ready: Ranges): Prom
 }
 
 /** Returns those of the tasks that are now held and have not started. */
-async function hold({ context, scheduler, work }: Departure, wanted: Ranges): Promise<Ranges> {
+async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
+  const { context, scheduler, work } = departure
   const { dialect, shell, signal, observeJobs } = scheduler
   const { job, id, user, array, submittedEpochMs } = work
   const inState = async (tasks: Ranges, states: readonly string[]): Promise<Ranges> => {
@@ -155,8 +168,16 @@ async function hold({ context, scheduler, work }: Departure, wanted: Ranges): Pr
   const tasks = await inState(wanted, ['ready', 'new'])
   if (tasks.length === 0) return tasks
   const { held } = openNativeRecords(context)
-  const known = held.get(job)
-  held.put(job, { ...known, id, array, tasks: addRanges(known?.tasks ?? [], tasks) })
+  const release = await openRecords(context.terminal).lock(placeholderLock)
+  if (!release) return emptyRanges
+  try {
+    // A dependent job may have been submitted during the upload.
+    await requireMovable(departure)
+    const known = held.get(job)
+    held.put(job, { ...known, id, array, tasks: addRanges(known?.tasks ?? [], tasks) })
+  } finally {
+    release()
+  }
   const target = { id, tasks: array ? tasks : undefined }
   await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
   return inState(tasks, ['held'])

@@ -15,7 +15,7 @@ import { readId, rowsOfIds } from '../batch/job-ids.ts'
 import { waitForJob } from '../batch/wait.ts'
 import type { NativeReading } from './native-job.ts'
 import { openNativeRecords } from './native-records.ts'
-import type { RealSubmission } from './submit-commands.ts'
+import { submitCommands, type RealSubmission } from './submit-commands.ts'
 
 /** Excludes the removal of placeholders while a job that depends on them is being submitted. */
 export const placeholderLock = 'placeholders'
@@ -53,12 +53,17 @@ async function argumentsFor(
 ): Promise<readonly string[] | undefined> {
   const named = list.filter(({ kind }) => kind !== 'singleton').map(({ job }) => job)
   const ids = named.filter((job) => readId(job) !== undefined)
+  const { held } = openNativeRecords(context)
+  const { needsParentsHere } = submitCommands[dialect]
+  const isElsewhere = ({ job, native }: Pick<BatchRow, 'job' | 'native'>): boolean =>
+    !native || (needsParentsHere === true && (native.away !== '' || held.get(job) !== undefined))
   let rows: readonly BatchRow[]
   try {
     for (const word of named.filter((job) => !ids.includes(job))) {
       // Slurm has no names, so the word is one of gridnode's own ids.
       if (dialect === 'slurm') return undefined
-      if ((await ownJobs(context, word, 'open')).some(({ native }) => !native)) return undefined
+      const parents = await ownJobs(context, word, needsParentsHere ? 'all' : 'open')
+      if (parents.some(isElsewhere)) return undefined
     }
     const found = await rowsOfIds(context, ids)
     const meant = new Set([...found.named.values()].map(({ job }) => job))
@@ -68,8 +73,7 @@ async function argumentsFor(
     if (!isUnreachable(error) || ids.some((id) => Number.parseInt(id) > nativeIdMax)) throw error
     return args
   }
-  if (rows.some(({ native }) => !native)) return undefined
-  const { held } = openNativeRecords(context)
+  if (rows.some(isElsewhere)) return undefined
   const settled = rows.filter(({ job, native }) => native!.away !== '' && !held.get(job))
   if (dialect !== 'slurm' || settled.length === 0) return args
   let text = list

@@ -1,10 +1,12 @@
 // Describes each scheduler's own submission command, and runs it as the user would have.
 
 import { existsSync } from 'node:fs'
+import { homedir } from 'node:os'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import { runWithOutput } from '../../base/real-command.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { propagatedLimits } from '../../submit/resource-limits.ts'
+import type { BatchScript } from '../batch/script.ts'
 
 export interface SubmitCommand {
   /** The value of `scheduler.kind` at which the command is native. */
@@ -14,9 +16,20 @@ export interface SubmitCommand {
   readonly submitted: RegExp
   /** Options that suppress this line. */
   readonly quiet?: readonly string[]
+  /** Variables that suppress this line, or send it to standard error. */
+  readonly variables?: { readonly quiet: string; readonly toStderr: string }
+  /** [NATIVE-10] The scheduler cannot learn the outcome of a job that has left. */
+  readonly needsParentsHere?: true
 }
 
-export const submitCommands: Readonly<Partial<Record<Dialect, SubmitCommand>>> = {
+const pbsQsub = {
+  name: 'qsub',
+  submitted: /^(\d+)(?:\[\])?(?:\.\S+)?\n/m,
+  quiet: ['-z'],
+  needsParentsHere: true,
+} as const
+
+export const submitCommands: Readonly<Record<Dialect, SubmitCommand>> = {
   slurm: {
     scheduler: 'slurm',
     name: 'sbatch',
@@ -28,6 +41,33 @@ export const submitCommands: Readonly<Partial<Record<Dialect, SubmitCommand>>> =
     name: 'qsub',
     submitted: /^(?:Your job(?:-array)? (\d+)[. ].*|(\d+)(?:\.\d+-\d+:\d+)?)\n/m,
   },
+  pbs: { scheduler: 'pbs', ...pbsQsub },
+  torque: { scheduler: 'torque', ...pbsQsub },
+  lsf: {
+    scheduler: 'lsf',
+    name: 'bsub',
+    submitted: /^Job <(\d+)> is submitted to/m,
+    variables: { quiet: 'BSUB_QUIET', toStderr: 'BSUB_STDERR' },
+    needsParentsHere: true,
+  },
+}
+
+/** Returns how the scheduler's command may treat a job differently from gridnode's, if it may. */
+export function whyDiffersElsewhere(
+  { job: { dialect, options }, directives }: BatchScript,
+  script: string,
+  cwd: string,
+): string | undefined {
+  // With LSB_BSUB_PARSE_SCRIPT, bsub reads the directives of a file that is given as a command.
+  if (dialect === 'lsf' && directives.operands.length > 0 && /^[ \t]*#[ \t]*BSUB/m.test(script)) {
+    return "its #BSUB lines are in a command; submit it with 'bsub < FILE'"
+  }
+  const isPbs = dialect === 'pbs' || dialect === 'torque'
+  const choosesDirectory =
+    options.workDirectory !== undefined || /\b(cd|pushd|chdir)\b/.test(script)
+  return isPbs && !choosesDirectory && cwd !== homedir()
+    ? 'it runs in the home directory; add cd $PBS_O_WORKDIR'
+    : undefined
 }
 
 export interface RealSubmission {
@@ -48,22 +88,29 @@ export function runSubmitCommand(
 ): RealSubmission {
   const id = Promise.withResolvers<number | undefined>()
   const stop = new AbortController()
+  const { quiet = '', toStderr = '' } = command.variables ?? {}
+  const { [quiet]: isSilenced, [toStderr]: isRedirected, ...env } = terminal.env
+  const stream = isRedirected === undefined ? terminal.out : terminal.err
   let start = ''
   const onOutput = (chunk: Buffer): void => {
-    if (!isQuiet && !stop.signal.aborted) void terminal.out.write(chunk)
+    if (!isQuiet && isSilenced === undefined && !stop.signal.aborted) void stream.write(chunk)
     start = (start + chunk.toString('latin1')).slice(0, 65_536)
     const match = command.submitted.exec(start)
     if (match) id.resolve(Number(match.slice(1).find(Boolean)))
   }
   const options = { input, onOutput, signal: stop.signal }
-  const exitCode = runWithOutput(...asCaller(terminal, path, args), options)
+  const exitCode = runWithOutput(...asCaller({ cwd: terminal.cwd, env }, path, args), options)
   const ended = (): void => id.resolve(undefined)
   exitCode.then(ended, ended)
   return { id: id.promise, exitCode, abandon: () => stop.abort() }
 }
 
 /** Returns the arguments of `runRealCommand` for a command that passes its environment to a job. */
-export function asCaller(terminal: Terminal, path: string, args: readonly string[]) {
+export function asCaller(
+  terminal: Pick<Terminal, 'cwd' | 'env'>,
+  path: string,
+  args: readonly string[],
+) {
   const [program = path, ...rest] = [...callersLimits(), path, ...args]
   return [{ cwd: terminal.cwd, env: callersEnvironment(terminal.env) }, program, rest] as const
 }

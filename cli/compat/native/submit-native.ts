@@ -48,7 +48,12 @@ import {
 } from './native-records.ts'
 import { awaitEnd, withParents } from './parents-and-end.ts'
 import { register } from './registration.ts'
-import { runSubmitCommand, submitCommands, type SubmitCommand } from './submit-commands.ts'
+import {
+  runSubmitCommand,
+  submitCommands,
+  whyDiffersElsewhere,
+  type SubmitCommand,
+} from './submit-commands.ts'
 
 /** What `resubmit` adds to a command. Its output is suppressed, and it does not wait for the job. */
 export interface Repeated {
@@ -102,7 +107,7 @@ async function homeFor(context: Context, dialect: Dialect): Promise<Home | undef
   const { terminal } = context
   const command = submitCommands[dialect]
   // A login, a token and a task have no account of their own at the site.
-  if (!command || 'credentials' in terminal || terminal.env['GRIDNODE_CONTRACT']) return undefined
+  if ('credentials' in terminal || terminal.env['GRIDNODE_CONTRACT']) return undefined
   const path = findRealCommand(terminal, command.name, command.scheduler)
   if (path === undefined || userName(terminal) !== userInfo().username) return undefined
   const { site, scheduler, inPlace } = await sharePolicy(context, {})
@@ -158,6 +163,9 @@ async function submitRead(
       id !== undefined && isTracked
         ? await track(context, { dialect, id, document, reading, options, home, repeated })
         : undefined
+    if (id === undefined && isTracked && directives.switches.quiet && (await real.exitCode) === 0) {
+      await context.terminal.err.write('gridnode: cannot follow a job whose ID is not printed\n')
+    }
     if (repeated && id !== undefined) real.abandon()
     const waits = !repeated && job !== undefined && directives.switches.wait === true
     return () => (waits ? awaitEnd(context, { job, id: id! }, real) : real.exitCode)
@@ -260,6 +268,8 @@ function whyStays(context: Context, accepted: Accepted): string | undefined {
   }
   if (array?.atOnce === 1 && rangesSize(array.tasks) > 1) return 'its tasks run one at a time'
   if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
+  const differs = whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
+  if (differs !== undefined) return differs
   return helperMayRun(context.terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
 }
 

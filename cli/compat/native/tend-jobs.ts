@@ -229,7 +229,15 @@ async function settle(
     tasks: held.array ? held.tasks : undefined,
     unsuccessful: unsuccessfulTasks(row),
   }
-  await dialect.settle!(shell, finished, signal)
+  const dependent = await dialect.dependentOf?.(shell, finished, signal)
+  if (dependent === undefined) await dialect.settle(shell, finished, signal)
+  else {
+    // [NATIVE-10] Cancelling the placeholder could delete that job, or start it wrongly.
+    const text =
+      `gridnode: job ${held.id} has ended at another site, but job ${dependent} still waits for ` +
+      `it; submit that job again, and cancel both with the scheduler's own command\n`
+    openRecords(context.terminal).addNotes(expiredJobs, text)
+  }
   records.held.remove(job)
 }
 
@@ -247,7 +255,7 @@ async function departAll(
       commands.length === 0 &&
       attemptsOf(tending, job).dueEpochMs <= terminal.nowEpochMs(),
   )
-  if (due.length === 0 || !scheduler.dialect.settle) return
+  if (due.length === 0) return
   const offers = await context.client().call('GET /v1/offers')
   const others = offers.filter(({ own, frozen }) => !own && !frozen)
   let coresFree = others.reduce((sum, offer) => sum + offer.coresFree, 0)

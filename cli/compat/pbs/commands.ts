@@ -6,10 +6,10 @@ import { exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { readId } from '../batch/job-ids.ts'
 import { eachTask, elapsedSeconds, findLines } from '../batch/rows.ts'
-import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { cell, escaped, hoursText } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { submitNative } from '../native/submit-native.ts'
 import {
   holdTypes,
   isPbsJobFinished,
@@ -30,7 +30,9 @@ const finishedJobCode = 35
 
 export function qsubOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const { job, directives } = await readBatchScript(context, flavor, args)
+    const read = await submitNative(context, flavor, args)
+    if (typeof read === 'number') return read
+    const { job, directives } = read
     const { site } = await context.client().call('GET /v1/info')
     const { id } = await submitBatch(context, job)
     const array = (directives.options.array ?? directives.options.each) === undefined ? '' : '[]'

@@ -39,6 +39,7 @@ import type { RunResult } from '../processes/exec.ts'
 import {
   hostFields,
   hostGpuFields,
+  isOver,
   isUnreachable,
   jobFields,
   parseAccounting,
@@ -317,7 +318,7 @@ function readSubmitted(result: RunResult): ReturnType<SchedulerDialect['readSubm
   throw new SchedulerFailure('malformed', message)
 }
 
-function failure(program: string, result: RunResult): SchedulerFailure {
+export function failure(program: string, result: RunResult): SchedulerFailure {
   const message = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
   return isUnreachable(result.stderr)
     ? new SchedulerFailure('unreachable', message)
@@ -328,15 +329,6 @@ function failure(program: string, result: RunResult): SchedulerFailure {
 function operands({ jobId, tasks, positions }: Target): string[] {
   if (positions === 'all' || tasks === 1) return [jobId]
   return [`${jobId}[${formatIndexes(positions.map((position) => position + 1))}]`]
-}
-
-/** Returns whether all errors concern jobs that have already finished. */
-function isOver(stderr: string): boolean {
-  const lines = stderr.split('\n').filter((line) => line.trim() !== '')
-  return (
-    lines.length > 0 &&
-    lines.every((line) => /already finished|no matching job|is not found/i.test(line))
-  )
 }
 
 function controlCommands(action: ControlAction, target: Target): BatchCommand[] {

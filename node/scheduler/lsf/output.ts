@@ -56,23 +56,29 @@ export function parseJobs(text: string): BatchRow[] | undefined {
   for (const record of records) {
     const tag = /^gn-([0-9a-f]{16})(?:\[[\d,:-]+\])?$/.exec(record['JOB_NAME'] ?? '')?.[1]
     if (tag === undefined) continue
-    // Some versions print `12[3]`; others have a separate field for the index.
-    const id = /^(\d+)(?:\[(\d+)\])?$/.exec(record['JOBID'] ?? '')
-    const index = Number(id?.[2] ?? record['JOBINDEX'] ?? 0)
-    const phase = phaseOf(record)
-    if (!id?.[1] || !Number.isSafeInteger(index) || phase === undefined) return undefined
-    rows.push({
-      tag,
-      jobId: id[1],
-      positions: index === 0 ? undefined : [index - 1],
-      phase,
-      startEpochMs: 0,
-      endEpochMs: 0,
-      ...measures(record, phase),
-      ...preemptionOf(record['EXIT_REASON'] ?? ''),
-    })
+    const row = jobRow(record, tag)
+    if (!row) return undefined
+    rows.push(row)
   }
   return rows
+}
+
+export function jobRow(record: LsfRecord, tag: string): BatchRow | undefined {
+  // Some versions print `12[3]`; others have a separate field for the index.
+  const id = /^(\d+)(?:\[(\d+)\])?$/.exec(record['JOBID'] ?? '')
+  const index = Number(id?.[2] ?? record['JOBINDEX'] ?? 0)
+  const phase = phaseOf(record)
+  if (!id?.[1] || !Number.isSafeInteger(index) || phase === undefined) return undefined
+  return {
+    tag,
+    jobId: id[1],
+    positions: index === 0 ? undefined : [index - 1],
+    phase,
+    startEpochMs: 0,
+    endEpochMs: 0,
+    ...measures(record, phase),
+    ...preemptionOf(record['EXIT_REASON'] ?? ''),
+  }
 }
 
 function measures(
@@ -183,28 +189,33 @@ export function parseSubmitted(text: string): string | undefined {
  * the job scripts are required.
  */
 export function parseAccounting(text: string): BatchRow[] {
-  const rows: BatchRow[] = []
-  for (const block of text.split(/^Job </m).slice(1)) {
-    const id = /^(\d+)(?:\[(\d+)\])?>/.exec(block)
+  return accountingBlocks(text).flatMap((block) => {
     const tag = /Job Name <gn-([0-9a-f]{16})(?:\[\d+\])?>/.exec(block)?.[1]
-    const end = /: Completed <(done|exit)>(?:; ([^\n]*?))?[.;]?$/m.exec(block)
-    if (!id?.[1] || tag === undefined || !end) continue
-    const reason = end[2] ?? ''
-    const hasStarted = /: (?:\[\d+\] )?(?:dispatched|started) /i.test(block)
-    const phase = end[1] === 'done' ? 'exited' : endOf(reason, hasStarted ? '1' : '')
-    rows.push({
-      tag,
-      jobId: id[1],
-      positions: id[2] === undefined ? undefined : [Number(id[2]) - 1],
-      phase,
-      startEpochMs: 0,
-      endEpochMs: 0,
-      exitCode: end[1] === 'done' ? 0 : undefined,
-      reason,
-      ...preemptionOf(reason),
-    })
+    return (tag !== undefined && accountingRow(block, tag)) || []
+  })
+}
+
+export function accountingBlocks(text: string): string[] {
+  return text.split(/^Job </m).slice(1)
+}
+
+export function accountingRow(block: string, tag: string): BatchRow | undefined {
+  const id = /^(\d+)(?:\[(\d+)\])?>/.exec(block)
+  const end = /: Completed <(done|exit)>(?:; ([^\n]*?))?[.;]?$/m.exec(block)
+  if (!id?.[1] || !end) return undefined
+  const reason = end[2] ?? ''
+  const hasStarted = /: (?:\[\d+\] )?(?:dispatched|started) /i.test(block)
+  return {
+    tag,
+    jobId: id[1],
+    positions: id[2] === undefined ? undefined : [Number(id[2]) - 1],
+    phase: end[1] === 'done' ? 'exited' : endOf(reason, hasStarted ? '1' : ''),
+    startEpochMs: 0,
+    endEpochMs: 0,
+    exitCode: end[1] === 'done' ? 0 : undefined,
+    reason,
+    ...preemptionOf(reason),
   }
-  return rows
 }
 
 interface LsfHost {
@@ -344,4 +355,13 @@ export function refusalOf(stderr: string): SubmitRefusal | undefined {
   }
   if (/job limit|threshold|no job id/i.test(words)) return { reason: 'full', words }
   return { reason: 'refused', words }
+}
+
+/** Returns whether all errors concern jobs that have already finished. */
+export function isOver(stderr: string): boolean {
+  const lines = stderr.split('\n').filter((line) => line.trim() !== '')
+  return (
+    lines.length > 0 &&
+    lines.every((line) => /already finished|no matching job|is not found/i.test(line))
+  )
 }

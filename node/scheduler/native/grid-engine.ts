@@ -1,12 +1,12 @@
 // Observes and controls users' own Grid Engine jobs.
 
-import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
+import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { BatchRow } from '../batch/dialect.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import { isUnreachable, parseAccounting, parseJobs } from '../grid-engine/output.ts'
 import {
-  nativeRowOf,
-  type ListedRow,
+  cancelPlaceholders,
+  listedRow,
   type NativeDialect,
   type NativeTarget,
 } from './native-dialect.ts'
@@ -21,7 +21,7 @@ export const gridEngineNative: NativeDialect = {
     const text = await shell.output(['qstat', '-xml', '-s', 'prs', '-u', users], signal)
     const rows = parseJobs(text, ownerAsTag)
     if (!rows) throw unreadable('qstat', text)
-    return rows.map(listed)
+    return rows.map((row) => listedRow(row, 1))
   },
   async history(shell, jobs, signal) {
     const rows: BatchRow[][] = []
@@ -30,7 +30,10 @@ export const gridEngineNative: NativeDialect = {
       const result = await shell.run({ argv: ['qacct', '-o', user, ...selection] }, signal)
       if (result.code === 0) rows.push(parseAccounting(result.stdout, ownerAsTag))
     }
-    return rows.flat().map(listed).toReversed()
+    return rows
+      .flat()
+      .map((row) => listedRow(row, 1))
+      .toReversed()
   },
   async control(shell, command, signal) {
     if (command.verb === 'signal') return 'Grid Engine cannot send a signal to a job'
@@ -51,19 +54,11 @@ export const gridEngineNative: NativeDialect = {
     return isRefused ? output : undefined
   },
   // A job that depends on another starts however that one has ended.
-  async settle(shell, job, signal) {
-    const error = await this.control(shell, { ...job, verb: 'cancel', signal: '' }, signal)
-    if (error !== undefined) throw new Error(error)
-  },
+  settle: cancelPlaceholders,
 }
 
 function ownerAsTag(_name: string, owner: string): string {
   return owner
-}
-
-function listed(row: BatchRow): ListedRow {
-  const tasks = formatRanges(rangesOf(row.positions?.map((position) => position + 1) ?? []))
-  return { id: Number(row.jobId), user: row.tag, row: nativeRowOf(row, tasks) }
 }
 
 function namesOf({ id, tasks }: NativeTarget): string[] {

@@ -1,10 +1,11 @@
 // Defines how a scheduler's commands observe and control the jobs that users have submitted under
 // their own accounts. The daemon only observes them. The owner's process does both.
 
-import type { Ranges } from '../../../protocol/base/ranges.ts'
+import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { HostVerb } from '../../../protocol/machine/model/control-records.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { BatchRow, BatchShell } from '../batch/dialect.ts'
+import { unreadable } from '../batch/shell.ts'
 
 export type NativeShell = Pick<BatchShell, 'run' | 'output'>
 
@@ -14,6 +15,11 @@ export interface NativeName {
   readonly user: string
 }
 
+export interface ListedJob extends NativeName {
+  /** The tasks that the scheduler should have. */
+  readonly tasks: Ranges
+}
+
 export type ListedRow = NativeName & { readonly row: NativeRow }
 
 export interface NativeTarget {
@@ -21,6 +27,8 @@ export interface NativeTarget {
   /** The numbers of array tasks; undefined for a job that is not an array. */
   readonly tasks: Ranges | undefined
 }
+
+export type NativeCommand = NativeTarget & { readonly verb: HostVerb; readonly signal: string }
 
 /** A job whose tasks have run at other sites, and whose results are in place. */
 export interface SettledJob extends NativeTarget, NativeName {
@@ -33,7 +41,7 @@ export interface NativeDialect {
   /** Fixes the locale and the time format of the commands. */
   readonly environment: Readonly<Record<string, string>>
   /** Returns the rows of these jobs in the queue. May include other jobs. */
-  list(shell: NativeShell, jobs: readonly NativeName[], signal: AbortSignal): Promise<ListedRow[]>
+  list(shell: NativeShell, jobs: readonly ListedJob[], signal: AbortSignal): Promise<ListedRow[]>
   /** Returns their final rows, newest first, if the scheduler records them. */
   history(
     shell: NativeShell,
@@ -43,16 +51,47 @@ export interface NativeDialect {
   /** Returns the scheduler's message if it refuses. A finished task is not an error. */
   control(
     shell: NativeShell,
-    command: NativeTarget & { readonly verb: HostVerb; readonly signal: string },
+    command: NativeCommand,
+    signal: AbortSignal,
+  ): Promise<string | undefined>
+  /** Why the tasks of an array cannot have placeholders. */
+  readonly whyArraysStay?: string
+  /**
+   * [NATIVE-10] Returns the ID of an unfinished job that depends on this one. Present if `settle`
+   * cannot resolve dependencies.
+   */
+  dependentOf?(
+    shell: NativeShell,
+    job: NativeName,
     signal: AbortSignal,
   ): Promise<string | undefined>
   /** Sets how many tasks of an array may run at a time. Without it, such arrays do not leave. */
   throttle?(shell: NativeShell, id: number, tasks: number, signal: AbortSignal): Promise<void>
   /**
    * [NATIVE-7] Removes the job's placeholders so that the jobs that depend on it continue as if it
-   * had run here. Absent if the scheduler cannot do that; its jobs then never leave.
+   * had run here.
    */
-  settle?(shell: NativeShell, job: SettledJob, signal: AbortSignal): Promise<void>
+  settle(shell: NativeShell, job: SettledJob, signal: AbortSignal): Promise<void>
+}
+
+export async function cancelPlaceholders(
+  this: NativeDialect,
+  shell: NativeShell,
+  job: SettledJob,
+  signal: AbortSignal,
+): Promise<void> {
+  const error = await this.control(shell, { ...job, verb: 'cancel', signal: '' }, signal)
+  if (error !== undefined) throw new Error(error)
+}
+
+/** Converts a row whose tag is its user, and whose positions count from task `first`. */
+export function listedRow(
+  row: BatchRow,
+  first: 0 | 1,
+  pending?: 'ready' | 'new' | 'blocked',
+): ListedRow {
+  const tasks = formatRanges(rangesOf(row.positions?.map((position) => position + first) ?? []))
+  return { id: Number(row.jobId), user: row.tag, row: nativeRowOf(row, tasks, pending) }
 }
 
 type Progress = Pick<
@@ -70,20 +109,25 @@ export function nativeRowOf(
   tasks: string,
   pending: 'ready' | 'new' | 'blocked' = 'new',
 ): NativeRow {
-  const detail = reason === '' ? {} : { detail: reason.slice(0, 120) }
+  if (!/^[\d,-]*$/.test(tasks)) throw unreadable('the scheduler', tasks)
+  const detail = reason === '' ? {} : { detail: reason.slice(0, 120).toWellFormed() }
   if (phase === 'queued') return { tasks, state: pending, ...detail }
   if (phase === 'stuck') return { tasks, state: 'blocked', detail: 'in an error state', ...detail }
   if (phase === 'held') return { tasks, state: phase }
-  const started = startEpochMs > 0 && { started_ms: startEpochMs }
+  const started = isCount(startEpochMs) && { started_ms: startEpochMs }
   if (phase === 'running' || phase === 'suspended') return { tasks, state: phase, ...started }
   return {
     tasks,
     state: phase,
     ...detail,
     ...started,
-    ...(endEpochMs > 0 && { ended_ms: endEpochMs }),
-    ...(exitCode !== undefined && { exit_code: exitCode }),
-    ...(cpuMs ? { cpu_ms: cpuMs } : {}),
-    ...(memoryBytesPeak ? { memory_kib: Math.ceil(memoryBytesPeak / 1024) } : {}),
+    ...(isCount(endEpochMs) && { ended_ms: endEpochMs }),
+    ...(exitCode !== undefined && { exit_code: Math.min(255, Math.ceil(Math.abs(exitCode))) }),
+    ...(isCount(cpuMs) && { cpu_ms: cpuMs }),
+    ...(isCount(memoryBytesPeak) && { memory_kib: Math.ceil(memoryBytesPeak / 1024) }),
   }
+}
+
+function isCount(value: number | undefined): value is number {
+  return Number.isSafeInteger(value) && value! > 0
 }

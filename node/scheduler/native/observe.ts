@@ -14,14 +14,26 @@ import { isEndedRow, type NativeRow } from '../../../protocol/rules/jobs/native/
 import { requireSuccess } from '../batch/shell.ts'
 import { run } from '../processes/exec.ts'
 import { gridEngineNative } from './grid-engine.ts'
-import type { ListedRow, NativeDialect, NativeName, NativeShell } from './native-dialect.ts'
+import { lsfNative } from './lsf.ts'
+import type {
+  ListedJob,
+  ListedRow,
+  NativeDialect,
+  NativeName,
+  NativeShell,
+} from './native-dialect.ts'
+import { pbsNative } from './pbs.ts'
 import { slurmNative } from './slurm.ts'
+import { torqueNative } from './torque.ts'
 
 export type { NativeDialect, NativeShell }
 
 const dialects: Readonly<Record<string, NativeDialect>> = {
   slurm: slurmNative,
   'grid-engine': gridEngineNative,
+  pbs: pbsNative,
+  torque: torqueNative,
+  lsf: lsfNative,
 }
 
 export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
@@ -43,9 +55,7 @@ export function shellWith(options: {
   return shell
 }
 
-export interface WatchedJob extends NativeName {
-  /** The tasks that the scheduler should have. */
-  readonly tasks: Ranges
+export interface WatchedJob extends ListedJob {
   readonly submittedEpochMs: number
 }
 

@@ -40,6 +40,7 @@ import {
 import type { RunResult } from '../processes/exec.ts'
 import {
   executionQueues,
+  isOver,
   parseId,
   parsePbsJson,
   pbsNodes,
@@ -324,14 +325,6 @@ function readRows(result: RunResult): BatchRow[] {
   const rows = jobs && pbsRows(jobs)
   if (!rows) throw unreadable('qstat', result.stdout)
   return rows
-}
-
-/** Returns whether all errors concern jobs that have already finished. */
-export function isOver(stderr: string): boolean {
-  const lines = stderr.split('\n').filter((line) => line.trim() !== '')
-  const over =
-    /unknown job id|has finished|finished array subjob|nonexistent job|invalid for state/i
-  return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
 /** `held` has the operands of qhold and qrls, and `running` those of the other commands. */

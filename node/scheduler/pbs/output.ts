@@ -96,10 +96,10 @@ export function parseId(id: string): PbsId | undefined {
  * Returns the rows of gridnode jobs, or undefined if a state is unknown. Some versions do not list
  * pending subjobs individually; the array's entry then lists their indexes.
  */
-export function pbsRows(jobs: readonly PbsJob[]): BatchRow[] | undefined {
+export function pbsRows(jobs: readonly PbsJob[], tagOf = tagOfName): BatchRow[] | undefined {
   const rows: BatchRow[] = []
   for (const { id, attributes } of jobs) {
-    const tag = tagOfName(textAt(attributes, 'Job_Name') ?? '')
+    const tag = tagOf(textAt(attributes, 'Job_Name') ?? '')
     if (tag === undefined) continue
     const named = parseId(id)
     const state = textAt(attributes, 'job_state')
@@ -446,4 +446,12 @@ export function pbsRefusal(stderr: string): SubmitRefusal | undefined {
 
 export function epochMs(text: string | undefined): number {
   return /^\d{1,12}$/.test(text ?? '') ? Number(text) * 1_000 : 0
+}
+
+/** Returns whether all errors concern jobs that have already finished. */
+export function isOver(stderr: string): boolean {
+  const lines = stderr.split('\n').filter((line) => line.trim() !== '')
+  const over =
+    /unknown job id|has finished|finished array subjob|nonexistent job|invalid for state/i
+  return lines.length > 0 && lines.every((line) => over.test(line))
 }

@@ -25,7 +25,7 @@ export function parseData(text: string, name: string): string[] | undefined {
 }
 
 /** Returns the content of the first `<name>` in an element. */
-function valueAt(element: string, name: string): string | undefined {
+export function valueAt(element: string, name: string): string | undefined {
   const from = element.indexOf(`<${name}>`)
   const to = element.indexOf(`</${name}>`, from)
   return from < 0 || to < 0 ? undefined : element.slice(from + name.length + 2, to)
@@ -40,15 +40,21 @@ export function torqueRows(text: string): BatchRow[] | undefined {
     // A subjob's name has its index appended.
     const tag = /^gn-([0-9a-f]{16})(?:-\d+)?$/.exec(valueAt(job, 'Job_Name') ?? '')?.[1]
     if (tag === undefined) continue
-    const id = parseId(valueAt(job, 'Job_Id') ?? '')
-    const phase = phaseOf(job)
-    if (!id || phase === undefined) return undefined
-    // Skip the entry of the array itself, as shown without -t. Its subjobs carry the states.
-    if (id.array && id.index === undefined) continue
-    const positions = id.index === undefined ? undefined : [id.index]
-    rows.push({ tag, jobId: id.number, positions, phase, ...measures(job) })
+    const row = torqueRow(job, tag)
+    if (row === undefined) return undefined
+    if (row !== 'array') rows.push(row)
   }
   return rows
+}
+
+/** Returns 'array' for the entry of an array itself. Its subjobs carry the states. */
+export function torqueRow(job: string, tag: string): BatchRow | 'array' | undefined {
+  const id = parseId(valueAt(job, 'Job_Id') ?? '')
+  const phase = phaseOf(job)
+  if (!id || phase === undefined) return undefined
+  if (id.array && id.index === undefined) return 'array'
+  const positions = id.index === undefined ? undefined : [id.index]
+  return { tag, jobId: id.number, positions, phase, ...measures(job) }
 }
 
 function measures(job: string): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | 'phase'> {

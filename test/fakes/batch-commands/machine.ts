@@ -63,6 +63,8 @@ export interface FakeRequest {
   /** How many tasks may run at once. */
   readonly limit: number | undefined
   readonly held: boolean
+  /** A job that must succeed first. */
+  readonly parent?: FakeJob | undefined
   /** The task's argv. The first element is the program. */
   readonly command: readonly string[] | ((task: FakeTask) => readonly string[])
   readonly environment: (task: FakeTask) => Readonly<Record<string, string>>
@@ -163,6 +165,7 @@ export class FakeMachine {
   schedule(): void {
     if (this.#closed) return
     for (const job of this.jobs.values()) {
+      if (awaitsParent(job)) continue
       for (const task of job.tasks) {
         if (task.state !== 'queued' || task.held || !this.mayStart(task)) continue
         const running = job.tasks.filter(isActive).length
@@ -386,6 +389,12 @@ export class FakeMachine {
 
 export function isActive(task: FakeTask): boolean {
   return task.state === 'running' || task.state === 'suspended'
+}
+
+export function awaitsParent({ parent }: FakeJob): boolean {
+  const hasSucceeded = (task: FakeTask): boolean =>
+    task.state === 'ended' && task.ending === undefined && task.exitCode === 0
+  return parent !== undefined && !parent.tasks.every(hasSucceeded)
 }
 
 /** The task never started, or was terminated before it could. */

@@ -3,6 +3,7 @@
 // JSON and messages. Array indexes start at 1; a job that is not an array has index 0.
 
 import {
+  awaitsParent,
   isActive,
   neverRan,
   type FakeJob,
@@ -144,6 +145,7 @@ function bsub(machine: FakeMachine, call: Call): Answer {
       walltimeSeconds: minutes === undefined ? undefined : minutes * 60,
       limit: title[3] === undefined ? undefined : Number(title[3]),
       held: has(options, '-H'),
+      parent: machine.jobs.get(Number(/^done\((\d+)\)$/.exec(valueOf(options, '-w') ?? '')?.[1])),
       walltimeSignal: 'SIGUSR2',
       command: (task) => ['/bin/sh', task.job.script],
       // Jobs get the submitter's environment.
@@ -163,7 +165,9 @@ function bsub(machine: FakeMachine, call: Call): Answer {
     text,
   )
   const which = valueOf(options, '-q') === undefined ? 'default queue' : 'queue'
-  return { stdout: `Job <${job.id}> is submitted to ${which} <${queueName}>.\n` }
+  const line = `Job <${job.id}> is submitted to ${which} <${queueName}>.\n`
+  if ('BSUB_QUIET' in call.environment) return {}
+  return 'BSUB_STDERR' in call.environment ? { stderr: line } : { stdout: line }
 }
 
 /** Parses `-n`, `-R` and `-M`, and returns an error message if they are invalid. */
@@ -327,6 +331,7 @@ function bjobs(machine: FakeMachine, call: Call): Answer {
       (task) =>
         (has(options, '-a') || task.state !== 'ended') &&
         (user === 'all' || task.job.owner === user) &&
+        (options.operands.length === 0 || options.operands.includes(String(task.job.id))) &&
         (name === undefined || matches(task.job.name, name)),
     )
   const records = tasks.map((task) => {
@@ -342,9 +347,12 @@ function bjobs(machine: FakeMachine, call: Call): Answer {
   if (records.includes(undefined)) {
     return { stderr: 'bjobs: invalid field name in -o option\n', code: 255 }
   }
+  const unknown = options.operands.filter((id) => !machine.jobs.has(Number(id)))
+  records.push(...unknown.map((id) => `    {"JOBID":"${id}","ERROR":"Job <${id}> is not found"}`))
   const rows = records.length === 0 ? '' : `${records.join(',\n')}\n`
   return {
     stdout: `{\n  "COMMAND":"bjobs",\n  "JOBS":${records.length},\n  "RECORDS":[\n${rows}  ]\n}\n`,
+    code: unknown.length > 0 ? 255 : 0,
   }
 }
 
@@ -394,6 +402,7 @@ function showTask(task: FakeTask): Record<string, string> {
   const code = task.signal === 0 ? task.exitCode : 128 + task.signal
   const until = ended ? task.endedMs : Date.now()
   const seconds = ran ? Math.floor((until - task.startedMs) / 1000) : 0
+  const pending = awaitsParent(job) ? 'Job dependency condition not satisfied;' : 'Job slots;'
   return {
     JOBID: String(job.id),
     JOBINDEX: String(task.index),
@@ -408,7 +417,8 @@ function showTask(task: FakeTask): Record<string, string> {
     RUN_TIME: `${seconds} second(s)`,
     CPU_USED: ran ? '0.2 second(s)' : '',
     MAX_MEM: ran ? '3 Mbytes' : '',
-    PEND_REASON: task.state === 'queued' ? 'Job slots;' : '',
+    PEND_REASON: task.state === 'queued' ? pending : '',
+    DEPENDENCY: job.parent ? `done(${job.parent.id})` : '',
   }
 }
 

@@ -14,7 +14,7 @@ import {
 } from '../batch-commands/machine.ts'
 import { getopt, has, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
-import { each, fileOf, isOver, jobName, lookUp } from './pbs-jobs.ts'
+import { dependOf, each, fileOf, holdsOf, isOver, jobName, parentOf, lookUp } from './pbs-jobs.ts'
 import {
   byteCount,
   jobEnvironment,
@@ -120,6 +120,7 @@ function qsub(machine: FakeMachine, call: Call): Answer {
       array,
       limit: indexes.limit,
       held: has(options, 'h'),
+      parent: parentOf(machine, options),
       command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
       environment: (task) => ({
         ...jobEnvironment(call, has(options, 'V')),
@@ -139,7 +140,7 @@ function qsub(machine: FakeMachine, call: Call): Answer {
     },
     script,
   )
-  return { stdout: `${jobName(job)}\n` }
+  return { stdout: has(options, 'z') ? '' : `${jobName(job)}\n` }
 }
 
 function readResources(options: Options): Wish | (Answer & { readonly code: number }) {
@@ -228,6 +229,8 @@ function qstat(machine: FakeMachine, { history }: OpenPbsOptions, call: Call): A
       } else {
         found++
         showJob({ job, tasks, history }, has(options, 't'), jobs)
+        const depend = dependOf(machine, job)
+        if (depend) Object.assign(jobs[jobName(job)] ?? {}, { depend })
       }
     }
     // With -E, unknown ids are not reported if any id in the list is found.
@@ -340,7 +343,10 @@ function showTask(task: FakeTask): Record<string, unknown> {
     ...common(job),
     job_state: letterOf(task),
     substate: substateOf(task),
-    Hold_Types: task.held ? 'u' : 'n',
+    Hold_Types: holdsOf(task),
+    ...(letterOf(task) === 'Q' && {
+      comment: 'Not Running: Insufficient amount of resource: ncpus',
+    }),
     mtime: dateText(task.changedMs),
     ...(job.array ? { array_id: jobName(job), array_index: task.index } : {}),
   }
@@ -377,7 +383,7 @@ function showTask(task: FakeTask): Record<string, unknown> {
 function letterOf(task: FakeTask): string {
   switch (task.state) {
     case 'queued':
-      return task.held ? 'H' : 'Q'
+      return holdsOf(task) === 'n' ? 'Q' : 'H'
     case 'running':
       return 'R'
     case 'suspended':

@@ -1,7 +1,12 @@
 // Formats and resolves job identifiers for the fakes of OpenPBS and Torque.
 
-import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
-import { getopt, type Options } from '../batch-commands/options.ts'
+import {
+  awaitsParent,
+  type FakeJob,
+  type FakeMachine,
+  type FakeTask,
+} from '../batch-commands/machine.ts'
+import { getopt, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call } from '../batch-commands/service.ts'
 import { pbsFault, serverName } from './pbs-output.ts'
 
@@ -23,6 +28,27 @@ export function lookUp(machine: FakeMachine, id: string): readonly FakeTask[] | 
   const last = Number(match[3] ?? match[2])
   const found = job.tasks.filter(({ index }) => index >= Number(match[2]) && index <= last)
   return found.length === 0 ? undefined : found
+}
+
+/** Supports only `-W depend=afterok:ID`. */
+export function parentOf(machine: FakeMachine, options: Options): FakeJob | undefined {
+  return machine.jobs.get(Number(/^depend=afterok:(\d+)/.exec(valueOf(options, 'W') ?? '')?.[1]))
+}
+
+/** Returns the attribute `depend`, which both jobs of a dependency have. */
+export function dependOf(machine: FakeMachine, job: FakeJob): string | undefined {
+  const children = [...machine.jobs.values()].filter((one) => one.parent === job && !isOver(one))
+  const parts = [
+    ...(awaitsParent(job) ? [`afterok:${jobName(job.parent!)}@${serverName}`] : []),
+    ...children.map((one) => `beforeok:${jobName(one)}@${serverName}`),
+  ]
+  return parts.join() || undefined
+}
+
+/** A dependency is a system hold. */
+export function holdsOf(task: FakeTask): string {
+  const isWaiting = task.state === 'queued' && awaitsParent(task.job)
+  return `${task.held ? 'u' : ''}${isWaiting ? 's' : ''}` || 'n'
 }
 
 export function isOver(job: FakeJob): boolean {

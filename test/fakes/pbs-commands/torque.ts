@@ -16,7 +16,7 @@ import {
 } from '../batch-commands/machine.ts'
 import { getopt, has, valueOf } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
-import { each, fileOf, isOver, jobName } from './pbs-jobs.ts'
+import { dependOf, each, fileOf, holdsOf, isOver, jobName, parentOf } from './pbs-jobs.ts'
 import {
   byteCount,
   jobEnvironment,
@@ -165,6 +165,7 @@ function qsub(machine: FakeMachine, call: Call): Answer {
       array,
       limit: indexes.limit,
       held: has(options, 'h'),
+      parent: parentOf(machine, options),
       walltimeSignal: 'SIGTERM',
       command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
       environment: (task) => ({
@@ -182,7 +183,7 @@ function qsub(machine: FakeMachine, call: Call): Answer {
     },
     script,
   )
-  return { stdout: `${jobName(job)}\n` }
+  return { stdout: has(options, 'z') ? '' : `${jobName(job)}\n` }
 }
 
 function nameOf(task: FakeTask): string {
@@ -201,7 +202,9 @@ function qstat(machine: FakeMachine, call: Call): Answer {
   const user = has(options, 'f') ? valueOf(options, 'u') : undefined
   const own = [...machine.jobs.values()].filter(({ owner }) => (user ?? owner) === owner)
   const shown = own.flatMap((job) =>
-    job.array && !has(options, 't') ? [showArray(job)] : job.tasks.map(showTask),
+    job.array && !has(options, 't')
+      ? [showArray(job)]
+      : job.tasks.map((task) => showTask(machine, task)),
   )
   return { stdout: `<?xml version="1.0"?>\n<Data>${shown.join('')}</Data>\n` }
 }
@@ -239,7 +242,7 @@ function showArray(job: FakeJob): string {
   )
 }
 
-function showTask(task: FakeTask): string {
+function showTask(machine: FakeMachine, task: FakeTask): string {
   const { job } = task
   const ran = !neverRan(task) && task.state !== 'queued'
   const until = task.state === 'ended' ? task.endedMs : Date.now()
@@ -251,7 +254,8 @@ function showTask(task: FakeTask): string {
       element('Job_Name', nameOf(task)),
       element('job_state', letterOf(task)),
       common(job),
-      element('Hold_Types', task.held ? 'u' : 'n'),
+      element('Hold_Types', holdsOf(task)),
+      element('depend', dependOf(machine, job)),
       ...(job.array ? [element('job_array_id', task.index)] : []),
       ...(ran
         ? [
@@ -278,7 +282,7 @@ function showTask(task: FakeTask): string {
 function letterOf(task: FakeTask): string {
   switch (task.state) {
     case 'queued':
-      return task.held ? 'H' : 'Q'
+      return holdsOf(task) === 'n' ? 'Q' : 'H'
     case 'running':
       return 'R'
     case 'suspended':

@@ -1,0 +1,110 @@
+// Fuzzes the listings from which the state of users' own jobs is read, and Slurm's dependencies.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
+import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
+import { lsfAccounted, lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
+import type { ListedRow } from '../../../node/scheduler/native/native-dialect.ts'
+import { dependentIn, pbsListed } from '../../../node/scheduler/native/pbs.ts'
+import { parseHistory, parseLog, parseQueue } from '../../../node/scheduler/native/slurm.ts'
+import { torqueListed } from '../../../node/scheduler/native/torque.ts'
+import { parsePbsJson } from '../../../node/scheduler/pbs/output.ts'
+import { parseData } from '../../../node/scheduler/pbs/torque-output.ts'
+import { shaped, unshape } from '../../../protocol/base/shape.ts'
+import { nativeRowShape } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { requireThat } from '../require-that.ts'
+import type { Target } from '../target.ts'
+
+const now = Date.parse('2026-11-21T00:00Z')
+
+function fixture(path: string): string {
+  return readFileSync(join(import.meta.dirname, '../../fixtures', path), 'utf8')
+}
+
+function listing(
+  name: string,
+  seeds: () => string[],
+  parse: (input: string) => readonly ListedRow[],
+): Target {
+  return {
+    name: `users' jobs in ${name}`,
+    cost: 10,
+    seeds,
+    check(input) {
+      try {
+        for (const { row } of parse(input)) {
+          const { ok } = shaped(nativeRowShape, unshape(row))
+          requireThat(ok, `a row that the daemon accepts: ${JSON.stringify(row).slice(0, 300)}`)
+        }
+      } catch (error) {
+        if (!(error instanceof SchedulerFailure)) throw error
+      }
+    },
+  }
+}
+
+export const nativeTargets: readonly Target[] = [
+  listing(
+    'squeue',
+    () => [
+      '12|N/A|ann|RUNNING|1795197600|1795197900|0|4294|n1|N/A|None|\n' +
+        '13|2|ann|PENDING|N/A|N/A|0|0||N/A|JobHeldUser|\n' +
+        '14|N/A|bob|FAILED|1795197600|1795197605|768|1|n2|0|NonZeroExitCode|\n',
+    ],
+    parseQueue,
+  ),
+  listing(
+    "Slurm's accounting",
+    () => [
+      '12_3|ann|FAILED|3:0|1795197600|1795197605|n1|00:01.250|\n' +
+        '12_3.batch||FAILED|3:0|1795197600|1795197605|n1|00:01.250|4096000\n' +
+        '12_[4-9%2]|ann|CANCELLED by 1000|0:0|None|1795197605|None assigned|00:00:00|\n',
+      fixture('slurm/jobcomp.txt'),
+    ],
+    (input) => [...parseHistory(input), ...parseLog(input)],
+  ),
+  listing(
+    'PBS',
+    () => ['', '-x', '-no-history'].map((one) => fixture(`openpbs/qstat${one}-23.06.json`)),
+    (input) => pbsListed(parsePbsJson(input, 'Jobs') ?? []),
+  ),
+  listing(
+    'Torque',
+    () => [fixture('torque/qstat-6.1.xml')],
+    (input) => torqueListed(parseData(input, 'Job') ?? []),
+  ),
+  listing(
+    'LSF',
+    () => [
+      fixture('lsf/bjobs-10.1.json').replaceAll(
+        '"CPU_USED"',
+        '"START_TIME":"Nov 20 18:01","RUN_TIME":"75 second(s)","CPU_USED"',
+      ),
+      fixture('lsf/bacct-10.1.txt'),
+      'Job <1[1111111111111111111111]>: Completed <exit>; ',
+    ],
+    (input) => [...lsfListed(parseRecords(input) ?? [], now), ...lsfAccounted(input, now)],
+  ),
+  {
+    name: 'dependencies on a job that has left',
+    cost: 1,
+    seeds: () => [
+      'afterok:12_*(unfulfilled),singleton',
+      'afternotok:12_3?afterany:13+5?12',
+      'aftercorr:12:14',
+      'beforeok:13.s@s',
+      'done(12[*]) && !exit("a*",>1)',
+    ],
+    check(input) {
+      dependentIn(input)
+      mayName(input, { id: 12, name: 'a' })
+      const parent = { id: 12, unsuccessful: [[3, 3]] } as const
+      const resolved = afterParent(input, parent)
+      if (!resolved) return
+      resolved.never([[1, 5]])
+      requireThat(!afterParent(resolved.remaining, parent), 'no condition on the parent remains')
+    },
+  },
+]
