@@ -138,6 +138,8 @@ const lazyForCli = [
   'node/data/client.ts',
   'node/data/s3.ts',
   'node/data/logins/s3-settings.ts',
+  'node/host/foreign-scripts/variables.ts',
+  'node/host/script-setup.ts',
   'node/data/proxy.ts',
   'node/data/registry.ts',
 ]

@@ -52,7 +52,7 @@ export interface Services {
   readonly ticketService: TicketService
   readonly sourceLookups: SourceLookups
   readonly pool: Pick<PoolKeeper, 'strays' | 'inspectSoon'>
-  readonly nativeWatch: Pick<NativeWatch, 'isAvailable' | 'pollSoon'>
+  readonly nativeWatch: Pick<NativeWatch, 'isAvailable' | 'pollSoon' | 'submitCommand'>
   readonly outputRelay: OutputRelay
   readonly watchers: Watchers
   readonly requests: JobRequests

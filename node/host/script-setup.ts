@@ -199,8 +199,10 @@ function ownCommandsFor(isLogin: boolean, shell: string, code: string): string {
   )
 }
 
+type Restored = Pick<TaskEnvironment, 'planned' | 'scratch' | 'variables'>
+
 /** Returns commands that undo a profile's changes to the planned variables, without a newline. */
-function restorationFor(shell: string, { planned, scratch, variables }: TaskEnvironment): string {
+function restorationFor(shell: string, { planned, scratch, variables }: Restored): string {
   const isCsh = /^t?csh$/.test(basename(shell))
   if (!isCsh && !/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
   return planned
@@ -227,7 +229,7 @@ function afterProfiles(code: string, restoration: string): string {
   )
 }
 
-function withPrologue(script: string, environment: TaskEnvironment): string {
+export function withPrologue(script: string, environment: Restored): string {
   const [first, shell] = /^#!\s*(?:\S*\/env\s+(?:-S\s*)?)?(\S+).*\n/.exec(script) ?? []
   if (first === undefined || shell === undefined) return script
   const code = script.slice(first.length)

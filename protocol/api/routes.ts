@@ -295,6 +295,10 @@ export interface Routes {
   'GET /v1/jobs/:id/results': { query: { directories?: Flag }; response: readonly ResultFile[] }
   'GET /v1/jobs/:id/results/file': { query: { path: string }; response: Uint8Array }
   'POST /v1/native-jobs': { body: NativeRegistration; response: SubmitResponse }
+  'POST /v1/native-jobs/arguments': {
+    body: { job: Document }
+    response: { readonly args?: readonly string[] }
+  }
   'GET /v1/native-jobs': { query: { user?: string }; response: NativeJobs }
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }

@@ -39,7 +39,7 @@ export async function qsub(context: Context, args: readonly string[]): Promise<n
     await out.write(`The job ("${job.fallbackName}") is valid, and was not submitted\n`)
     return exitCodes.done
   }
-  const { id } = await submitBatch(context, job)
+  const id = read.id ?? (await submitBatch(context, job)).id
   const { array } = directives.options
   const tasks = array === undefined ? '' : `.${stepped(array.tasks)}`
   const kind = array === undefined ? 'job' : 'job-array'

@@ -22,7 +22,7 @@ export async function bsub(context: Context, args: readonly string[]): Promise<n
   const { job, directives } = read
   const { out, err, env } = context.terminal
   await warnIfScript(context, directives.operands[0])
-  const { id } = await submitBatch(context, job)
+  const id = read.id ?? (await submitBatch(context, job)).id
   const { queue } = directives.options
   const stream = env['BSUB_STDERR'] === undefined ? out : err
   const print = async (text: string): Promise<void> => {

@@ -136,7 +136,7 @@ function understood(
 }
 
 /** These affect only a run at another site, so the scheduler need not know them. */
-const travelOptions = new Set<string>([
+export const travelOptions = new Set<string>([
   'sites',
   'place',
   'isPlaceFromSites',

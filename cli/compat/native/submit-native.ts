@@ -73,15 +73,18 @@ interface Home {
 
 /**
  * Returns the exit code of the scheduler's command, or the parsed job if it must be submitted to the
- * daemon instead.
+ * daemon instead. That job has an `id` if it has been translated and submitted already.
  */
 export async function submitNative(
   context: Context,
   dialect: Dialect,
   args: readonly string[],
-): Promise<number | BatchScript> {
+): Promise<number | (BatchScript & { readonly id?: string | undefined })> {
   const home = await homeFor(context, dialect)
-  if (!home) return readBatchScript(context, dialect, args)
+  if (!home) {
+    const batch = await readBatchScript(context, dialect, args)
+    return { ...batch, id: await submitForeign(context, batch) }
+  }
   using reading = await readNative(context, dialect, args)
   const code = await submitRead(context, { dialect, home }, reading)
   if (code !== undefined) return code
@@ -103,13 +106,33 @@ export async function submitAgain(
   return await submitRead(context, { dialect, home, repeated }, reading)
 }
 
-async function homeFor(context: Context, dialect: Dialect): Promise<Home | undefined> {
-  const { terminal } = context
-  const command = submitCommands[dialect]
-  // A login, a token and a task have no account of their own at the site.
+/** [NATIVE-11] */
+async function submitForeign(context: Context, batch: BatchScript): Promise<string | undefined> {
+  const { dialect } = batch.job
+  const installed = Object.values(submitCommands).flatMap((command) => {
+    const path = command === submitCommands[dialect] ? undefined : realPath(context, command)
+    return path === undefined ? [] : { command, path }
+  })
+  if (installed.length === 0) return undefined
+  const { submitTranslated } = await import('./submit-translated.ts')
+  return submitTranslated(context, batch, {
+    installed,
+    admit: (home, reading) => admit(context, { dialect, home }, reading),
+    track: (job) => track(context, { ...job, dialect }),
+  })
+}
+
+/** A login, a token and a task have no account of their own at the site. */
+function realPath({ terminal }: Context, command: SubmitCommand): string | undefined {
   if ('credentials' in terminal || terminal.env['GRIDNODE_CONTRACT']) return undefined
   const path = findRealCommand(terminal, command.name, command.scheduler)
-  if (path === undefined || userName(terminal) !== userInfo().username) return undefined
+  return path !== undefined && userName(terminal) === userInfo().username ? path : undefined
+}
+
+async function homeFor(context: Context, dialect: Dialect): Promise<Home | undefined> {
+  const command = submitCommands[dialect]
+  const path = realPath(context, command)
+  if (path === undefined) return undefined
   const { site, scheduler, inPlace } = await sharePolicy(context, {})
   const known = openNativeRecords(context).site
   const kind =
@@ -122,11 +145,11 @@ async function homeFor(context: Context, dialect: Dialect): Promise<Home | undef
 }
 
 /** Returns undefined if the job is not for the scheduler. */
-async function submitRead(
+async function admit(
   context: Context,
   { dialect, home, repeated }: Pick<Accepted, 'dialect' | 'home' | 'repeated'>,
   reading: NativeReading,
-): Promise<number | undefined> {
+): Promise<Pick<Accepted, 'options' | 'document'> | undefined> {
   const { directives, portable } = reading
   const outer = { site: await siteDefaults(context), user: defaultOptions(context.terminal.env) }
   const script = portable instanceof CommandFailure ? directives.options : portable.job.options
@@ -139,7 +162,7 @@ async function submitRead(
     return undefined
   const work = { script: reading.script, args: [], options }
   if (home.site !== '' && (await softwareOnlyElsewhere(context, work))) return undefined
-  const { clusters, testOnly } = directives.switches
+  const { clusters } = directives.switches
   if (clusters !== undefined && (await namesSites(context, clusters))) return undefined
   const described = lightDocument(context, dialect, reading, options)
   const document = described && {
@@ -147,6 +170,20 @@ async function submitRead(
     nonce: rerunNonce(described.nonce, repeated?.rerunOf),
   }
   if (document && home.site !== '' && (await needsHomeQueue(context, document))) return undefined
+  return { options, document }
+}
+
+/** Returns undefined if the job is not for the scheduler. */
+async function submitRead(
+  context: Context,
+  { dialect, home, repeated }: Pick<Accepted, 'dialect' | 'home' | 'repeated'>,
+  reading: NativeReading,
+): Promise<number | undefined> {
+  const admitted = await admit(context, { dialect, home, repeated }, reading)
+  if (!admitted) return undefined
+  const { options, document } = admitted
+  const { directives } = reading
+  const { clusters, testOnly } = directives.switches
   const isTracked = !testOnly && clusters === undefined
   return withParents(context, dialect, reading, async (args) => {
     const quiet = args
@@ -237,7 +274,12 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     const job = jobIdOf(sid)
     const stays = whyStays(context, accepted)
     const record: NativeRecord = {
-      registration: { job: note, id, ...(stays !== undefined && { stays: asDetail(stays) }) },
+      registration: {
+        job: note,
+        id,
+        ...(isTranslated(accepted) && { translated: 1 }),
+        ...(stays !== undefined && { stays: asDetail(stays) }),
+      },
       ...(stays === undefined && { plan: planOf(context, reading, options) }),
     }
     const { invocation = reading.invocation } = accepted.repeated ?? {}
@@ -268,15 +310,22 @@ function whyStays(context: Context, accepted: Accepted): string | undefined {
   }
   if (array?.atOnce === 1 && rangesSize(array.tasks) > 1) return 'its tasks run one at a time'
   if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
-  const differs = whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
+  const differs = isTranslated(accepted)
+    ? undefined
+    : whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
   if (differs !== undefined) return differs
   return helperMayRun(context.terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
 }
 
+function isTranslated({ dialect, home }: Accepted): boolean {
+  return home.command !== submitCommands[dialect]
+}
+
 /** Without -cwd or -wd, Grid Engine starts a job in the home directory. */
-function startsInHome({ terminal }: Context, { options, dialect }: Accepted): boolean {
+function startsInHome({ terminal }: Context, accepted: Accepted): boolean {
+  const { options, dialect } = accepted
   const isDefault = dialect === 'grid_engine' && options.workDirectory === undefined
-  return isDefault && terminal.cwd !== homedir()
+  return isDefault && !isTranslated(accepted) && terminal.cwd !== homedir()
 }
 
 function outputNamesOf(context: Context, accepted: Accepted, document: JobDocument): OutputNames {

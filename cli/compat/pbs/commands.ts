@@ -34,7 +34,7 @@ export function qsubOf(flavor: PbsFlavor) {
     if (typeof read === 'number') return read
     const { job, directives } = read
     const { site } = await context.client().call('GET /v1/info')
-    const { id } = await submitBatch(context, job)
+    const id = read.id ?? (await submitBatch(context, job)).id
     const array = (directives.options.array ?? directives.options.each) === undefined ? '' : '[]'
     if (!directives.switches.quiet) await context.terminal.out.write(`${id}${array}.${site}\n`)
     return directives.switches.wait ? waitForJob(context, id) : exitCodes.done

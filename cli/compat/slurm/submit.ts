@@ -18,7 +18,7 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
   if (switches.testOnly) {
     return (await import('./test-only.ts')).testJob(context, { ...job, options })
   }
-  const { id } = await submitBatch(context, { ...job, options })
+  const id = read.id ?? (await submitBatch(context, { ...job, options })).id
   // With several sites, the auction decides later, so report the federation as the cluster.
   const cluster =
     switches.clusters === undefined ? undefined : sites?.length === 1 ? sites[0] : federationCluster

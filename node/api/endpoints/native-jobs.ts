@@ -2,9 +2,10 @@
 
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
+import { record } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
+import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import {
   nativeRegistrationShape,
   nativeUpdateShape,
@@ -19,6 +20,7 @@ import { get } from '../../loop/tables.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
 import type { Services } from '../services.ts'
+import { driverArguments } from '../submit/driver-arguments.ts'
 import { admitReplacement, submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, ofJob, strictReaderOf } from './endpoint.ts'
 
@@ -44,6 +46,17 @@ export const nativeJobEndpoints = [
       const response = await submit(parts, { job }, native)
       node.nativeWatch.pollSoon()
       return response
+    },
+  ),
+
+  /** [NATIVE-11] */
+  endpoint(
+    'POST /v1/native-jobs/arguments',
+    access,
+    json(record({ job: jobDocumentShape }), 2 * jobNoteBytesMax),
+    async (node, { job }) => {
+      const args = await driverArguments(node, job)
+      return ok(args ? { args } : {})
     },
   ),
 

@@ -11,7 +11,7 @@ import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.t
 import type { Loop } from '../../loop/loop.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { BatchDriver } from '../../scheduler/batch/driver.ts'
-import type { Driver } from '../../scheduler/driver.ts'
+import type { Driver, Submission } from '../../scheduler/driver.ts'
 import {
   nativeDialectOf,
   observeJobs,
@@ -28,6 +28,8 @@ export interface NativeWatch {
   readonly isAvailable: boolean
   /** Call when a job is new, or its state is about to change. */
   pollSoon(): void
+  /** [NATIVE-11] Returns undefined if the scheduler cannot take the job. */
+  submitCommand(submission: Submission, signal: AbortSignal): Promise<readonly string[] | undefined>
   stop(): Promise<void>
 }
 
@@ -41,11 +43,14 @@ interface WatchParts {
 export interface NativeScheduler {
   readonly dialect: NativeDialect
   readonly shell: NativeShell
+  readonly driver: BatchDriver
 }
 
 export function nativeSchedulerOf(driver: Driver): NativeScheduler | undefined {
   const dialect = nativeDialectOf(driver.kind)
-  return dialect && driver instanceof BatchDriver ? { dialect, shell: driver.shell } : undefined
+  return dialect && driver instanceof BatchDriver
+    ? { dialect, shell: driver.shell, driver }
+    : undefined
 }
 
 /** What the daemon remembers of a job since it has started. */
@@ -149,6 +154,8 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
       pauseMs = pauseMsMin
       schedule()
     },
+    submitCommand: async (submission, signal) =>
+      scheduler?.driver.submitCommand(submission, signal),
     async stop() {
       stopping.abort()
       timer?.stop()

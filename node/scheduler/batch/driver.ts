@@ -58,7 +58,7 @@ import {
 } from './rentals/reservations.ts'
 import { indexRows } from './rows.ts'
 import { batchShell, type ShellConfig } from './shell.ts'
-import { submitTranche, type SubmitConfig } from './submit-tranche.ts'
+import { submitCommandOf, submitTranche, type SubmitConfig } from './submit-tranche.ts'
 import { awaitScriptsStarted, isAlive, liveMetricsOf, type BatchTask } from './task-state.ts'
 import {
   cancelJobs,
@@ -225,6 +225,15 @@ export class BatchDriver implements Driver {
     const outcome = await submitted
     if (outcome.ok) this.#hint(session)
     return outcome
+  }
+
+  /** For a job that its owner submits. */
+  async submitCommand(
+    submission: Submission,
+    signal: AbortSignal,
+  ): Promise<readonly string[] | undefined> {
+    const seen = this.#ready(signal).capacity ?? (await this.capacity(signal))
+    return submitCommandOf(this.#dialect, submission, seen)
   }
 
   async find(tag: string, signal: AbortSignal): Promise<string | undefined> {

@@ -72,9 +72,7 @@ export async function submitTranche(
   }
   const seen = session.capacity ?? (await parts.readCapacity())
   const capacity = capacityFor(submission, seen) ?? seen
-  // Most schedulers would accept a job that exceeds their limits and leave it pending indefinitely.
-  const rejected =
-    dialect.refuse?.(submission, capacity) ?? checkWalltime(submission, capacity, dialect.queue)
+  const rejected = refusalOf(dialect, submission, capacity)
   if (rejected) {
     // An earlier attempt may have created a reservation.
     if (known && needsReservation(submission)) await parts.discard()
@@ -175,6 +173,29 @@ function inSchedulerTerms(
     },
     ...(queues && { queue: queues.map(({ name }) => name).join(',') }),
   }
+}
+
+/** Most schedulers would accept a job that exceeds their limits and leave it pending indefinitely. */
+function refusalOf(
+  dialect: Scheduler['dialect'],
+  submission: Submission,
+  capacity: Capacity,
+): SubmitRefusal | undefined {
+  return (
+    dialect.refuse?.(submission, capacity) ?? checkWalltime(submission, capacity, dialect.queue)
+  )
+}
+
+/** Returns the command that would submit a script, or undefined if the job could never run. */
+export function submitCommandOf(
+  dialect: Scheduler['dialect'],
+  submission: Submission,
+  seen: Capacity,
+): readonly string[] | undefined {
+  const capacity = capacityFor(submission, seen) ?? seen
+  if (refusalOf(dialect, submission, capacity)) return undefined
+  const request = inSchedulerTerms(submission, capacity, dialect.queue)
+  return dialect.submit(request, { text: '', path: '' }).argv
 }
 
 function withLongerLimit(submission: Submission, seconds: number): Submission {

@@ -11,8 +11,12 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import { isEndedRow, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
-import { requireSuccess } from '../batch/shell.ts'
+import { failureOf, requireSuccess } from '../batch/shell.ts'
+import { refusalOf as gridEngineRefusal } from '../grid-engine/output.ts'
+import { refusalOf as lsfRefusal } from '../lsf/output.ts'
+import { pbsRefusal } from '../pbs/output.ts'
 import { run } from '../processes/exec.ts'
+import { refusalOf as slurmRefusal } from '../slurm/output.ts'
 import { gridEngineNative } from './grid-engine.ts'
 import { lsfNative } from './lsf.ts'
 import type {
@@ -38,6 +42,14 @@ const dialects: Readonly<Record<string, NativeDialect>> = {
 
 export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
   return dialects[scheduler]
+}
+
+/** Returns whether the error of a submission command shows that no job was created. */
+export function isRejection(scheduler: string, message: string): boolean {
+  if (message === '' || failureOf(message) === 'unreachable') return false
+  if (scheduler === 'slurm') return slurmRefusal(message) !== undefined
+  if (scheduler === 'grid-engine') return gridEngineRefusal(message) !== undefined
+  return (scheduler === 'lsf' ? lsfRefusal : pbsRefusal)(message) !== undefined
 }
 
 /** Returns a shell for the owner's process, which finds the commands itself. */

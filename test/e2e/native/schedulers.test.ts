@@ -74,6 +74,8 @@ t.before(async (ctx) => {
     set: {
       'scheduler.bin': JSON.stringify(clusters.get(scheduler)!.bin),
       'accounts.in_place': 'true',
+      // A job of another dialect is translated only if the daemon's tasks have another account.
+      'accounts.map': '["* * * = none"]',
     },
   }))
   federation = await openFederation(ctx, {
@@ -85,9 +87,9 @@ t.before(async (ctx) => {
 const hasEnded = ({ endedEpochMs }: JobDetail) => endedEpochMs !== undefined
 
 for (const own of schedulers) {
-  const { scheduler, flavour, command } = own
+  const { scheduler, command } = own
 
-  function userAt(folder: string) {
+  function userAt(folder: string, flavour: string) {
     const { machine, bin } = clusters.get(scheduler)!
     const site = federation.site(`${scheduler}.example`)
     const { directory, env } = place(folder, 'home', { node: site.directory, flavour })
@@ -119,7 +121,7 @@ for (const own of schedulers) {
     }
   }
   let user: ReturnType<typeof userAt>
-  t.before((ctx) => void (user = userAt(ctx.tmp())))
+  t.before((ctx) => void (user = userAt(ctx.tmp(), own.flavour)))
 
   t(`[NATIVE-1] [NATIVE-3] ${scheduler}: jobs run in place, and the daemon follows`, async () => {
     const { run, piped, submit, until } = user
@@ -143,6 +145,17 @@ for (const own of schedulers) {
       (await until(array, hasEnded)).taskRows.map((row) => `${row.task} ${row.state}`),
       ['1 done', '2 failed', '3 cancelled'],
     )
+  })
+
+  t(`[NATIVE-11] ${scheduler}: a Grid Engine script runs in place`, async (ctx) => {
+    const { run, until, read } = userAt(ctx.tmp(), 'grid_engine')
+    const [array, task] = scheduler === 'torque' ? ['', 'undefined'] : ['-t 3-7:4', '7']
+    const script = 'echo $JOB_ID $SGE_TASK_ID $NSLOTS'
+    const printed = await run(`echo '${script}' | qsub -terse -cwd -o 'out.$TASK_ID' ${array}`)
+    const id = String(Number.parseInt(printed))
+    const { state, native } = await until(id, hasEnded)
+    assert.equal([state, native?.id, native?.isTranslated], ['done', id, true])
+    assert.equal(read(`out.${task}`), `${id} ${task} 1\n`)
   })
 
   t(`[NATIVE-10] ${scheduler}: only a job without dependents leaves`, async () => {

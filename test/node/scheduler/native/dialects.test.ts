@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { resourceArguments } from '../../../../cli/compat/native/translated-arguments.ts'
 import { lsfAccounted, lsfListed, mayName } from '../../../../node/scheduler/native/lsf.ts'
 import type { NativeShell } from '../../../../node/scheduler/native/native-dialect.ts'
 import { pbsNative } from '../../../../node/scheduler/native/pbs.ts'
@@ -72,4 +73,11 @@ t('[NATIVE-10] an LSF dependency selects a job by ID, name or pattern', () => {
   const own = ['7', 'done(1)&&exit(7[2],>1)', 'done("align all")', "ended('al*')", 'numdone(7,*)']
   assert.equal(own.filter(selects), own)
   assert.equal(['', 'done(17)', 'done(1[7])', 'done("sort*")'].filter(selects), [])
+})
+
+t("[NATIVE-11] only resource requests are taken from the daemon's arguments", () => {
+  const slurm = ['sbatch', '--wrap=id', '--output=.bashrc', '--mem=5M', '--mem', 'x', '--time=2']
+  assert.equal(resourceArguments('slurm', slurm), ['--mem=5M', '--time=2'])
+  const torque = ['-S', 'x', '-l', 'mem=5mb', '-l', 'prologue=x', '-q', '-F', 'x', '-A']
+  assert.equal(resourceArguments('torque', torque), ['-l', 'mem=5mb'])
 })

@@ -1,0 +1,268 @@
+// [NATIVE-11] Submits a job of another dialect to the home's scheduler, as the user and inside a
+// generated script. It is then a native job.
+//
+// Invariant: a job goes through the home's queue instead only if the scheduler has not accepted it.
+
+import { existsSync, realpathSync } from 'node:fs'
+import { userInfo } from 'node:os'
+import { dirname } from 'node:path'
+import { unshape } from '../../../protocol/base/shape.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { jobDocument } from '../../../protocol/scripts/job-document.ts'
+import {
+  overrideJobOptions,
+  type JobOptions,
+} from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { failure, messageOf } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { captureRealCommand } from '../../base/real-command.ts'
+import { requestValue } from '../../jobs/job-home.ts'
+import { sharePolicy } from '../../submit/share/share-settings.ts'
+import { readId, rowsOfIds } from '../batch/job-ids.ts'
+import type { BatchScript } from '../batch/script.ts'
+import type { BatchJob } from '../batch/submission.ts'
+import { variableOptions } from '../batch/variables.ts'
+import { travelOptions, type NativeReading } from './native-job.ts'
+import { openNativeRecords } from './native-records.ts'
+import type { SubmitCommand } from './submit-commands.ts'
+import {
+  conditionArguments,
+  ownArguments,
+  resourceArguments,
+  type Condition,
+} from './translated-arguments.ts'
+import { bash, marks, translatedScript } from './translated-script.ts'
+
+interface Installed {
+  readonly command: SubmitCommand
+  readonly path: string
+}
+
+type Home = Installed & { readonly site: string }
+
+interface Admitted {
+  readonly options: JobOptions
+  readonly document: JobDocument | undefined
+}
+
+/** The steps that all native jobs share. */
+interface NativeSteps {
+  admit(home: Home, reading: NativeReading): Promise<Admitted | undefined>
+  track(
+    job: Admitted & { readonly id: number; readonly home: Home; readonly reading: NativeReading },
+  ): Promise<string | undefined>
+}
+
+/** The generated script and the scheduler's arguments cover these. */
+const translatedOptions = new Set<string>([
+  'name',
+  'cores',
+  'memoryMib',
+  'memoryMibPerCore',
+  'walltimeSeconds',
+  'array',
+  'environment',
+  'gpus',
+  'chunks',
+  'licences',
+  'dependencies',
+  'hold',
+  'notify',
+  'notifyTo',
+  'priority',
+  'queue',
+  'project',
+  'rerun',
+  'stdoutPath',
+  'stderrPath',
+  'appendStdout',
+  'appendStderr',
+  'joinStreams',
+  'wholeEnvironment',
+  'runVariables',
+  'shell',
+  'workDirectory',
+] satisfies (keyof JobOptions)[])
+
+/** Only the daemon's tasks can requeue or cancel themselves. */
+const ownControl = /^[^#\n]*\b(requeue|scancel|qdel|qrerun|qmod|bkill|brequeue)\b/m
+/** What the scheduler's command needs, for a job that inherits no variables. */
+const commandVariables =
+  /^(HOME|USER|LOGNAME|SHELL|LANG|KRB5CCNAME|SLURM_(CONF.*|JWT)|(SBATCH|SGE|PBS|LSF|EGO)_.*)$/
+
+/** Returns the job's ID, or undefined if the job must be submitted to the daemon. */
+export async function submitTranslated(
+  context: Context,
+  batch: BatchScript,
+  { installed, admit, track }: NativeSteps & { readonly installed: readonly Installed[] },
+): Promise<string | undefined> {
+  if (!isTranslatable(batch)) return undefined
+  const { job } = batch
+  const { site, scheduler, inPlace, account } = await sharePolicy(context, {})
+  const real = installed.find(({ command }) => command.scheduler === scheduler)
+  // The site's name becomes part of a script and of file names.
+  if (!/^[a-z0-9][a-z0-9.-]*$/.test(site)) return undefined
+  // A daemon that has the user's account runs the job in place itself.
+  if (!real || !inPlace || account === userInfo().username) return undefined
+  const [home, reading] = [{ ...real, site }, readingOf(batch)]
+  const admitted = await admit(home, reading)
+  if (!admitted?.document || admitted.options.begin) return undefined
+  const { options } = admitted
+  const id = await submit(context, home, { job, options, light: admitted.document })
+  if (id === undefined) return undefined
+  const tracked = await track({ ...admitted, id, home, reading })
+  if (tracked === undefined) return String(id)
+  await requestNotices(context, tracked, options).catch((error: unknown) =>
+    context.terminal.err.write(
+      `gridnode: job ${id} sends no mail: ${printable(messageOf(error))}\n`,
+    ),
+  )
+  return String(id)
+}
+
+function isTranslatable({ job, directives: { switches } }: BatchScript): boolean {
+  const { options, dialect, streams } = job
+  const nodes = options.chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1
+  return (
+    Object.keys(options).every((name) => translatedOptions.has(name) || travelOptions.has(name)) &&
+    nodes === 1 &&
+    // Each task of a Slurm array has its own job ID, which another scheduler cannot supply.
+    !(dialect === 'slurm' && options.array) &&
+    !switches.testOnly &&
+    switches.clusters === undefined &&
+    job.isUtf8 &&
+    !job.hasNoDirectory &&
+    !ownControl.test(job.script) &&
+    // LSF mails output that has no file, and a mark cannot be padded.
+    streams.out !== '' &&
+    !/%\d/.test(streams.out + streams.error) &&
+    existsSync(bash)
+  )
+}
+
+function readingOf(batch: BatchScript): NativeReading {
+  const { script, fallbackName: name, directory, invocation } = batch.job
+  return {
+    args: [],
+    input: undefined,
+    optionCount: 0,
+    script,
+    name,
+    directory,
+    directives: batch.directives,
+    portable: batch,
+    invocation: invocation!,
+    notes: '',
+    [Symbol.dispose]: () => undefined,
+  }
+}
+
+interface Request {
+  readonly job: BatchJob
+  readonly options: JobOptions
+  readonly light: JobDocument
+}
+
+async function submit(context: Context, home: Home, request: Request): Promise<number | undefined> {
+  const { terminal } = context
+  const { job, options } = request
+  const { scheduler, name, submitted } = home.command
+  const document = documentOf(context, request)
+  const conditions = await dependencyArguments(context, scheduler, options)
+  const own = ownArguments(scheduler, { ...options, name: request.light.name })
+  if (!document || !conditions || !own) return undefined
+  const body = { job: unshape({ ...request.light, script: '' }) }
+  const { args } = await context.client().call('POST /v1/native-jobs/arguments', { body })
+  if (!args) return undefined
+  const hostPath = `${dirname(home.path)}:/usr/local/bin:/usr/bin:/bin`
+  const passed = Object.entries(terminal.env).filter(([one]) =>
+    job.wholeEnvironment ? !/^(BASH_FUNC_|BSUB_)/.test(one) : commandVariables.test(one),
+  )
+  const { site } = home
+  const { code, out, err } = await captureRealCommand(
+    { cwd: terminal.cwd, env: { ...Object.fromEntries(passed), PATH: hostPath } },
+    home.path,
+    [...own, ...conditions, ...resourceArguments(scheduler, args)],
+    await translatedScript({ job, document, site, scheduler, hostPath, env: terminal.env }),
+  )
+  const id = submitted.exec(out.toString())?.slice(1).find(Boolean)
+  if (id !== undefined) return Number(id)
+  const message = Buffer.concat([err, out]).toString().trim()
+  const { isRejection } = await import('../../../node/scheduler/native/observe.ts')
+  const shown = printable(message.split('\n', 1)[0]!)
+  if (code === 0 || !isRejection(scheduler, message)) {
+    throw failure('not_submitted', `${name} has not confirmed the job: ${shown}`)
+  }
+  await terminal.err.write(
+    `gridnode: the job runs in a copy, because ${name} rejects it: ${shown}\n`,
+  )
+  return undefined
+}
+
+/** Describes the job with the variables that it names. The scheduler passes on the others. */
+function documentOf(
+  { terminal }: Context,
+  { job, options, light }: Request,
+): JobDocument | undefined {
+  const { env } = terminal
+  const directory = realpathSync(job.directory)
+  const { environment = [] } = variableOptions(job, { directory, env })
+  // The preface would set these to its own directory.
+  const name = { grid_engine: 'SGE_CWD_PATH', pbs: 'PBS_JOBDIR', torque: 'PBS_JOBDIR' }[
+    job.dialect as string
+  ]
+  const described = jobDocument({
+    options: overrideJobOptions(options, {
+      environment: [...environment, ...(name ? [{ name, value: directory }] : [])],
+      wholeEnvironment: false,
+      hold: false,
+    }),
+    fallbackName: job.fallbackName,
+    script: job.script,
+    args: [],
+    inputs: { treeHash: '', sizeBytes: 0 },
+    user: { name: light.user, publicKeyHex: light.key },
+    nonce: light.nonce,
+    env,
+    dialect: job.dialect,
+  })
+  const texts = JSON.stringify([options.name, job.streams, job.directory])
+  const hasMark = Object.values(marks).some((mark) => texts.includes(String(mark)))
+  return described.ok && !hasMark ? described.value : undefined
+}
+
+/** Returns undefined unless the scheduler can wait for the parents as the job's dialect does. */
+async function dependencyArguments(
+  context: Context,
+  scheduler: string,
+  { dependencies }: JobOptions,
+): Promise<string[] | undefined> {
+  if (!dependencies) return []
+  const { any, list } = dependencies
+  if (any || list.some(({ job }) => readId(job) === undefined)) return undefined
+  const ids = list.map(({ job }) => job)
+  const { rows, named } = await rowsOfIds(context, ids)
+  const { held } = openNativeRecords(context)
+  const open: Condition[] = []
+  for (const { kind, job } of list) {
+    const meant = named.get(job)
+    const row = rows.find((one) => one.job === meant?.job)
+    if (!row?.native || meant!.tasks || !/^after(ok|notok|any)$/.test(kind)) return undefined
+    if (row.endedEpochMs === undefined) open.push({ kind, id: String(Number(row.native.id)) })
+    // The results of a parent that has left may still be on their way.
+    else if (held.get(row.job)) return undefined
+    else if (kind !== 'afterany' && (row.state === 'done') !== (kind === 'afterok'))
+      return undefined
+  }
+  return open.length === 0 ? [] : conditionArguments(scheduler, open)
+}
+
+/** The daemon sends the mail that the script requests. */
+async function requestNotices(context: Context, job: string, options: JobOptions): Promise<void> {
+  const { notify = [], notifyTo } = options
+  if (notify.length === 0) return
+  if ((await context.client().call('GET /v1/info')).tellsOwners !== true) return
+  const change = { notify, ...(notifyTo !== undefined && { notify_to: notifyTo }) }
+  await requestValue(context, { site: '', verb: 'alter', job, params: { change } })
+}

@@ -1,0 +1,145 @@
+// [NATIVE-11] Generates the script that the home's scheduler runs for a job of another dialect.
+//
+// The preface works in a temporary directory, and the job's script starts in its real one. Files are
+// embedded in base64, so that the scheduler finds no directive in them.
+
+import { homedir } from 'node:os'
+import { dirname, resolve } from 'node:path'
+import type { TaskRow } from '../../../protocol/api/jobs.ts'
+import { singleQuoted } from '../../../protocol/base/shell-word.ts'
+import { decodeVariables, isPlainName } from '../../../protocol/rules/jobs/job-variables.ts'
+import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import { streamFiles } from '../../results/stream-files.ts'
+import type { BatchJob } from '../batch/submission.ts'
+
+export interface TranslatedJob {
+  readonly job: BatchJob
+  readonly document: JobDocument
+  readonly site: string
+  readonly scheduler: string
+  /** Finds the scheduler's own commands. */
+  readonly hostPath: string
+  readonly env: Terminal['env']
+}
+
+/** These stand for the job's ID and the task's index, which only the running task knows. */
+export const marks = { id: 1_987_654_321, task: 912_345_678 } as const
+
+/** dash would remove exported functions from the environment. With -p, bash passes them on. */
+export const bash = '/bin/bash'
+
+const identities: Readonly<Record<string, string>> = {
+  slurm: 'gn_id=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID} gn_task=$SLURM_ARRAY_TASK_ID',
+  'grid-engine': 'gn_id=$JOB_ID gn_task=$SGE_TASK_ID',
+  pbs: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=$PBS_ARRAY_INDEX',
+  torque: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=',
+  lsf: 'gn_id=$LSB_JOBID gn_task=$LSB_JOBINDEX',
+}
+
+/** Grid Engine would requeue the job, or leave it in an error state. */
+const reservedCodes: Readonly<Record<string, string>> = {
+  'grid-engine': `case $gn_code in 99 | 100)
+  echo "gridnode: exit code $gn_code is reported as 1, because Grid Engine reserves it" >&2
+  gn_code=1
+esac`,
+}
+
+export async function translatedScript(translated: TranslatedJob): Promise<string> {
+  const { job, scheduler } = translated
+  const { preface, script } = await programsOf(translated)
+  const enter = `cd ${singleQuoted(job.directory)} || exit 1`
+  const entry = `#!${bash} -p
+gn_script=$PWD/.gridnode/job-script
+[ -z "$JOB_SCRIPT" ] || JOB_SCRIPT=$gn_script
+${enter}
+exec "$gn_script" "$@"
+`
+  return `#!/bin/sh
+${identities[scheduler]}
+${enter}
+${redirections(translated)}
+# A directory may be mounted without the right to execute.
+for gn_base in "\${TMPDIR:-/tmp}" "$HOME"; do
+  gn_dir=$(mktemp -d "$gn_base/gridnode-XXXXXX") && gn_own=$gn_dir/.gridnode &&
+    mkdir "$gn_own" && ${decoded(entry)} >"$gn_own/script" && chmod 700 "$gn_own/script" &&
+    [ -x "$gn_own/script" ] && break
+  rm -rf "$gn_dir"
+  gn_own=
+done
+[ -n "$gn_own" ] || exit 1
+# The scheduler signals the job's script too, and this shell waits for it.
+trap : HUP INT QUIT TERM USR1 USR2 XCPU
+${decoded(script)} >"$gn_own/job-script" && chmod 700 "$gn_own/job-script" &&
+  ${decoded(preface)} |
+  sed "s/${marks.id}/$gn_id/g; s/${marks.task}/$gn_task/g" >"$gn_own/preface" &&
+  ${decoded(startScript(translated))} >"$gn_own/start" &&
+  ${bash} ${job.wholeEnvironment ? '-p' : '-l'} "$gn_own/start" "$gn_dir"
+gn_code=$?
+rm -rf "$gn_dir"
+${reservedCodes[scheduler] ?? ''}
+exit "$gn_code"
+`
+}
+
+/** The daemon must not supply code that runs under the user's account, so the command generates it. */
+async function programsOf({ document, site }: TranslatedJob) {
+  const { dialectPreface } = await import('../../../node/host/foreign-scripts/variables.ts')
+  const { withPrologue } = await import('../../../node/host/script-setup.ts')
+  const tasks = tasksOf(document)
+  const facts = { document, job: '', number: marks.id, task: marks.task, home: site, site }
+  // The prologue checks whether the node has a module system.
+  const environment = { variables: new Map([['MODULESHOME', '']]), planned: [], scratch: [] }
+  return {
+    preface: dialectPreface({ ...facts, tasks: tasks.ok ? tasks.value : [] })!,
+    script: withPrologue(document.script, environment),
+  }
+}
+
+function decoded(text: string): string {
+  const lines = Buffer.from(text).toString('base64').replaceAll(/.{76}/g, '$&\n')
+  return `echo '${lines}' | base64 -d`
+}
+
+function redirections({ job, document, site }: TranslatedJob): string {
+  const { dialect, streams, directory } = job
+  const { name, user, array } = document
+  const row = { job: '', number: marks.id, user, array: array === 1 }
+  const task = array === 1 ? marks.task : 0
+  const taskRows = [{ task, site } as TaskRow]
+  const files = streamFiles({ dialect, name, streams }, { ...row, taskRows }, task)
+  const word = (path: string): string =>
+    singleQuoted(path)
+      .replaceAll(String(marks.id), `'"$gn_id"'`)
+      .replaceAll(String(marks.task), `'"$gn_task"'`)
+  const [out, error] = [files.out, files.error].map((one) =>
+    resolve(directory, one.replace(/^~(?=\/)/, homedir())),
+  ) as [string, string]
+  const toError = error === out ? '>&1' : `${streams.append?.error ? '>>' : '>'}${word(error)}`
+  return `mkdir -p ${word(dirname(out))} ${word(dirname(error))}
+exec </dev/null ${streams.append?.out ? '>>' : '>'}${word(out)} 2${toError}`
+}
+
+function startScript({ job, document, site, hostPath, env }: TranslatedJob): string {
+  // A scheduler's login shell resets search paths, and its job script drops functions.
+  const restored = Object.entries(job.wholeEnvironment ? env : {}).filter(([name]) =>
+    /^(PATH|LD_LIBRARY_PATH|BASH_FUNC_.*)$/.test(name),
+  )
+  const variables = [
+    ...restored,
+    ...decodeVariables(document).named,
+    ['GRIDNODE_SITE', site],
+    ['GRIDNODE_HOST_PATH', hostPath],
+    ['GRIDNODE_WALLTIME_SECONDS', String(document.walltime_seconds)],
+  ] as const
+  const assignments = (isPlain: boolean): string =>
+    variables
+      .filter(([name]) => isPlainName(name) === isPlain)
+      .map(([name, value]) => singleQuoted(`${name}=${value}`))
+      .join(' ')
+  const args = job.args.map(singleQuoted).join(' ')
+  return `cd "$1" || exit 1
+export ${assignments(true)}
+exec /usr/bin/env ${assignments(false)} ${bash} --posix -p .gridnode/preface ${args}
+`
+}
