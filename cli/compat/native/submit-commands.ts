@@ -16,6 +16,8 @@ export interface SubmitCommand {
   readonly submitted: RegExp
   /** Options that suppress this line. */
   readonly quiet?: readonly string[]
+  /** A command that waits for its job writes this line to a pipe only when it exits. */
+  readonly isBuffered?: true
   /** Variables that suppress this line, or send it to standard error. */
   readonly variables?: { readonly quiet: string; readonly toStderr: string }
   /** [NATIVE-10] The scheduler cannot learn the outcome of a job that has left. */
@@ -40,6 +42,7 @@ export const submitCommands: Readonly<Record<Dialect, SubmitCommand>> = {
     scheduler: 'grid-engine',
     name: 'qsub',
     submitted: /^(?:Your job(?:-array)? (\d+)[. ].*|(\d+)(?:\.\d+-\d+:\d+)?)\n/m,
+    isBuffered: true,
   },
   pbs: { scheduler: 'pbs', ...pbsQsub },
   torque: { scheduler: 'torque', ...pbsQsub },
@@ -79,6 +82,22 @@ export interface RealSubmission {
 }
 
 const prlimit = '/usr/bin/prlimit'
+
+const stdbuf = '/usr/bin/stdbuf'
+
+/** Returns a command that prints the job's ID at once, unless the job would inherit stdbuf's library. */
+export function withPromptId(
+  { command, path }: { readonly command: SubmitCommand; readonly path: string },
+  args: readonly string[],
+  { options }: Pick<BatchScript['directives'], 'options'>,
+): { readonly path: string; readonly args: readonly string[] } {
+  const inherits =
+    options.wholeEnvironment === true ||
+    options.environment?.some(({ name }) => name === 'LD_PRELOAD')
+  return command.isBuffered && !inherits && existsSync(stdbuf)
+    ? { path: stdbuf, args: ['-oL', path, ...args] }
+    : { path, args }
+}
 
 export function runSubmitCommand(
   terminal: Terminal,

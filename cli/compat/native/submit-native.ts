@@ -52,6 +52,7 @@ import {
   runSubmitCommand,
   submitCommands,
   whyDiffersElsewhere,
+  withPromptId,
   type SubmitCommand,
 } from './submit-commands.ts'
 
@@ -191,7 +192,10 @@ async function submitRead(
       .filter((one) => home.command.quiet?.includes(one))
     const shown = args.filter((one, at) => at >= reading.optionCount || !quiet.includes(one))
     const { input } = reading
-    const real = runSubmitCommand(context.terminal, home, shown, {
+    const run = directives.switches.wait
+      ? withPromptId(home, shown, directives)
+      : { path: home.path, args: shown }
+    const real = runSubmitCommand(context.terminal, { ...home, path: run.path }, run.args, {
       input,
       isQuiet: quiet.length > 0 || repeated !== undefined,
     })

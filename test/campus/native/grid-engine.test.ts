@@ -18,10 +18,10 @@ const submit = async (script: string, options: string) =>
 
 t('[NATIVE-1] a job runs as its owner, in its directory or in the home', async () => {
   await ada.enter('plain')
-  ada.write('job.sh', '#!/bin/sh\necho "$(id -un) $JOB_ID $(pwd) $1"\nexit 3\n')
+  ada.write('job.sh', '#!/bin/sh\necho "$(id -un) $JOB_ID $(pwd) $1$LD_PRELOAD"\nexit 3\n')
   const line = await ada.run('qsub -cwd job.sh x')
   const [, job = ''] = /^Your job (\d+) \("job.sh"\) has been submitted$/.exec(line) ?? []
-  const synced = await ada.attempt('qsub -terse -sync y job.sh y')
+  const synced = await ada.attempt('qsub -terse -V -sync y job.sh y')
   const other = String(Number.parseInt(synced.out))
   assert.equal([synced.code, synced.err], [3, `Job ${other} exited with exit code 3.\n`])
   for (const id of [job, other]) {
