@@ -15,7 +15,12 @@ import {
   type Stats,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { isNewer, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  directoryModeOf,
+  fileModeOf,
+  isNewer,
+  utimeOf,
+} from '../../protocol/rules/jobs/file-attributes.ts'
 import { resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
@@ -29,6 +34,8 @@ import { displacedEntry } from './undo-log.ts'
 
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755
+const withheldModeText =
+  "the task's mode was not fully applied, because another task or program also changed the mode"
 
 export async function applySteps(
   merge: Merge,
@@ -169,17 +176,27 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
 export async function applyAttributes(merge: Merge): Promise<void> {
   const { share, rules, sent, tree } = merge
   noteRestrictedModes(merge)
+  const withheld = new Map<string, string>()
+  const noteMode = (path: string, { wanted, set }: { wanted: number; set: number }): void => {
+    if (set !== wanted) withheld.set(path, withheldModeText)
+  }
   for (const [path, after] of merge.returned) {
     const before = sent.get(path)
     if (after.kind === 'file' && before?.kind === 'file') {
       const isTouched = isNewer(after.file, before.file) || hasNewMode(after.file, before.file)
-      if (!isTouched || after.file.digest !== before.file.digest) continue
+      const isRewritten = after.file.digest !== before.file.digest
+      if (!(isRewritten ? hasNewMode(after.file, before.file) : isTouched)) continue
       if (protectionAt(merge, path)) continue
       await tryPath(merge.unapplied, path, async () => {
         const local = merge.local(path)
         if (!local?.status.isFile()) return
+        const set = modeFor(after.file, before.file, local.status)
+        if (hasNewMode(after.file, before.file) && before.file.mode && after.file.mode) {
+          noteMode(path, { wanted: resultMode(after.file), set })
+        }
+        if (isRewritten) return
         if (await isSame(local, after)) touch(local.location, after.file, before.file)
-        else setMode(local.location, modeFor(after.file, before.file, local.status))
+        else setMode(local.location, set)
       })
     } else if (after.kind === 'directory' && before?.kind === 'directory') {
       const { mode } = after
@@ -188,10 +205,16 @@ export async function applyAttributes(merge: Merge): Promise<void> {
       if (protectionAt(merge, path) || rules.isIgnored(localPath(share, path), true)) continue
       await tryPath(merge.unapplied, path, () => {
         const location = safePath(share, path)
-        if (location !== undefined) setDirectoryMode(location, mode)
+        const status = location === undefined ? undefined : statusOf(location)
+        if (!status?.isDirectory()) return
+        const wanted = resultMode({ mode, executable: true })
+        const set = mergedMode({ sent: before.mode!, local: directoryModeOf(status.mode), wanted })
+        setDirectoryMode(location!, set)
+        noteMode(path, { wanted, set })
       })
     }
   }
+  merge.notes.push(...reasonLines(merge, withheld))
 }
 
 /** The owner keeps access, so that later results can be merged and earlier files restored. */
@@ -220,8 +243,19 @@ function modeFor(file: ResultFile, before: SentFile | undefined, status: Stats |
   // The task did not see this file, so neither side's restrictions are lifted.
   if (!before) return resultMode(file) & (local | 0o111)
   if (!hasNewMode(file, before)) return local
-  if (file.mode !== undefined && before.mode !== undefined) return resultMode(file)
+  if (file.mode !== undefined && before.mode !== undefined) {
+    return mergedMode({ sent: before.mode, local: fileModeOf(local), wanted: resultMode(file) })
+  }
   return file.executable ? local | ((local & 0o444) >> 2) : local & ~0o111
+}
+
+/**
+ * If both sides have changed a mode, the task only removes permissions. Its `chmod +x` cannot be
+ * distinguished from `chmod 755`, which would expose a file that the owner has made private.
+ */
+function mergedMode({ sent, local, wanted }: Record<'sent' | 'local' | 'wanted', number>): number {
+  const isAsSent = local === sent || local === resultMode({ mode: sent, executable: false })
+  return isAsSent ? wanted : local & ~(sent & ~wanted)
 }
 
 /** Updates a file that already has the task's content, such as a stamp file of make(1). */

@@ -114,7 +114,10 @@ function create(zone: Zone, path: string): string {
 }
 
 function chmod(zone: Zone, kind: Kind, modes: readonly number[]): string {
-  return `chmod ${zone.random.pick(modes).toString(8)} ${sh`-- ${existing(zone, kind)}`}`
+  const mode = zone.random.pick(modes)
+  // The result of a relative mode depends on a local edit.
+  const text = kind === 'file' && mode === 0o755 ? 'a+x' : mode.toString(8)
+  return `chmod ${text} ${sh`-- ${existing(zone, kind)}`}`
 }
 
 /** Does nothing if a link could afterward point out of the zone. */

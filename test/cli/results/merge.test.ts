@@ -209,6 +209,16 @@ t('moved files and directories keep their group', async (ctx) => {
   assert.equal([snapshot(rig.work), sh(rig.work, `find * ! -gid ${group}`)], [expected, ''])
 })
 
+t("a task's mode does not expose what the owner has made private", async (ctx) => {
+  const rig = open(ctx, 'mkdir d; echo 1 | tee a b c; chmod 644 a b c; chmod 755 d')
+  await rig.run('echo 2 >b; chmod +x a b; chmod 400 c; chmod g+w d')
+  sh(rig.work, 'chmod go= a b c d')
+  for (const { notes } of [await rig.merge(), await rig.merge()]) {
+    assert.match(notes.join(), /^the task's mode was not fully applied, .*: [abd], [abd], [abd]$/)
+  }
+  assert.equal(sh(rig.work, 'stat -c %a a b c d; cat b'), '600\n600\n400\n700\n2\n')
+})
+
 t('a file that is written again with the sent content conflicts with its deletion', async (ctx) => {
   const rig = open(ctx, 'echo A >x; touch -d @1000000000 x')
   await rig.run('echo A >x')
