@@ -48,11 +48,11 @@ export function openShell(): Shell {
   }
 }
 
-/** @param failed operations that visibly failed under gridnode; writes outside may do so */
+/** @param omitted operations that visibly failed or did not run under gridnode */
 export async function openOracle(
   { shell, directory }: { readonly shell: Shell; readonly directory: string },
   one: Case,
-  failed: readonly number[],
+  omitted: readonly number[],
 ): Promise<Oracle> {
   const run = async (scripts: readonly string[]): Promise<Tree> => {
     const home = mkdtempSync(join(directory, 'direct-'))
@@ -63,7 +63,7 @@ export async function openOracle(
     return tree
   }
   const jobs = one.jobs.map((job) => {
-    const operations = job.operations.filter(({ id }) => !failed.includes(id))
+    const operations = job.operations.filter(({ id }) => !omitted.includes(id))
     const script = literalScript({ ...job, operations })
     return Array.from({ length: job.tasks }, (_, at) => `SLURM_ARRAY_TASK_ID=${at + 1}\n${script}`)
   })

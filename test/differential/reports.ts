@@ -2,7 +2,6 @@
 // it names, so that an unrelated message excuses nothing.
 
 import { dirname, join, relative } from 'node:path'
-import { shownPath } from '../../protocol/rules/jobs/unreturned.ts'
 import type { Observed } from './through-gridnode.ts'
 import { isAtOrBelow, isSame, jobDirectory, type Entry, type Tree } from './tree.ts'
 
@@ -25,7 +24,11 @@ export function unreported(
   const named = [...differing, ...created].filter((path) =>
     notes.some((note) => names(note, { home, path })),
   )
-  const isOnlyParent = (path: string): boolean => after.get(path)?.kind !== expected.get(path)?.kind
+  // A message about an entry explains its directory, but not a file that should replace that.
+  const isOnlyParent = (path: string): boolean =>
+    expected.has(path)
+      ? expected.get(path)!.kind === 'directory' && after.get(path)?.kind !== 'directory'
+      : after.get(path)?.kind === 'directory'
   const rest = differing.filter(
     (path) =>
       !named.some(
@@ -34,9 +37,11 @@ export function unreported(
   )
   const counted = notes.reduce((sum, note) => sum + unnamedCount(note), 0)
   const isPartlyAppended = (path: string): boolean => {
-    const [got, wanted] = [after, expected].map((tree) => linesOf(tree.get(path)))
+    const [was, got, wanted] = [before, after, expected].map((tree) => linesOf(tree.get(path)))
     return (
-      got!.length > 0 && got!.length < wanted!.length && got!.every((one) => wanted!.includes(one))
+      got!.length > was!.length &&
+      got!.length < wanted!.length &&
+      got!.every((one) => wanted!.includes(one))
     )
   }
   // An earlier job of a chain may have changed the content.
@@ -63,12 +68,12 @@ export function statusLines(status: string, notes: readonly string[]): readonly 
 }
 
 function linesOf(entry: Entry | undefined): string[] {
-  return entry?.kind === 'file' ? entry.content.split('\n') : []
+  return entry?.kind === 'file' ? entry.content.split('\n').filter(Boolean) : []
 }
 
-/** Returns the number of unapplied changes that a message reports without their names. */
+/** Returns the number of unapplied changes that a message reports without their full names. */
 function unnamedCount(note: string): number {
-  if (/the list of result files is too large|the job did not run/.test(note)) return Infinity
+  if (note.includes('... was not returned')) return 1
   return Number(/ (\d+) more\b/.exec(note)?.[1] ?? 0)
 }
 
@@ -80,12 +85,10 @@ function names(
   const absolute = join(jobDirectory(home), path)
   // The root of a job's tree may be a parent of its directory.
   const inTree = [home, dirname(jobDirectory(home))].map((root) => relative(root, absolute) || path)
-  const shortened = [path, ...inTree].map(shownPath)
-  const spellings = [path, ...inTree, ...shortened, absolute, absolute.replace(home, '~')].map(
-    (one) =>
-      one.replaceAll(/[^\w/]/g, (character) =>
-        /[ -[\]-~]/.test(character) ? `\\${character}` : '.{1,6}',
-      ),
+  const spellings = [path, ...inTree, absolute, absolute.replace(home, '~')].map((one) =>
+    one.replaceAll(/[^\w/]/g, (character) =>
+      /[ -[\]-~]/.test(character) ? `\\${character}` : '.{1,6}',
+    ),
   )
   return new RegExp(`[ '"](${spellings.join('|')})/?($|[ ,;:'")])`).test(note)
 }

@@ -14,7 +14,7 @@ import {
 } from './case.ts'
 import { openOracle, type Oracle } from './direct.ts'
 import { statusLines, unreported } from './reports.ts'
-import { runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
+import { notRunText, runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
 import {
   contentsOf,
   differingPaths,
@@ -54,11 +54,11 @@ export async function checkCase(shared: Bench, one: Case): Promise<Verdict> {
   const bench = { ...shared, directory: mkdtempSync(join(shared.directory, 'case-')) }
   try {
     const observed = await runThroughGridnode(bench, one)
-    return await judge(
-      one,
-      observed,
-      await openOracle(bench, one, failedOperations(observed.output)),
-    )
+    const omitted = [
+      ...failedOperations(observed.output),
+      ...observed.jobsNotRun.flatMap((at) => one.jobs[at]!.operations.map(({ id }) => id)),
+    ]
+    return await judge(one, observed, await openOracle(bench, one, omitted))
   } catch (error) {
     const violations = [{ kind: 'error', detail: messageOf(error) }] as const
     return { outcome: 'failed', violations, output: '', wasInterrupted: false }
@@ -112,12 +112,21 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
     const [path] = missingFrom(statusLines(status, notes))
     if (path) violations.push({ kind: 'silent status', detail: `${path} is not in:\n${status}` })
   }
-  violations.push(...(await checkRestore(one, observed)))
+  violations.push(...(await checkJobsNotRun(one, observed)), ...(await checkRestore(one, observed)))
   const verdict = { violations, output, wasInterrupted }
   if (violations.length > 0) return { ...verdict, outcome: 'failed' }
-  if (differing.length > 0) return { ...verdict, outcome: 'reported' }
+  if (differing.length + observed.jobsNotRun.length > 0) return { ...verdict, outcome: 'reported' }
   if (all.length > 0) return { ...verdict, outcome: `known: ${knownAt(all[0]!)!}` }
   return { ...verdict, outcome: failedOperations(output).length > 0 ? 'write refused' : 'equal' }
+}
+
+/** The oracle omits these jobs, so that their message excuses no difference of another job. */
+async function checkJobsNotRun(one: Case, observed: Observed): Promise<Violation[]> {
+  if (observed.jobsNotRun.length === 0) return []
+  if (mustBeEqual(one)) return [{ kind: 'needless difference', detail: notRunText }]
+  const status = await observed.status()
+  const isShown = status.replaceAll(/\s+/g, ' ').includes(notRunText)
+  return isShown ? [] : [{ kind: 'silent status', detail: `${notRunText} is not in:\n${status}` }]
 }
 
 /** An interrupted copy-back is no reason for a difference, because the next command completes it. */
@@ -129,7 +138,7 @@ function mustBeEqual(one: Case): boolean {
 
 /** Returns the paths whose entries result from no order of the tasks and the local edits. */
 async function differences(
-  { edits, files }: Case,
+  { edits }: Case,
   { after }: Observed,
   oracle: Oracle,
 ): Promise<string[]> {
@@ -141,13 +150,7 @@ async function differences(
   if (paths.length === 0 || edits.length === 0) return paths
   // An edit need not follow a file that the job has moved.
   const [earlier, unedited] = [await oracle.editedEarlier(), await oracle.unedited()]
-  // A task's chmod may follow the owner's, although the task ran with the mode that was sent.
-  const hasNewMode = (path: string): boolean => {
-    const [sent, now] = [files.get(path), after.get(path)]
-    return sent?.kind === 'file' && now?.kind === 'file' && now.mode !== sent.mode
-  }
-  const isEdited = (path: string): boolean =>
-    edits.some((edit) => edit.path === path && !(edit.kind === 'chmod' && hasNewMode(path)))
+  const isEdited = (path: string): boolean => edits.some((edit) => edit.path === path)
   return paths.filter((path) => !isIn(earlier, path) && (isEdited(path) || !isIn(unedited, path)))
 }
 

@@ -37,6 +37,8 @@ export interface Observed {
   readonly after: Tree
   /** The content of the jobs' output files. */
   readonly output: string
+  /** The positions of the jobs whose output files state that they did not run. */
+  readonly jobsNotRun: readonly number[]
   /** What squeue printed last, if it still lists a job. */
   readonly unfinished: string | undefined
   readonly wasInterrupted: boolean
@@ -45,7 +47,9 @@ export interface Observed {
   restore(): Promise<{ readonly tree: Tree; readonly text: string }>
 }
 
-const outputName = /^\.output-[\d-]+$/
+export const notRunText = 'the job did not run'
+
+const outputName = /^\.output-(\d+)[\d-]*$/
 const waitSeconds = 20
 const waitsMax = 9
 
@@ -83,7 +87,7 @@ export async function runThroughGridnode(
   }
   if (one.isStepwise) for (const id of ids.slice(0, -1)) await squeue([id])
   const { code, text } = await squeue(ids)
-  const { tree: after, output } = readFiles(home)
+  const { tree: after, output, jobsNotRun } = readFiles(home)
   const forEachJob = async (...args: string[]): Promise<string> => {
     let all = ''
     for (const id of ids.toReversed()) all += (await site.command([...args, id], place)).text
@@ -94,6 +98,7 @@ export async function runThroughGridnode(
     before,
     after,
     output,
+    jobsNotRun,
     unfinished: code !== 0 || /^listed /m.test(text) ? text : undefined,
     wasInterrupted,
     status: () => forEachJob('status'),
@@ -125,10 +130,16 @@ async function awaitEnd(site: Site, id: string): Promise<void> {
   }
 }
 
-function readFiles(home: string): { readonly tree: Tree; readonly output: string } {
+function readFiles(
+  home: string,
+): Pick<Observed, 'output' | 'jobsNotRun'> & { readonly tree: Tree } {
   const all = [...readTree(home)]
+  const outputs = all.filter(([path]) => outputName.test(path))
   return {
     tree: new Map(all.filter(([path]) => !outputName.test(path))),
-    output: contentsOf(new Map(all.filter(([path]) => outputName.test(path)))).join(''),
+    output: contentsOf(new Map(outputs)).join(''),
+    jobsNotRun: outputs
+      .filter(([, entry]) => entry.kind === 'file' && entry.content.includes(notRunText))
+      .map(([path]) => Number(outputName.exec(path)![1])),
   }
 }
