@@ -8,7 +8,13 @@ import type { JobId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { isPlaceholder } from './data/inherited-sources.ts'
-import { isLinked, isNewer, type DirectoryMode, type ManifestLink } from './file-attributes.ts'
+import {
+  isBelowLink,
+  isLinked,
+  isNewer,
+  type DirectoryMode,
+  type ManifestLink,
+} from './file-attributes.ts'
 import {
   manifestOf,
   nameBytesMax,
@@ -191,11 +197,13 @@ type RemovalTest = (absent: readonly string[]) => readonly string[]
 function removalTest({ outputs, given, left }: TaskFiles): RemovalTest {
   const { changes } = left
   if (!changes) return (absent) => matchingPaths(outputs, absent)
-  if (!changes.complete) return () => []
-  const deleted = new Set(changes.deleted)
   const links = new Set(given.links?.map(({ path }) => path))
-  const leaves = new Set([...left.files, ...(left.links ?? [])].map(({ path }) => path))
   const directories = directoriesOf(left)
+  // The copy of a replaced link would remain as a file that no job has created.
+  if (!changes.complete)
+    return (absent) => absent.filter((path) => links.has(path) && directories.has(path))
+  const deleted = new Set(changes.deleted)
+  const leaves = new Set([...left.files, ...(left.links ?? [])].map(({ path }) => path))
   return (absent) => {
     // The copies below a link follow its target, so the host does not list them.
     const listed = absent.filter((path) => deleted.has(path) || isLinked(path, links))
@@ -396,7 +404,8 @@ function applyChanges(
   const above = new Set(empty.flatMap(parentDirectories))
   const deepest = empty.filter((path) => !above.has(path))
   const manifest = manifestOf({
-    links: sent.links ?? [],
+    // No host can create a link whose directory has lost its path to a file.
+    links: sent.links?.filter(({ path }) => !isBelowLink(path, files)) ?? [],
     directoryModes: sent.directoryModes ?? [],
     files: [...files.values()],
     directories: deepest,

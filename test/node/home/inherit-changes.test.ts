@@ -75,6 +75,8 @@ t('[INHERIT-1] an incomplete parent deletes no file, also by replacing it', asyn
     withoutLinkCopies(sent).files.filter(({ path }) => !kept.has(path)),
     [],
   )
+  assert.ok(kept.has('p43/f') && !kept.has('p43'), 'a directory replaces a link and its copy')
+  assert.equal(entriesOf((await next(inherited, ':')).left), entriesOf(inherited), 'it is staged')
 })
 
 t('[INHERIT-2] the conflict copies of long names are valid and distinct', () => {
