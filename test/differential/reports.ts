@@ -29,8 +29,17 @@ export function unreported(
     expected.has(path)
       ? expected.get(path)!.kind === 'directory' && after.get(path)?.kind !== 'directory'
       : after.get(path)?.kind === 'directory'
+  // The directory itself does not differ if a later job has created it again.
+  const keptDirectories = [...before.keys()].filter((path) =>
+    notes.some((note) => note.includes('not deleted, ') && names(note, { home, path })),
+  )
+  const isKept = (path: string): boolean =>
+    isSame(before.get(path), after.get(path)) &&
+    !expected.has(path) &&
+    keptDirectories.some((one) => isAtOrBelow(path, one))
   const rest = differing.filter(
     (path) =>
+      !isKept(path) &&
       !named.some(
         (one) => isAtOrBelow(path, one) || (isOnlyParent(path) && isAtOrBelow(one, path)),
       ),
