@@ -32,6 +32,7 @@ export function generateCase(seed: number): Case {
   }
   const zones: Zone[] = []
   const editable: string[] = []
+  let mayBeFull = false
   const jobs = shape.map((tasks, at): Job => {
     while (zones.length < tasks) zones.push(newZone())
     const drafts = some(1, 5, (): Draft => {
@@ -43,7 +44,9 @@ export function generateCase(seed: number): Case {
     const last = random.bernoulli(350) ? random.pick(lastDrafts)(zones[0]!) : undefined
     if (last) drafts.push({ ...last, ...(tasks > 1 && { task: 1 }) })
     // A report names the results that are missing, but not what later jobs derive from them.
-    if (at + 1 < shape.length && last) zones.length = 0
+    if (at + 1 < shape.length && (last || mayBeFull)) zones.length = 0
+    // Later jobs inherit a full tree, so their results exceed the limit too.
+    mayBeFull ||= last?.obstacle === 'limit'
     for (const { needs = {} } of drafts) addInputs(files, needs)
     const operations = drafts.map(({ needs: _, ...draft }) => ({ ...draft, id: next() }))
     return { tasks, operations, exitCode: random.bernoulli(80) ? 3 : 0 }
