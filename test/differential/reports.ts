@@ -2,6 +2,7 @@
 // it names, so that an unrelated message excuses nothing.
 
 import { dirname, join, relative } from 'node:path'
+import { shownPath } from '../../protocol/rules/jobs/unreturned.ts'
 import type { Observed } from './through-gridnode.ts'
 import { isAtOrBelow, isSame, jobDirectory, type Entry, type Tree } from './tree.ts'
 
@@ -21,9 +22,17 @@ export function unreported(
       !before.has(path) &&
       differing.some((one) => isAtOrBelow(one, path) || isAtOrBelow(path, one)),
   )
-  const named = [...differing, ...created].filter((path) =>
-    notes.some((note) => names(note, { home, path })),
+  const candidates = [...new Set([...differing, ...created])]
+  const spelled = candidates.filter((path) => notes.some((note) => names(note, { home, path })))
+  // A truncated name fits many paths, but reports only one.
+  const truncating = notes.filter((note) => note.includes('... was not returned'))
+  const fitting = candidates.filter(
+    (path) =>
+      !spelled.includes(path) && truncating.some((note) => names(note, { home, path }, shownPath)),
   )
+  const isAmbiguous =
+    fitting.filter((path) => !fitting.includes(dirname(path))).length > truncating.length
+  const named = isAmbiguous ? spelled : [...spelled, ...fitting]
   // A message about an entry explains its directory, but not a file that should replace that.
   const isOnlyParent = (path: string): boolean =>
     expected.has(path)
@@ -44,7 +53,10 @@ export function unreported(
         (one) => isAtOrBelow(path, one) || (isOnlyParent(path) && isAtOrBelow(one, path)),
       ),
   )
-  const counted = notes.reduce((sum, note) => sum + unnamedCount(note), 0)
+  const counted = notes.reduce(
+    (sum, note) => sum + unnamedCount(note),
+    isAmbiguous ? truncating.length : 0,
+  )
   const isPartlyAppended = (path: string): boolean => {
     const [was, got, wanted] = [before, after, expected].map((tree) => linesOf(tree.get(path)))
     return (
@@ -80,9 +92,8 @@ function linesOf(entry: Entry | undefined): string[] {
   return entry?.kind === 'file' ? entry.content.split('\n').filter(Boolean) : []
 }
 
-/** Returns the number of unapplied changes that a message reports without their full names. */
+/** Returns the number of unapplied changes that a message reports without their names. */
 function unnamedCount(note: string): number {
-  if (note.includes('... was not returned')) return 1
   return Number(/ (\d+) more\b/.exec(note)?.[1] ?? 0)
 }
 
@@ -90,12 +101,13 @@ function unnamedCount(note: string): number {
 function names(
   note: string,
   { home, path }: { readonly home: string; readonly path: string },
+  shown = (spelling: string): string => spelling,
 ): boolean {
   const absolute = join(jobDirectory(home), path)
   // The root of a job's tree may be a parent of its directory.
   const inTree = [home, dirname(jobDirectory(home))].map((root) => relative(root, absolute) || path)
   const spellings = [path, ...inTree, absolute, absolute.replace(home, '~')].map((one) =>
-    one.replaceAll(/[^\w/]/g, (character) =>
+    shown(one).replaceAll(/[^\w/]/g, (character) =>
       /[ -[\]-~]/.test(character) ? `\\${character}` : '.{1,6}',
     ),
   )

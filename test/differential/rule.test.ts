@@ -1,9 +1,11 @@
 // Tests that the differential test rejects wrong results, and that only a pertinent message helps.
 // tier: gate
 
+import { shownPath } from '../../protocol/rules/jobs/unreturned.ts'
 import { assert, suite } from '../harness.ts'
 import { editedLine, type Case } from './case.ts'
 import { openOracle, openShell } from './direct.ts'
+import { unreported } from './reports.ts'
 import { judge, type Violation } from './rule.ts'
 import type { Entry, Tree } from './tree.ts'
 
@@ -27,8 +29,7 @@ const examples: readonly (readonly [string, Example, Violation['kind'] | undefin
   ['a reported difference', { after: sent, note }, undefined],
   ['a shortened list', { after: sent, note: 'not applied: a and 1 more' }, undefined],
   ['too low a count', { after: sent, note: 'not applied: c and 1 more' }, 'vanished write'],
-  ['a truncated name', { after: sent, note: 'a, long... was not returned' }, undefined],
-  ['one truncated name for two', { after: sent, note: '... was not returned' }, 'vanished write'],
+  ['another truncated name', { after: sent, note: 'a, c... was not returned' }, 'vanished write'],
   ['another job that did not run', { after: sent, note: 'the job did not run' }, 'vanished write'],
   ['a message about other paths', { after: sent, note: 'a, b.txt, d/b' }, 'vanished write'],
   ['an unreported leftover', { after: sent, note: 'not applied: b' }, 'silent difference'],
@@ -72,6 +73,16 @@ for (const [name, example, kind] of examples) {
     assert.equal((await judge(one, observed, oracle)).violations[0]?.kind, kind)
   })
 }
+
+t('a truncated name reports one of the paths that it fits', () => {
+  const [a, b] = ['a', 'b'].map((end) => 'n'.repeat(200) + end) as [string, string]
+  const expected = treeOf({ [a]: 'A', [b]: 'B' })
+  const trees = { home: '/home/ada', before: new Map(), after: new Map(), expected }
+  const line = `gridnode: job 1: ${shownPath(a)} was not returned`
+  assert.equal(unreported([line], trees, [a]), [])
+  assert.equal(unreported([line], trees, [a, b]), [a, b])
+  assert.equal(unreported([line, line], trees, [a, b]), [])
+})
 
 function treeOf(files: Files): Tree {
   const entryOf = (content: string): Entry => ({ kind: 'file', content, mode: 0o644 })
