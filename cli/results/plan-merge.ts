@@ -96,11 +96,7 @@ async function besideObstacle(merge: Merge, change: Change): Promise<Change | un
     (path) => local(path)?.status.isDirectory() === false,
   )
   if (obstacle === undefined) return change
-  const isReplaced =
-    !protectionAt(merge, obstacle) &&
-    (await isAsSent(local(obstacle)!, merge.sent.get(obstacle))) &&
-    !(await isInUse(merge, obstacle))
-  if (isReplaced) return change
+  if (await isReplaceable(merge, obstacle)) return change
   const below = change.path.slice(obstacle.length)
   const beside = conflictCopyNames(obstacle, merge).find((one) => safePath(share, one + below))
   if (beside === undefined) return noteCrowded(merge, obstacle)
@@ -112,6 +108,15 @@ async function besideObstacle(merge: Merge, change: Change): Promise<Change | un
     `stored in ${localPath(share, beside)}/ instead`
   if (conflicts.at(-1) !== text) conflicts.push(text)
   return { path: beside + below, before: undefined, after: change.after }
+}
+
+/** Returns whether a directory of the task may take the place of this local file or link. */
+export async function isReplaceable(merge: Merge, path: string): Promise<boolean> {
+  return (
+    !protectionAt(merge, path) &&
+    (await isAsSent(merge.local(path)!, merge.sent.get(path))) &&
+    !(await isInUse(merge, path))
+  )
 }
 
 /**

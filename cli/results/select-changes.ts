@@ -14,6 +14,7 @@ import { resolveLinks } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import { isReplaceable } from './plan-merge.ts'
 import { existingParents, localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 import { entriesOf, fileOf, isAsSent, isSame, versionOf, type Change } from './tree-entries.ts'
 
@@ -121,6 +122,9 @@ async function isSafeLink(merge: Merge, link: ManifestLink): Promise<boolean> {
   if (protectionAt(merge, to)) return false
   // Nothing exists below a file that the task has replaced with a directory.
   if (treeParentsOf(share, to).some((one) => merge.local(one)?.status.isFile())) return true
+  // A local link is gone before a result below its path is created.
+  const above = treeParentsOf(share, to).find((one) => merge.local(one)?.status.isSymbolicLink())
+  if (above && link.path.startsWith(`${above}/`) && (await isReplaceable(merge, above))) return true
   if (safePath(share, to) === undefined) return returned.has(to) && !statusOf(location)
   return hasOnlyJobFiles(merge, to)
 }
