@@ -25,6 +25,10 @@ export interface Keyboard {
   onResize?(listener: () => void): () => void
 }
 
+/** The caller's soft limit, which Node has raised since. The launcher's variable is not passed on. */
+export const callersOpenFiles = process.env['GRIDNODE_OPEN_FILES']
+delete process.env['GRIDNODE_OPEN_FILES']
+
 export interface Terminal {
   /** Keyboard input. Absent in tests. */
   readonly keyboard?: Keyboard

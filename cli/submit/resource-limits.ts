@@ -10,6 +10,7 @@ import {
   type ResourceLimit,
 } from '../../protocol/rules/jobs/process-settings.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { callersOpenFiles } from '../base/terminal.ts'
 import { attempt } from './local-paths.ts'
 
 /** The rows of /proc/PID/limits. */
@@ -49,7 +50,8 @@ export function propagatedLimits(option: string | undefined): ResourceLimit[] {
   const [own, parent] = [limitsText('self'), limitsText(process.ppid)]
   return limitNames.flatMap((name) => {
     const row = new RegExp(`^Max ${limitRows[name]} +(\\w+) +(\\w+)`, 'm')
-    const [, value, hard] = row.exec(name === 'NOFILE' ? parent : own) ?? []
+    const [, soft, hard] = row.exec(name === 'NOFILE' ? parent : own) ?? []
+    const value = name === 'NOFILE' ? (callersOpenFiles ?? soft) : soft
     if (value === undefined) return []
     if (requested) {
       return requested.includes(name) || requested.includes('ALL')
