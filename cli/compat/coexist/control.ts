@@ -3,6 +3,7 @@
 
 import { formatRanges, type Ranges } from '../../../protocol/base/ranges.ts'
 import { namedIds } from '../batch/named-ids.ts'
+import { openNativeRecords } from '../native/native-records.ts'
 import { askReal, capturing, print, runReal, type Call } from './call.ts'
 import { awayOf, narrowed, openLines, sortIds } from './ownership.ts'
 
@@ -34,6 +35,7 @@ export async function control(call: Call, rules: Control): Promise<number> {
   const ids = await withoutOwnNames(call, rules)
   const [own, real, placeholders]: [string[], string[], string[]] = [[], [], []]
   for (const one of await sortIds(call, ids)) {
+    if (rules.scope === 'change' && one.job !== undefined) keepAtHome(call, one.job)
     if (one.kind === 'own') own.push(one.text)
     else if (one.kind === 'real') real.push(one.text)
     else if (rules.scope === 'report') (one.rest.length === 0 ? own : real).push(one.text)
@@ -59,6 +61,13 @@ export async function control(call: Call, rules: Control): Promise<number> {
     await askReal(call, call.name, rules.argsFor(placeholders))
   }
   return (real.length > 0 && (await runReal(call, rules.argsFor(real)))) || code
+}
+
+/** Another site would run the job as it was submitted. */
+function keepAtHome({ context }: Call, job: string): void {
+  const { jobs } = openNativeRecords(context)
+  const record = jobs.get(job)
+  if (record) jobs.put(job, { ...record, isChanged: true })
 }
 
 /** Runs a command that selects its jobs by user, name or queue. */

@@ -23,7 +23,7 @@ import { findLines, hasEnded, type Line, type NarrowedContext } from '../batch/r
 import { runReal, type Call } from './call.ts'
 
 /** The sides that answer for an id. */
-export type Sorted = { readonly text: string } & (
+export type Sorted = { readonly text: string; readonly job?: string } & (
   | { readonly kind: 'own' }
   | { readonly kind: 'real' }
   | {
@@ -79,10 +79,10 @@ export async function sortIds(call: Call, ids: readonly string[]): Promise<reado
     const requested = (ranges: Ranges): Ranges =>
       tasks && row.array ? commonRanges(ranges, tasks) : ranges
     const away = requested(all)
-    if (rangesSize(away) === 0) return { text, kind: 'real' }
+    if (rangesSize(away) === 0) return { text, job, kind: 'real' }
     const open = own.filter((line) => row.array && !hasEnded(line)).flatMap(tasksOf)
     const rest = subtractRanges(requested(addRanges(emptyRanges, open)), away)
-    return { text, kind: 'both', number: id, isArray: row.array, isWhole: !tasks, away, rest }
+    return { text, job, kind: 'both', number: id, isArray: row.array, isWhole: !tasks, away, rest }
   })
 }
 

@@ -95,16 +95,21 @@ async function lowerThrottle(
   const own = throttleOf(plan)
   if (own === undefined) return
   const { dialect, shell, signal } = scheduler
-  if (!dialect.throttle) throw failure('not_portable', 'the array limits its concurrent tasks')
   const { held } = openNativeRecords(context)
   const set = own - work.unfinishedAway - more
   held.put(work.job, { ...held.get(work.job)!, throttle: { own, set } })
-  await dialect.throttle(shell, work.id, set, signal)
+  await dialect.throttle!(shell, work.id, set, signal)
 }
 
 /** [NATIVE-10] */
-async function requireMovable({ scheduler, work }: Departure): Promise<void> {
+async function requireMovable({ context, scheduler, work, plan }: Departure): Promise<void> {
   const { dialect, shell, signal } = scheduler
+  if (openNativeRecords(context).jobs.get(work.job)?.isChanged) {
+    throw failure('not_portable', 'it was changed in the scheduler after its submission')
+  }
+  if (throttleOf(plan) !== undefined && !dialect.throttle) {
+    throw failure('not_portable', 'the array limits its concurrent tasks')
+  }
   if (work.array && dialect.whyArraysStay) throw failure('not_portable', dialect.whyArraysStay)
   const dependent = await dialect.dependentOf?.(shell, work, signal)
   if (dependent === undefined) return

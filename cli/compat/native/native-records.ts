@@ -34,6 +34,8 @@ export interface NativeRecord {
   readonly registration?: NativeRegistration
   /** Absent if the job must stay. */
   readonly plan?: TravelPlan
+  /** The job has been changed in the scheduler, so the plan is outdated. */
+  readonly isChanged?: true
 }
 
 export interface HeldTasks {
