@@ -31,7 +31,7 @@ import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript } from '../../submit/script-text.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
-import { obstacleText } from '../../submit/share/share-text.ts'
+import { homeOnlyCommands, obstacleText } from '../../submit/share/share-text.ts'
 import { softwareOnlyElsewhere } from '../../submit/software/home-software.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
@@ -132,8 +132,10 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
  *
  * @throws CommandFailure `stays_home`
  */
-export function requireNoObstacle({ draft }: JobShare): void {
-  const [obstacle] = draft.obstacles
+export function requireNoObstacle(planned: JobShare): void {
+  const { draft, options } = planned
+  const commands = options.place === 'remote' ? [] : homeOnlyCommands(planned)
+  const [obstacle] = [...draft.obstacles, ...commands]
   if (obstacle) throw failure('stays_home', obstacleText(draft, obstacle))
 }
 

@@ -28,7 +28,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { signedConstraints } from '../../submit/constraints.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
-import { obstacleText } from '../../submit/share/share-text.ts'
+import { homeOnlyCommands, obstacleText } from '../../submit/share/share-text.ts'
 import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
 import { placeholderLock } from './parents-and-end.ts'
@@ -132,8 +132,9 @@ function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
 }
 
 /** The job works at its home, so it leaves only if nothing is expected to be missing elsewhere. */
-function requirePortable({ draft }: JobShare): void {
-  const [first] = [...draft.obstacles, ...draft.warnings]
+function requirePortable(planned: JobShare): void {
+  const { draft } = planned
+  const [first] = [...draft.obstacles, ...draft.warnings, ...homeOnlyCommands(planned)]
   if (first) throw failure('not_portable', obstacleText(draft, first))
 }
 

@@ -91,6 +91,17 @@ export function shareLines(planned: JobShare): string[] {
   ]
 }
 
+/** Describes the commands that work for a job in place, and that another site would reject. */
+export function homeOnlyCommands({ draft: { scan }, options }: JobShare): Obstacle[] {
+  return [
+    ...(options.maySubmit ? [] : submissionWarnings(scan)).map((one) => ({
+      ...one,
+      text: 'the script submits jobs, which needs --may-submit at another site',
+    })),
+    ...stepImageWarnings(scan),
+  ].map(({ text, ...origin }) => ({ text, origin }))
+}
+
 /** Returns a line for each file that a task may expect and does not get. */
 export function omissionLines({ draft, share, layers }: JobShare): string[] {
   const { withheld, files } = draft.selection

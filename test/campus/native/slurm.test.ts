@@ -121,6 +121,8 @@ t('[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow'
   const never = await submit(`-t 2 -d afternotok:${first} --wrap 'touch never'`)
   const native = await ada.plain(`sbatch --parsable -d afterok:${second} --wrap 'cat b b >c'`)
   const stays = await submit("-t 2 --mem 10 -w n1 --wrap 'hostname >stayed'")
+  const submits = await submit("-t 2 --mem 10 --wrap 'sbatch --mem 10 --wrap true'")
+  await ada.until(submits, (detail) => detail.native?.staysBecause?.includes('submits jobs'))
   const changed = await submit("-H -t 2 --mem 10 --wrap 'true'")
   await ada.run(`scontrol update JobId=${changed} TimeLimit=1; scontrol release ${changed}`)
   await ada.until(changed, (detail) => detail.native?.staysBecause?.includes('was changed'))
