@@ -42,6 +42,7 @@ const keyWidth = 200
 
 async function squeue(call: Call): Promise<number> {
   const { readSqueue } = await import('../slurm/squeue.ts')
+  const { dateLine } = await import('../slurm/queries.ts')
   const { parsed, ids: named, format, longFormat } = readSqueue(call.context, call.args)
   const ids = named ?? []
   const alone = await forOneCluster(call, parsed, ids)
@@ -59,6 +60,13 @@ async function squeue(call: Call): Promise<number> {
       ? `--format=%i${mark}%j${mark}${format}`
       : `--Format=${parsed.has('steps') ? 'StepID' : 'JobArrayID'}:0${mark},` +
         `${parsed.has('steps') ? 'StepName' : 'Name'}:0${mark},${longFormat}`
+  // squeue rejects --long beside a format, so the date that it prints is added here.
+  const hasDate = parsed.has('long') && !parsed.has('noheader')
+  const date = hasDate ? `${dateLine(call.context.terminal.nowEpochMs())}\n` : ''
+  const layout = keyedLayout((line) => {
+    const [id = '', name = '', ...rest] = line.split(mark)
+    return rest.length === 0 ? ['', '', line] : [id, name, rest.join(mark)]
+  })
   return list(call, {
     ids,
     argsFor: (some) => [...options(), ...jobs(some)],
@@ -69,11 +77,8 @@ async function squeue(call: Call): Promise<number> {
       : {
           layout: ownLayout(parsed.has('noheader') ? 0 : parsed.has('long') ? 2 : 1),
           keyed: {
-            argsFor: (some) => [...options('format', 'Format'), key, ...jobs(some)],
-            layout: keyedLayout((line) => {
-              const [id = '', name = '', ...rest] = line.split(mark)
-              return rest.length === 0 ? ['', '', line] : [id, name, rest.join(mark)]
-            }),
+            argsFor: (some) => [...options('format', 'Format', 'long'), key, ...jobs(some)],
+            layout: (text) => layout(text === '' ? text : date + text),
           },
         }),
   })

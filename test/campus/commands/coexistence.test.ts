@@ -85,6 +85,7 @@ t('the Slurm listings and scancel -u cover both kinds of job, each once', async 
   assert.equal(await run('squeue -h --me -p main -o %j'), 'native')
   const table = (await run('squeue --me; echo .')).split('\n').slice(1, -1)
   assert.equal(new Set(table.map((line) => line.indexOf(' PD '))).size, 1, 'aligned')
+  assert.match(await run('squeue --me -l'), /^\w{3} .*\n +JOBID .*\n.* native .*\n.* own .*$/)
   assert.equal(await run('scontrol -o show job | grep -c UserId=bob'), '2')
   const omitted = await attempt('squeue -h --me --licenses none')
   assert.match(omitted.err, "gridnode's jobs are omitted")
