@@ -38,6 +38,7 @@ export const slurmRoutes: Routes = {
 
 /** Separates the columns that identify a job from those that the user requested. */
 const mark = '\x1f'
+const keyFields = ['JobID', 'JobName']
 const keyWidth = 200
 
 async function squeue(call: Call): Promise<number> {
@@ -85,7 +86,7 @@ async function squeue(call: Call): Promise<number> {
 }
 
 async function sacct(call: Call): Promise<number> {
-  const { readSacct } = await import('../slurm/sacct.ts')
+  const { readSacct, sacctColumns } = await import('../slurm/sacct.ts')
   const { parsed, format } = readSacct(call.context, call.args)
   if (parsed.has('helpformat')) return runReal(call)
   const steps = splitIds(parsed.values('jobs'))
@@ -99,6 +100,12 @@ async function sacct(call: Call): Promise<number> {
       : []),
   ]
   const isParsable = parsed.has('parsable') || parsed.has('parsable2')
+  const columns = sacctColumns('sacct', format)
+  // sacct has one width for all columns of a field, so the user's copies of the keys are wide too.
+  const copies = columns.filter(({ title }) => keyFields.includes(title))
+  const keyedFormat = [...keyFields.map((title) => ({ title, word: '' })), ...columns]
+    .map(({ title, word }) => (keyFields.includes(title) ? `${title}%${keyWidth}` : word))
+    .join(',')
   const split = (line: string): readonly [string, string, string] => {
     if (isParsable) {
       const [id = '', name = '', ...rest] = line.split(mark)
@@ -106,8 +113,16 @@ async function sacct(call: Call): Promise<number> {
         ? ['', '', line]
         : [id, name, rest.join(parsed.value('delimiter') ?? '|')]
     }
-    const column = (at: number): string => line.slice(at, at + keyWidth).trim()
-    return [column(0), column(keyWidth + 1), line.slice(2 * keyWidth + 2)]
+    const keys = [0, keyWidth + 1].map((at) => line.slice(at, at + keyWidth + 1))
+    const isHeader = keys.every((key, at) => key.trim() === keyFields[at] || !/[^- ]/.test(key))
+    const rest = copies.reduce(
+      (text, { title, width }) => {
+        const wide = keys[keyFields.indexOf(title)]!
+        return text.replace(wide, () => `${sacctCell(wide.trim(), width, isHeader ? '' : '+')} `)
+      },
+      line.slice(2 * keyWidth + 2),
+    )
+    return [keys[0]!.trim(), keys[1]!.trim(), rest]
   }
   return list(call, {
     ids,
@@ -121,13 +136,20 @@ async function sacct(call: Call): Promise<number> {
           keyed: {
             argsFor: (some) => [
               ...argsFor(some, 'format', 'brief', 'long', 'delimiter'),
-              `--format=JobID%${keyWidth},JobName%${keyWidth},${format}`,
+              `--format=${keyedFormat}`,
               ...(isParsable ? [`--delimiter=${mark}`] : []),
             ],
             layout: keyedLayout(split),
           },
         }),
   })
+}
+
+/** @param ellipsis replaces the end of a text that does not fit */
+function sacctCell(text: string, width: number, ellipsis: string): string {
+  const size = Math.abs(width)
+  const cut = text.length > size ? text.slice(0, size - ellipsis.length) + ellipsis : text
+  return width < 0 ? cut.padEnd(size) : cut.padStart(size)
 }
 
 async function scancel(call: Call): Promise<number> {

@@ -124,9 +124,9 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
   return exitCodes.done
 }
 
-/** Returns the header of a table of sacct or sstat, and a function that formats a row. */
-export function accountingTable(command: string, parsed: Parsed, format: string) {
-  const columns = format
+/** Parses a format of sacct or sstat. A negative width aligns the column on the left. */
+export function sacctColumns(command: string, format: string) {
+  return format
     .split(',')
     .filter((word) => word.trim() !== '')
     .map((word) => {
@@ -134,8 +134,13 @@ export function accountingTable(command: string, parsed: Parsed, format: string)
       const field = findSacctField(name)
       if (!field) throw badUsage(command, `fatal: Invalid field requested: "${name}"`)
       const wide = width === undefined ? (field.sacctWidth ?? 10) : Number(width)
-      return { field, title: field.name, width: wide }
+      return { field, title: field.name, width: wide, word }
     })
+}
+
+/** Returns the header of a table of sacct or sstat, and a function that formats a row. */
+export function accountingTable(command: string, parsed: Parsed, format: string) {
+  const columns = sacctColumns(command, format)
   const parsable = parsed.has('parsable2') || parsed.has('parsable')
   const between = parsed.value('delimiter') ?? '|'
   const tail = parsed.has('parsable') && !parsed.has('parsable2') ? between : ''

@@ -93,7 +93,11 @@ t('the Slurm listings and scancel -u cover both kinds of job, each once', async 
   await run(`scontrol release ${native},${own}`)
   const running = `${native}|RUNNING\n${own}|RUNNING`
   await eventually(async () => (await run('sacct -nXP -o JobID,State')) === running)
-  assert.equal((await run('sacct -X')).split('\n').length, 4)
+  for (const command of ['sacct -X', 'sacct -X -o State,JobName%4,jobid%-20']) {
+    const lines = (await run(command)).split('\n')
+    assert.equal(lines.length, 4, command)
+    assert.equal(lines.slice(0, 3).join('\n').trim(), await run(`/usr/bin/${command}`), command)
+  }
   await run('scancel -u bob')
   await eventually(async () => (await run('squeue -h --me')) === '')
 })
