@@ -219,7 +219,7 @@ function schedulerJobsOf(
   { tables, self }: ForecastSource,
   placed: readonly HomeTask[],
 ): Pick<BatchRow, 'schedulerJobs'> {
-  const atHome = placed.filter(({ host }) => host === self.site)
+  const atHome = placed.filter(({ host, isNative }) => host === self.site && !isNative)
   const schedulerJobs = [...new Set(atHome.map(({ tranche }) => tranche))].map((tag) => {
     const hosted = get(tables, 'hostTranches', tag)
     const [id] = hosted ? localIdOf(hosted) : []
