@@ -11,9 +11,14 @@ export async function reportVariables(
   terminal: Context['terminal'],
   options: JobOptions,
 ): Promise<void> {
-  const { withheld } = inheritedVariables({ options, env: terminal.env })
+  for (const line of withheldLines(options, terminal.env))
+    await printNote(terminal, `gridnode: ${line}`)
+}
+
+export function withheldLines(options: JobOptions, env: Context['terminal']['env']): string[] {
+  const { withheld } = inheritedVariables({ options, env })
   const byName = 'to send one, name it in --export, -v or --env'
-  const lines = [
+  return [
     ...listed(withheld.secret, (names) => `possible secrets are not sent: ${names}; ${byName}`),
     ...listed(withheld.scheduler, (names) => `scheduler settings not sent: ${names}; ${byName}`),
     ...listed(
@@ -21,7 +26,6 @@ export async function reportVariables(
       (names) => `variables not sent (too large or invalid name): ${names}`,
     ),
   ]
-  for (const line of lines) await printNote(terminal, `gridnode: ${line}`)
 }
 
 function listed(names: readonly string[], line: (names: string) => string): string[] {

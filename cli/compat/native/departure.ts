@@ -19,6 +19,7 @@ import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
+import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
@@ -29,6 +30,7 @@ import { openRecords } from '../../results/records.ts'
 import { signedConstraints } from '../../submit/constraints.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { homeOnlyCommands, obstacleText } from '../../submit/share/share-text.ts'
+import { withheldLines } from '../../submit/variables.ts'
 import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
 import { placeholderLock } from './parents-and-end.ts'
@@ -127,15 +129,23 @@ function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
   return prepareBatch(
     { ...context, terminal },
     { ...batch, options: { ...options, ...array, place: 'remote' }, waits: true },
-    { variables, check: requirePortable },
+    { variables, check: (share) => requirePortable(share, plan) },
   )
 }
 
 /** The job works at its home, so it leaves only if nothing is expected to be missing elsewhere. */
-function requirePortable(planned: JobShare): void {
-  const { draft } = planned
+function requirePortable(planned: JobShare, { batch, env }: TravelPlan): void {
+  const { draft, options } = planned
   const [first] = [...draft.obstacles, ...draft.warnings, ...homeOnlyCommands(planned)]
   if (first) throw failure('not_portable', obstacleText(draft, first))
+  const { secret, unfit } = inheritedVariables({ options, env }).withheld
+  const words = new Set(batch.script.match(/\w+/g))
+  const name = [...secret, ...unfit].find((one) => words.has(one))
+  if (name === undefined) return
+  throw failure(
+    'not_portable',
+    `it uses the variable ${name}, which is sent only if you name it in --export, -v or --env`,
+  )
 }
 
 function requestOf({ document, constraints }: PreparedBatch): Request {
@@ -192,11 +202,13 @@ async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
 /** Stores the record for the copy-back, and returns the notes that replace the registered job. */
 async function replace(
   { context, work, plan }: Departure,
-  { record, listing, note, constraints, user }: PreparedBatch,
+  { record, listing, note, constraints, user, options }: PreparedBatch,
 ): Promise<{ readonly job: string; readonly alter?: string }> {
   const [row] = await rowsOf(context, [work.job])
   const { number, firstTaskNumber } = row ?? {}
-  const own = { ...record, job: work.job, number, firstTaskNumber, umask: plan.umask }
+  // Nothing was printed at submission, when the job was expected to get all variables.
+  const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
+  const own = { ...record, job: work.job, number, firstTaskNumber, umask: plan.umask, omissions }
   openRecords(context.terminal).put(own, listing)
   const signing = { job: work.job, user, constraints, isSilent: true }
   const alter = await signedConstraints(context, signing)

@@ -202,6 +202,20 @@ t('resubmit passes the job to the scheduler again', async () => {
   assert.equal([state, walltimeSeconds, ada.read('log')], ['done', 180, `${job}\n${native?.id}\n`])
 })
 
+t('[NATIVE-4] a job stays for a secret that it names, and a failure lists the others', async () => {
+  await ada.enter('secrets')
+  const empty = await fill(8)
+  const withToken = (script: string) =>
+    ada.run(`MY_TOKEN=x sbatch --parsable -t 2 --wrap '${script}'`)
+  const [named, unnamed] = [await withToken('echo $MY_TOKEN'), await withToken('exit 1')]
+  await ada.until(named, ({ native }) => native?.staysBecause?.includes('MY_TOKEN') === true)
+  const output = `slurm-${unnamed}.out`
+  await eventually(() => ada.exists(output) && ada.read(output).includes('not sent: MY_TOKEN'))
+  await empty()
+  await ada.until(named, hasEnded)
+  assert.equal(ada.read(`slurm-${named}.out`), 'x\n')
+})
+
 t("[NATIVE-4] Slurm's own scancel ends a job that has left", async () => {
   await ada.enter('left')
   const empty = await fill(8)
