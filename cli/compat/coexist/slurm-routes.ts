@@ -5,6 +5,7 @@ import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import type { Parsed } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
+import { openNativeRecords } from '../native/native-records.ts'
 import { clusterName } from '../slurm/clusters.ts'
 import {
   aboutCluster,
@@ -227,7 +228,11 @@ async function requireKnownParents(
   settings: readonly string[],
 ): Promise<void> {
   const parents = settings.flatMap((word) => (/^dep/i.test(word) && word.match(/(?<=:)\d+/g)) || [])
-  const own = (await sortIds(call, parents)).find(({ kind }) => kind === 'own')
+  const { held } = openNativeRecords(call.context)
+  // Once a job has ended elsewhere, Slurm has only its cancelled placeholder.
+  const own = (await sortIds(call, parents)).find(
+    ({ kind, job }) => kind === 'own' || (kind === 'both' && !held.get(job!)),
+  )
   if (!own || (await sortIds(call, ids)).every(({ kind }) => kind === 'own')) return
   throw failure('unknown_job', `Job dependency problem: Slurm does not have job ${own.text}`)
 }

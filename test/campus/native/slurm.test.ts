@@ -133,6 +133,8 @@ t('[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow'
   assert.equal((await ada.until(never, hasEnded)).state, 'cancelled')
   await ada.until(stays, (detail) => detail.native?.staysBecause)
   assert.equal((await ada.attempt(`sbatch -W -t 2 -d afterok:${first} --wrap 'exit 7'`)).code, 7)
+  const late = await ada.attempt(`scontrol update JobId=${stays} Dependency=afterok:${first}`)
+  assert.match(late.err, 'Job dependency problem')
   await empty()
   await eventually(async () => (await realState(native)).startsWith('COMPLETED'))
   assert.equal(ada.read('c'), 'one\n'.repeat(4))
