@@ -77,7 +77,10 @@ async function lookUp(
 async function withId(word: string, search: Search): Promise<string | undefined> {
   const whole = await search(word)
   const [, name, tasks] = /^(.+)(\[[^[\]]*\])$/.exec(word) ?? []
-  if (whole || name === undefined) return whole?.job
+  if (whole) return whole.job
+  // The batch commands show an array task as `20_2`.
+  if (/^[1-9]\d*_\d+$/.test(word)) return `${word.replace('_', '[')}]`
+  if (name === undefined) return undefined
   const found = await search(name)
   return found && `${found.job}${tasks}`
 }

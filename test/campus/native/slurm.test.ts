@@ -80,7 +80,7 @@ t("[NATIVE-3] gridnode's commands control the job", async () => {
   const job = await submit("-H -a 1-3 --wrap 'sleep 600'")
   await ada.run(`gridnode job release ${job}[1-2]`)
   await ada.until(job, ({ tasks, tasksHeld }) => tasks.running === 2 && tasksHeld === 1)
-  await ada.run(`gridnode cancel ${job}[1]`)
+  await ada.run(`gridnode cancel ${job}_1`)
   await ada.until(job, ({ tasks }) => tasks.cancelled === 1)
   assert.match((await ada.attempt(`gridnode job alter ${job} --walltime 5m`)).err, /scheduler/)
   // Like the console, this command leaves the cancellation to the background process.
