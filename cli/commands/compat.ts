@@ -25,8 +25,8 @@ export const compat: Command = {
   about:
     'Creates DIR with replacements for the commands of another scheduler (sbatch, qsub, bsub ' +
     'and related commands). With DIR first in PATH, scripts and workflow managers that call ' +
-    'these commands run their jobs on the federation. The submission directory is transferred ' +
-    'with each job, and changes to it are copied back when the job finishes.',
+    'these commands run their jobs on the federation. A job that does not run in place takes the ' +
+    'submission directory along, and changes to it are copied back when the job finishes.',
   options: {
     flavour: {
       kind: 'value',

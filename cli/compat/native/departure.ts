@@ -196,7 +196,11 @@ async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
   }
   const target = { id, tasks: array ? tasks : undefined }
   await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
-  return inState(tasks, ['held'])
+  const confirmed = await inState(tasks, ['held'])
+  // The hold suffices if the scheduler rejects this.
+  if (confirmed.length > 0)
+    await dialect.defer?.(shell, { id, tasks: array ? confirmed : undefined }, true, signal)
+  return confirmed
 }
 
 /** Stores the record for the copy-back, and returns the notes that replace the registered job. */

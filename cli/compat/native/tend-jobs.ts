@@ -5,7 +5,12 @@
 // Invariant: each step can be repeated, and a job that has not left needs none of them in order to run.
 
 import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native-jobs.ts'
-import { addRanges, formatRanges, subtractRanges } from '../../../protocol/base/ranges.ts'
+import {
+  addRanges,
+  formatRanges,
+  rangesSize,
+  subtractRanges,
+} from '../../../protocol/base/ranges.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { sizeOf } from '../../../protocol/scripts/job-document.ts'
 import type { Context } from '../../base/command.ts'
@@ -37,6 +42,7 @@ const unplacedMsMax = 20_000
 const retryMsMin = 15_000
 const retryMsMax = 10 * 60_000
 const hiddenPollMs = 10_000
+const startsPollMs = 10_000
 /** Longer than the delay with which schedulers write their accounting. */
 const missingMsMax = 60_000
 /** After these failures, the next attempt may succeed. */
@@ -54,11 +60,18 @@ interface Tending {
   readonly records: NativeRecords
   readonly attempts: Map<string, Attempts>
   hiddenDueEpochMs: number
+  startsDueEpochMs: number
 }
 
 export function nativeCompanion(context: Context): Companion {
   const records = openNativeRecords(context)
-  const tending: Tending = { context, records, attempts: new Map(), hiddenDueEpochMs: 0 }
+  const tending: Tending = {
+    context,
+    records,
+    attempts: new Map(),
+    hiddenDueEpochMs: 0,
+    startsDueEpochMs: 0,
+  }
   const isNeeded = (): boolean => records.jobs.keys().length + records.held.keys().length > 0
   /** A failure is retried in the next round. The state of each job says what is outstanding. */
   const repeat = async (step: () => Promise<void>, signal: AbortSignal): Promise<void> => {
@@ -152,6 +165,28 @@ async function move(tending: Tending): Promise<void> {
     else await exclusively(context, placeholderLock, () => settle(tending, scheduler, job, tasks))
   }
   await departAll(tending, scheduler, listed)
+  await noteStarts(tending, scheduler, listed.work)
+}
+
+/** [NATIVE-7] To the scheduler, a placeholder never starts. */
+async function noteStarts(
+  tending: Tending,
+  { dialect, shell, signal }: OwnerScheduler,
+  all: readonly NativeWork[],
+): Promise<void> {
+  const { context } = tending
+  const now = context.terminal.nowEpochMs()
+  const away = all.filter((work) => work.away !== '' && work.waiting === '')
+  if (away.length === 0 || now < tending.startsDueEpochMs) return
+  tending.startsDueEpochMs = now + startsPollMs
+  const minutesSinceStart = async (id: number): Promise<number | undefined> => {
+    const job = away.find((work) => work.id === id)?.job
+    const [row] = job === undefined ? [] : await rowsOf(context, [job])
+    const starts = row?.taskRows.flatMap(({ startedEpochMs }) => startedEpochMs ?? []) ?? []
+    if (starts.length < rangesSize(taskRanges(row?.taskIndices ?? '0'))) return undefined
+    return Math.max(0, now - starts.reduce((a, b) => Math.max(a, b))) / 60_000
+  }
+  await dialect.noteStarts?.(shell, userName(context.terminal), minutesSinceStart, signal)
 }
 
 /** Handles a job that the daemon does not list as unfinished. */
@@ -200,7 +235,9 @@ async function takeBack(
   const back = subtractRanges(held.tasks, taskRanges(work?.away ?? ''))
   if (back.length === 0) return
   const target = { id: held.id, tasks: held.array ? back : undefined }
-  const error = await dialect.control(shell, { ...target, verb: 'release', signal: '' }, signal)
+  const stillDeferred = await dialect.defer?.(shell, target, false, signal)
+  const stillHeld = await dialect.control(shell, { ...target, verb: 'release', signal: '' }, signal)
+  const error = stillHeld ?? stillDeferred
   if (error !== undefined) {
     const text = `gridnode: job ${held.id} is held, and cannot be released: ${printable(error)}\n`
     openRecords(context.terminal).addNotes(expiredJobs, text)

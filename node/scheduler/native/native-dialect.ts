@@ -65,6 +65,23 @@ export interface NativeDialect {
     job: NativeName,
     signal: AbortSignal,
   ): Promise<string | undefined>
+  /** [NATIVE-7] Releases the user's jobs that wait only for the start of a job that has left. */
+  noteStarts?(
+    shell: NativeShell,
+    user: string,
+    minutesSinceStart: (id: number) => Promise<number | undefined>,
+    signal: AbortSignal,
+  ): Promise<void>
+  /**
+   * [NATIVE-4] Makes held tasks ineligible, so that a release by hand does not run them a second
+   * time, or reverses that. Returns the scheduler's error.
+   */
+  defer?(
+    shell: NativeShell,
+    target: NativeTarget,
+    isDeferred: boolean,
+    signal: AbortSignal,
+  ): Promise<string | undefined>
   /** Sets how many tasks of an array may run at a time. Without it, such arrays do not leave. */
   throttle?(shell: NativeShell, id: number, tasks: number, signal: AbortSignal): Promise<void>
   /**

@@ -1,7 +1,7 @@
 // Observes and controls users' own Slurm jobs.
 
 import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
-import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { afterParent, afterStarts } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { completionLog, parseBytes, parseCpuMs, usesDatabase } from '../slurm/accounting.ts'
@@ -65,6 +65,21 @@ export const slurmNative: NativeDialect = {
   },
   throttle: (shell, id, tasks, signal) =>
     runOrThrow(shell, ['scontrol', 'update', `JobId=${id}`, `ArrayTaskThrottle=${tasks}`], signal),
+  async defer(shell, target, isDeferred, signal) {
+    const start = `StartTime=${isDeferred ? 'now+365days' : 'now'}`
+    const error = await errorOf(
+      shell,
+      ['scontrol', 'update', `JobId=${nameOf(target)}`, start],
+      signal,
+    )
+    return /no longer pending/i.test(error ?? '') ? undefined : error
+  },
+  async noteStarts(shell, user, minutesSinceStart, signal) {
+    for (const { name, dependency } of await pendingJobs(shell, user, signal)) {
+      const remaining = await afterStarts(dependency, minutesSinceStart)
+      if (remaining !== undefined) await setDependency(shell, name, remaining, signal)
+    }
+  },
   async settle(shell, job, signal) {
     await updateDependents(shell, job, signal)
     // Slurm would otherwise mail the owner that the job was cancelled.
@@ -111,24 +126,37 @@ async function updateDependents(
   job: SettledJob,
   signal: AbortSignal,
 ): Promise<void> {
-  const format = 'ArrayJobID:|,ArrayTaskID:|,Dependency:|'
-  const argv = ['squeue', '--all', '-h', '-t', 'pending', `--user=${job.user}`, '-O', format]
-  for (const line of (await shell.output(argv, signal)).split('\n')) {
-    const [id = '', index = '', dependency = ''] = line.split('|')
+  for (const { id, tasks, name, dependency } of await pendingJobs(shell, job.user, signal)) {
     const change = afterParent(dependency, job)
     if (!change) continue
-    const tasks = tasksOf(index)
-    const name = nameOf({ id: Number(id), tasks })
     const never = change.never(tasks)
     if (never === 'all') await runOrThrow(shell, ['scancel', name], signal)
     else {
       if (never.length > 0) {
-        await runOrThrow(shell, ['scancel', nameOf({ id: Number(id), tasks: never })], signal)
+        await runOrThrow(shell, ['scancel', nameOf({ id, tasks: never })], signal)
       }
-      const update = ['scontrol', 'update', `JobId=${name}`, `Dependency=${change.remaining}`]
-      await runOrThrow(shell, update, signal)
+      await setDependency(shell, name, change.remaining, signal)
     }
   }
+}
+
+async function pendingJobs(shell: NativeShell, user: string, signal: AbortSignal) {
+  const format = 'ArrayJobID:|,ArrayTaskID:|,Dependency:|'
+  const argv = ['squeue', '--all', '-h', '-t', 'pending', `--user=${user}`, '-O', format]
+  return (await shell.output(argv, signal)).split('\n').map((line) => {
+    const [id = '', index = '', dependency = ''] = line.split('|')
+    const target = { id: Number(id), tasks: tasksOf(index) }
+    return { ...target, name: nameOf(target), dependency }
+  })
+}
+
+function setDependency(
+  shell: NativeShell,
+  name: string,
+  text: string,
+  signal: AbortSignal,
+): Promise<void> {
+  return runOrThrow(shell, ['scontrol', 'update', `JobId=${name}`, `Dependency=${text}`], signal)
 }
 
 function tasksOf(index: string): Ranges | undefined {

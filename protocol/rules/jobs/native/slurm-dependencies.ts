@@ -36,9 +36,7 @@ export function afterParent(text: string, parent: FinishedParent): ResolvedDepen
   const isMet = isAny
     ? own.some((one) => isSatisfied(one, parent))
     : own.every((one) => isSatisfied(one, parent))
-  const remaining = (isAny && isMet ? [] : others)
-    .map(({ kind, job }) => (job === '' ? kind : `${kind}:${job.replace('_*', '')}`))
-    .join(isAny ? '?' : ',')
+  const remaining = textOf(isAny && isMet ? [] : others, isAny ? '?' : ',')
   const hasAlternative = isAny && others.length > 0
   return {
     remaining,
@@ -50,6 +48,33 @@ export function afterParent(text: string, parent: FinishedParent): ResolvedDepen
       return tasks ? commonRanges(tasks, parent.unsuccessful) : 'all'
     },
   }
+}
+
+/**
+ * Removes the `after` conditions that a start at another site has met. Returns undefined if there
+ * are none.
+ *
+ * @param minutesSinceStart returns undefined unless the job has left and all its tasks have started
+ */
+export async function afterStarts(
+  text: string,
+  minutesSinceStart: (id: number) => Promise<number | undefined>,
+): Promise<string | undefined> {
+  const all = conditionsOf(text)
+  const others: Condition[] = []
+  for (const one of all) {
+    const minutes =
+      one.kind === 'after' ? await minutesSinceStart(Number.parseInt(one.job)) : undefined
+    if (minutes === undefined || minutes < Number(one.job.split('+')[1] ?? 0)) others.push(one)
+  }
+  if (others.length === all.length) return undefined
+  return text.includes('?') ? '' : textOf(others, ',')
+}
+
+function textOf(conditions: readonly Condition[], separator: string): string {
+  return conditions
+    .map(({ kind, job }) => (job === '' ? kind : `${kind}:${job.replace('_*', '')}`))
+    .join(separator)
 }
 
 function conditionsOf(text: string): Condition[] {
