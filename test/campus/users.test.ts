@@ -45,7 +45,7 @@ t("a user sees another user's job in the queue, but cannot read or inherit its f
   const slurm = { cwd: 'work', compat: 'slurm' } as const
   const number = (await ada.run('sbatch -W --parsable -t 1 job.sh', slurm)).trim().split(';')[0]
   assert.equal(ada.read('work/result'), 'SECRET\n')
-  assert.match(await ada.run('gridnode status'), new RegExp(`^${number} `, 'm'))
+  assert.match(await ada.run('gridnode status'), new RegExp(` ${number}$`, 'm'))
   const { job } = await detailOf(number!)
   assert.equal(await ada.run(`gridnode logs ${job}`), 'SECRET\n')
   assert.equal(await admin.run(`gridnode logs ${job}`), 'SECRET\n')
