@@ -25,12 +25,14 @@ import { admitReplacement, submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, ofJob, strictReaderOf } from './endpoint.ts'
 
 const access = { socket: 'user', browser: 'none', remote: 'user' } as const
+/** Only a user on the home's own machines can submit to its scheduler. */
+const localAccess = { ...access, remote: 'local' } as const
 
 export const nativeJobEndpoints = [
   /** [NATIVE-1] */
   endpoint(
     'POST /v1/native-jobs',
-    access,
+    localAccess,
     json(nativeRegistrationShape, 2 * jobNoteBytesMax),
     async (node, { job, id, stays, translated }, caller) => {
       if (!node.nativeWatch.isAvailable || !node.self.accounts?.inPlace) {
@@ -52,7 +54,7 @@ export const nativeJobEndpoints = [
   /** [NATIVE-11] */
   endpoint(
     'POST /v1/native-jobs/arguments',
-    access,
+    localAccess,
     json(record({ job: jobDocumentShape }), 2 * jobNoteBytesMax),
     async (node, { job }) => {
       const args = await driverArguments(node, job)
