@@ -1,5 +1,6 @@
 // Tests PBS scripts that the daemon runs in place at a Slurm site which maps its users to their own
 // accounts. The daemon has no right to read their home directories, and the site has no bubblewrap.
+// The #GRID line keeps qsub from passing the scripts to Slurm itself.
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'
@@ -28,6 +29,7 @@ t('[OWNER-2] a job runs as its owner in the original directory, with logs and ex
     'work/job.sh',
     `#!/bin/bash
 #PBS -l walltime=5:00 -N probe -V
+#GRID --cores 1
 cd "$PBS_O_WORKDIR"
 echo "$(id -un) $(cat ~/private/data) $MY_TOKEN"; echo "on $(hostname)" >&2
 until [ -e STOP ]; do sleep 0.2; done
@@ -48,7 +50,10 @@ echo last`,
 
 t('[OWNER-2] a job with a snapshot needs no bubblewrap at its home', async () => {
   const ada = campus.site('slurm').user('ada')
-  ada.write('work/held.sh', '#!/bin/sh\n#PBS -l walltime=5:00 -h\necho $GRIDNODE_SITE >where\n')
+  ada.write(
+    'work/held.sh',
+    '#!/bin/sh\n#PBS -l walltime=5:00 -h\n#GRID --cores 1\necho $GRIDNODE_SITE >where\n',
+  )
   const id = /^\d+/.exec(await ada.run('qsub held.sh', pbs))![0]
   await ada.run(`qrls ${id} && gridnode wait ${id}`, pbs)
   assert.equal(ada.read('work/where'), 'slurm.example\n')
@@ -57,7 +62,10 @@ t('[OWNER-2] a job with a snapshot needs no bubblewrap at its home', async () =>
 
 t('[OWNER-1] the job of a user with a pool account runs in a copy', async () => {
   const bob = campus.site('slurm').user('bob')
-  bob.write('work/job.sh', '#!/bin/sh\n#PBS -l walltime=5:00\necho $GRIDNODE_SITE >where\n')
+  bob.write(
+    'work/job.sh',
+    '#!/bin/sh\n#PBS -l walltime=5:00\n#GRID --cores 1\necho $GRIDNODE_SITE >where\n',
+  )
   await bob.run('qsub -W block=true job.sh', pbs)
   assert.equal(bob.read('work/where'), 'embedded.example\n')
 })
