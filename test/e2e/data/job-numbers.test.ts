@@ -59,7 +59,7 @@ t('[VAR-1] each task of a Slurm array has its own number everywhere', () => {
     run(here, ['scontrol', 'show', 'job', String(id + 2)]),
     `JobId=${id + 2} ArrayJobId=${id} ArrayTaskId=7 `,
   )
-  assert.match(run(here, gridnode(0, 'status', '--all')), new RegExp(`^${id} `, 'm'))
+  assert.match(run(here, gridnode(0, 'status', '--all')), new RegExp(` ${id}$`, 'm'))
   assert.match(run(here, gridnode(0, 'status', String(id))), new RegExp(`^job ${id} `))
   assert.match(run(here, gridnode(0, 'logs', String(id + 3))), `${id + 3} ${id} `)
   const { job } = JSON.parse(run(here, gridnode(0, 'status', '--json', String(id)))) as JobDetail
