@@ -1,7 +1,11 @@
 // Observes and controls users' own Slurm jobs.
 
 import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
-import { afterParent, afterStarts } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import {
+  afterParent,
+  afterStarts,
+  awaitedStarts,
+} from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { completionLog, parseBytes, parseCpuMs, usesDatabase } from '../slurm/accounting.ts'
@@ -75,8 +79,12 @@ export const slurmNative: NativeDialect = {
     return /no longer pending/i.test(error ?? '') ? undefined : error
   },
   async noteStarts(shell, user, minutesSinceStart, signal) {
+    const minutes = new Map<number, number | undefined>()
     for (const { name, dependency } of await pendingJobs(shell, user, signal)) {
-      const remaining = await afterStarts(dependency, minutesSinceStart)
+      for (const id of awaitedStarts(dependency)) {
+        if (!minutes.has(id)) minutes.set(id, await minutesSinceStart(id))
+      }
+      const remaining = afterStarts(dependency, minutes)
       if (remaining !== undefined) await setDependency(shell, name, remaining, signal)
     }
   },

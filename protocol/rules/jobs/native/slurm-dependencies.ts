@@ -50,23 +50,28 @@ export function afterParent(text: string, parent: FinishedParent): ResolvedDepen
   }
 }
 
+/** Returns the jobs whose start the dependency waits for. */
+export function awaitedStarts(text: string): number[] {
+  return conditionsOf(text).flatMap(({ kind, job }) =>
+    kind === 'after' ? Number.parseInt(job) : [],
+  )
+}
+
 /**
  * Removes the `after` conditions that a start at another site has met. Returns undefined if there
  * are none.
  *
- * @param minutesSinceStart returns undefined unless the job has left and all its tasks have started
+ * @param minutesSinceStart for the jobs that have left, and whose tasks have all started
  */
-export async function afterStarts(
+export function afterStarts(
   text: string,
-  minutesSinceStart: (id: number) => Promise<number | undefined>,
-): Promise<string | undefined> {
+  minutesSinceStart: ReadonlyMap<number, number | undefined>,
+): string | undefined {
   const all = conditionsOf(text)
-  const others: Condition[] = []
-  for (const one of all) {
-    const minutes =
-      one.kind === 'after' ? await minutesSinceStart(Number.parseInt(one.job)) : undefined
-    if (minutes === undefined || minutes < Number(one.job.split('+')[1] ?? 0)) others.push(one)
-  }
+  const others = all.filter(({ kind, job }) => {
+    const minutes = kind === 'after' ? minutesSinceStart.get(Number.parseInt(job)) : undefined
+    return minutes === undefined || minutes < Number(job.split('+')[1] ?? 0)
+  })
   if (others.length === all.length) return undefined
   return text.includes('?') ? '' : textOf(others, ',')
 }
