@@ -208,6 +208,8 @@ export const consoleJobEndpoints = [
           ? []
           : ['seen_at', 'dialect', 'environment', ...after.map(() => 'after' as const)],
       )
+      // A job in place has used files that the site has never stored.
+      const needsInputs = inputs ?? job.native ?? latest.as_owner?.in_place
       const lostData = data && !kept && ['image, URLs and data sets']
       return ok({
         ...draft,
@@ -223,7 +225,7 @@ export const consoleJobEndpoints = [
         ...(lostData && { leftOut: [...(draft.leftOut ?? []), ...lostData] }),
         ...(kept
           ? { inputs: { ...kept, ...(data && { hasData: true }) } }
-          : inputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
+          : needsInputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
       })
     }),
   ),

@@ -94,9 +94,15 @@ t(
       [partial.job, again.job],
     )
     const { out } = await gridnode(`status ${job}`)
-    assert.match(out, new RegExp(`rerun as +job ${again.job}: 2 of 2 tasks done`))
+    assert.match(
+      out,
+      new RegExp(`rerun as +job ${(await status(again.job)).number}: 2 of 2 tasks done`),
+    )
     assert.ok(!out.includes('rerun 2 failed tasks:'), out)
-    assert.match((await gridnode(`status ${again.job}`)).out, new RegExp(`rerun of +job ${job}`))
+    assert.match(
+      (await gridnode(`status ${again.job}`)).out,
+      new RegExp(`rerun of +job ${(await status(job)).number}`),
+    )
 
     const draft = async (words: string) => (await gridnode(`resubmit --dry-run ${words}`)).out
     assert.match(await draft(again.job), /"tasks": "1,3"[^]*"tasks_at_once": 2[^]*"memory_mib": 64/)
@@ -113,7 +119,7 @@ t(
 )
 
 t('a task of --each keeps its file when the matches change', async (ctx) => {
-  const { cwd, gridnode, submit, write, read } = openDirectory(ctx)
+  const { status, cwd, gridnode, submit, write, read } = openDirectory(ctx)
   const script = '#!/bin/sh\n#GRID --memory 50M\ngrep good "$GRIDNODE_INPUT" > found\n'
   write({ 'each.sh': script, 'in/b': 'good b', 'in/c': 'bad', 'in/d': 'bad' })
   const { job } = await submit('submit --wait --each in/* each.sh')
@@ -127,7 +133,7 @@ t('a task of --each keeps its file when the matches change', async (ctx) => {
   write({ 'results/1/found': 'edited' })
   assert.match(
     (await gridnode(`wait ${again.job} --fetch results`)).err,
-    `\n  gridnode fetch --force ${again.job} results\n`,
+    `\n  gridnode fetch --force ${(await status(again.job)).number} results\n`,
   )
   rmSync(join(cwd, 'in/c'))
   assert.match((await gridnode(`resubmit ${job}`)).err, 'task 1 has no input in/c')
@@ -164,7 +170,9 @@ t('repeats a batch command, and copies the results back', async (ctx) => {
   const again = await submit(`resubmit ${job} --wait`)
   assert.equal([again.code, read('log1'), read('log2')], [0, 'good\n', 'good now\n'])
   const elsewhere = { env: { XDG_STATE_HOME: ctx.tmp() } }
-  assert.equal((await submit(`resubmit ${again.job} --wait`, elsewhere)).code, 0)
+  // It ran in place, so the copy would run without its files.
+  const refused = await gridnode(`resubmit ${again.job}`, elsewhere)
+  assert.match(refused.err, 'cannot provide a copy of the job and its inputs')
 })
 
 t('the advice for a job that cannot run fits 80 columns and replaces the job', async (ctx) => {
