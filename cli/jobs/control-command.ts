@@ -186,9 +186,14 @@ async function awaitSites(
   return latest
 }
 
+/** Scripts read the ID of `submit --quiet` in a confirmation. */
+export function confirmedId({ terminal }: Context, job: JobDetail): string {
+  return terminal.out.tty ? jobLabel(job) : job.job
+}
+
 function resultText(context: Context, { now, detail, sites }: ControlResult): string {
   const width = Math.min(context.terminal.out.columns(), 100)
-  const lines = wrap(`job ${jobLabel(now)} ${printable(detail)}`, width)
+  const lines = wrap(`job ${confirmedId(context, now)} ${printable(detail)}`, width)
   for (const { site, tasks, state, words } of sites) {
     const which = `tasks ${tasks} at ${site}`
     const text =

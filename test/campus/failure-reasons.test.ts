@@ -33,11 +33,12 @@ exit 3
     'gridnode submit -q --wait -t 1m -m 100MiB --sites slurm.example --array 1-3 array.sh',
   )
   const job = ran.out.trim()
+  const { number } = JSON.parse(await ada().run(`gridnode status --json ${job}`)) as JobDetail
   for (const text of [ran.err, await ada().run(`gridnode status ${job}`)]) {
     assert.match(text, /^ +2 +1-2 +exit code 3: reference index missing$/m)
-    assert.match(text, /^ +1 +3 +exit code 127 \(command not found\): /m)
+    assert.match(text, /^ +1 +3 +exit code 127 \(command not found\):\s/m)
     assert.match(text, /no-such-tool:\s+not\s+found\n +hint: /)
-    assert.match(text, `rerun 3 failed tasks: gridnode resubmit ${job}`)
+    assert.match(text, `rerun 3 failed tasks: gridnode resubmit ${number}`)
   }
   const one = JSON.parse(await ada().run(`gridnode status --json '${job}[3]'`)) as JobDetail
   assert.equal(

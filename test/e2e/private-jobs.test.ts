@@ -206,6 +206,8 @@ const withoutJob = new Set([
   'PUT /v1/chunks',
   'PUT /v1/chunks/:hash',
   'POST /v1/jobs',
+  'POST /v1/native-jobs',
+  'POST /v1/native-jobs/arguments',
   'POST /v1/preflight',
   'POST /v1/preflight/share',
   'POST /v1/quotes',

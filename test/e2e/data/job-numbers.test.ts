@@ -79,7 +79,8 @@ t("[JOB-20] a task's number cancels only that task, and a number only a local jo
   assert.equal(attempt(here, gridnode(1, 'cancel', String(id))).code, 1)
   const after = run(here, ['sbatch', '--parsable', '-d', `afterany:${id}`, '--wrap', 'true']).trim()
   assert.match(run(here, gridnode(0, 'status', after)), `for job ${id} to finish`)
-  assert.match(run(here, gridnode(1, 'cancel', `${after}@a.example`)), `job ${after}@a.example `)
+  const { job } = JSON.parse(run(here, gridnode(0, 'status', '--json', after))) as { job: string }
+  assert.match(run(here, gridnode(1, 'cancel', `${after}@a.example`)), `job ${job} cancelled`)
   run(here, ['scancel', String(id)])
 })
 
