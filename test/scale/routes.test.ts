@@ -19,6 +19,8 @@ const added = 9 * few
 const resident = 10
 /** These routes return every job, never end, or read a fixed number of jobs that exceeds 10 N. */
 const unbounded = ['/v1/view/jobs/csv', '/v1/tunnel', '/v1/view/jobs/values']
+/** This route waits 20 s for a request, and reads no jobs without one. */
+const longPoll = '/v1/native-jobs/reads'
 
 async function scene(ctx: Context) {
   const site = await openSite(ctx, { 'console.url': '"https://localhost/"' })
@@ -74,7 +76,7 @@ for (const state of ['finished', 'open']) {
         ['sacct', () => call(ada.via, 'GET /v1/batch?state=all&user=ada&limit=20')],
       ])
       for (const { method, path, access, parameters } of endpoints) {
-        if (method !== 'GET' || unbounded.includes(path)) continue
+        if (method !== 'GET' || unbounded.includes(path) || path === longPoll) continue
         const via =
           access.socket === 'none' ? (access.browser === 'none' ? token : browser).via : site.admin
         const route = `GET ${path.replace(':id', job)}${parameters.includes('limit') ? '?limit=20' : ''}`

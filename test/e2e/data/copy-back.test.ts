@@ -26,7 +26,9 @@ t.before(async (ctx) => {
 function openDirectory(name: string) {
   const { client, directory: node } = federation.sites[0]!
   const { directory, env } = place(folder, name, { node, flavour: 'slurm' })
-  const withHelper = { directory, env: { ...env, GRIDNODE_DIR: siteFor(folder, node) } }
+  // The background process of an earlier test must not find this test's jobs.
+  const own = { GRIDNODE_DIR: siteFor(folder, node), XDG_STATE_HOME: join(folder, `${name}-state`) }
+  const withHelper = { directory, env: { ...env, ...own } }
   const here = { directory, env: { ...withHelper.env, GRIDNODE_BATCH_HELPER: 'off' } }
   const path = (file: string): string => join(directory, file)
   return {
