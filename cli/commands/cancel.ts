@@ -1,11 +1,12 @@
 // `gridnode cancel`: cancels jobs with a request signed by their owner.
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
+import { printedId } from '../../protocol/api/shown-state.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { jsonText, paintState, printable } from '../base/output.ts'
-import { confirmedId, controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
+import { controlOptions, filterOptions, selectJobs } from '../jobs/control-command.ts'
 import { cancelOwnJob, requestValue, withHome, type JobHome } from '../jobs/job-home.ts'
 import { homeByUniqueName, resolveNames } from '../jobs/job-lookup.ts'
 import { tasksText } from '../jobs/job-text.ts'
@@ -64,7 +65,7 @@ async function runCancel(context: Context): Promise<number> {
   if (!json) {
     for (const detail of details) {
       const { state, tasks, children } = detail
-      const job = confirmedId(context, detail)
+      const job = printedId(detail, context.terminal.out)
       const shown =
         state === 'cancelled'
           ? paintState(state, style)

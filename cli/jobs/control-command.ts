@@ -2,7 +2,7 @@
 // signed requests, and waits a limited time for the hosts to respond.
 
 import type { AskedRow, JobDetail } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/api/shown-state.ts'
+import { printedId } from '../../protocol/api/shown-state.ts'
 import type { JobAction } from '../../protocol/rules/jobs/request.ts'
 import { numberOption, type OptionTable } from '../base/arguments.ts'
 import { printResult, wrap, type Context } from '../base/command.ts'
@@ -186,14 +186,9 @@ async function awaitSites(
   return latest
 }
 
-/** Scripts read the ID of `submit --quiet` in a confirmation. */
-export function confirmedId({ terminal }: Context, job: JobDetail): string {
-  return terminal.out.tty ? jobLabel(job) : job.job
-}
-
 function resultText(context: Context, { now, detail, sites }: ControlResult): string {
   const width = Math.min(context.terminal.out.columns(), 100)
-  const lines = wrap(`job ${confirmedId(context, now)} ${printable(detail)}`, width)
+  const lines = wrap(`job ${printedId(now, context.terminal.out)} ${printable(detail)}`, width)
   for (const { site, tasks, state, words } of sites) {
     const which = `tasks ${tasks} at ${site}`
     const text =

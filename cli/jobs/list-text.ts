@@ -1,7 +1,13 @@
 // Formats the job list of `gridnode status`.
 
 import type { JobSummary } from '../../protocol/api/jobs.ts'
-import { briefCopyBack, jobLabel, shownReason, shownState } from '../../protocol/api/shown-state.ts'
+import {
+  briefCopyBack,
+  jobLabel,
+  printedId,
+  shownReason,
+  shownState,
+} from '../../protocol/api/shown-state.ts'
 import { roundedCredits } from '../../protocol/base/amount-text.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { wrap, type Context } from '../base/command.ts'
@@ -24,11 +30,9 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const isWide = terminal.out.columns() >= wideColumns
-  // Scripts read the ID of `submit --quiet` in the first column.
-  const { tty } = terminal.out
   const withColumns = (optional: readonly string[]): string =>
     itemTable(context, jobs, [
-      { title: 'JOB', cell: (job) => (tty ? jobLabel(job) : job.job) },
+      { title: 'JOB', cell: (job) => printedId(job, terminal.out) },
       context.args.flag('all-users') && { title: 'USER', shrinkTo: 8, cell: (job) => job.user },
       { title: 'NAME', shrinkTo: 10, cell: (job) => job.name },
       { title: 'STATE', paint: (text) => paintState(text, style), cell: shownState },
@@ -52,7 +56,7 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
             cell: (job) =>
               shortWords(briefReason(job, now), wordMax) || cut(sitesText(job), wordMax),
           },
-      !tty && { title: 'NUMBER', cell: jobLabel },
+      !terminal.out.tty && { title: 'NUMBER', cell: jobLabel },
     ])
   // A blank line means that the table continues in a second block.
   for (const optional of [['cost', 'time'], ['cost']]) {

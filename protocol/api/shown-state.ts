@@ -31,6 +31,11 @@ export function jobLabel({ job, number, home }: NumberedJob): string {
   return home === undefined ? String(number) : `${number}@${home}`
 }
 
+/** Returns the id for standard output. In a pipe, scripts expect that of `submit --quiet`. */
+export function printedId(job: NumberedJob, { tty }: { readonly tty: boolean }): string {
+  return tty ? jobLabel(job) : job.job
+}
+
 /** Returns the displayed name of an API state. For a job, prefer `shownState`. */
 export function stateText(state: JobStateName | TaskRow['state'] | ShownState): ShownState {
   if (state === 'waiting') return 'pending'

@@ -1,7 +1,7 @@
 // Uploads, signs and submits a prepared job, prints the result, and waits for the job on request.
 
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
-import { jobLabel } from '../../../protocol/api/shown-state.ts'
+import { jobLabel, printedId } from '../../../protocol/api/shown-state.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
 import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../../protocol/base/units.ts'
@@ -154,7 +154,7 @@ function submittedText(
   if (document.late === 'finish') parts.push('or later')
   const columns = context.terminal.out.columns()
   // Scripts extract the hexadecimal id from this line.
-  const id = context.terminal.out.tty ? jobLabel(submitted) : submitted.job
+  const id = printedId(submitted, context.terminal.out)
   if (id !== jobLabel(submitted)) parts.push(`number ${submitted.number}`)
   const summary = [document.name, ...parts].join(', ')
   const plan = choice
