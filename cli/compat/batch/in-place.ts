@@ -133,9 +133,8 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
  * @throws CommandFailure `stays_home`
  */
 export function requireNoObstacle(planned: JobShare): void {
-  const { draft, options } = planned
-  const commands = options.place === 'remote' ? [] : homeOnlyCommands(planned)
-  const [obstacle] = [...draft.obstacles, ...commands]
+  const { draft } = planned
+  const [obstacle] = [...draft.obstacles, ...homeOnlyCommands(planned)]
   if (obstacle) throw failure('stays_home', obstacleText(draft, obstacle))
 }
 

@@ -60,12 +60,11 @@ export async function depart(
 ): Promise<{ readonly tasks: number; readonly request: Request }> {
   const { context, work } = departure
   await requireMovable(departure)
-  const room = roomOf(departure)
   const isFixed = work.isSent || work.away !== ''
   const prepared = isFixed && sent ? undefined : await prepare(departure)
   const request = prepared ? requestOf(prepared) : sent!
   const ready = taskRanges(work.ready)
-  const slots = Math.min(room, await slotsFor(context, request, ready))
+  const slots = Math.min(tasksUnderLimit(departure), await slotsFor(context, request, ready))
   // The scheduler starts the first tasks next, so the last ones leave.
   const wanted = takeRanges(ready, Math.max(0, rangesSize(ready) - slots)).rest
   const tasks = wanted.length > 0 ? await hold(departure, wanted) : emptyRanges
@@ -85,7 +84,7 @@ function throttleOf({ batch }: TravelPlan): number | undefined {
 }
 
 /** Returns how many tasks may leave under the array's limit, of which the scheduler keeps one. */
-export function roomOf({ work, plan }: Pick<Departure, 'work' | 'plan'>): number {
+export function tasksUnderLimit({ work, plan }: Pick<Departure, 'work' | 'plan'>): number {
   return (throttleOf(plan) ?? Infinity) - work.unfinishedAway - Math.max(1, work.running)
 }
 
@@ -154,10 +153,10 @@ function requestOf({ document, constraints }: PreparedBatch): Request {
 
 async function slotsFor(context: Context, request: Request, ready: Ranges): Promise<number> {
   const job = unshape({ ...request.document, tasks: formatRanges(ready) })
-  const wishes = unshape(request.constraints ?? {})
+  const constraints = unshape(request.constraints ?? {})
   const quote: QuoteResponse = await context
     .client()
-    .call('POST /v1/quotes', { body: { job, wishes } })
+    .call('POST /v1/quotes', { body: { job, wishes: constraints } })
   if (quote.plans.length === 0 && rangesSize(ready) === 1) return 0
   return quote.sites
     .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)

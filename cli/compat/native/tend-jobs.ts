@@ -29,7 +29,7 @@ import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
-import { depart, roomOf, type Request } from './departure.ts'
+import { depart, tasksUnderLimit, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
@@ -300,7 +300,8 @@ async function departAll(
   for (const work of due) {
     if (coresFree <= 0 || terminal.nowEpochMs() > roundEndEpochMs) return
     const plan = records.jobs.get(work.job)?.plan
-    if (!plan || plan.beginEpochMs > terminal.nowEpochMs() || roomOf({ work, plan }) <= 0) continue
+    if (!plan || plan.beginEpochMs > terminal.nowEpochMs() || tasksUnderLimit({ work, plan }) <= 0)
+      continue
     const { cores } = sizeOf(plan.batch.options)
     if (!others.some((offer) => offer.coresFree >= cores)) continue
     const known = attemptsOf(tending, work.job)
