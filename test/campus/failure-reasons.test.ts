@@ -36,7 +36,7 @@ exit 3
   const { number } = JSON.parse(await ada().run(`gridnode status --json ${job}`)) as JobDetail
   for (const text of [ran.err, await ada().run(`gridnode status ${job}`)]) {
     assert.match(text, /^ +2 +1-2 +exit code 3: reference index missing$/m)
-    assert.match(text, /^ +1 +3 +exit code 127 \(command not found\):\s/m)
+    assert.match(text, /^ +1 +3 +exit code 127 \(command not found\):\s+\S+\/job-script: /m)
     assert.match(text, /no-such-tool:\s+not\s+found\n +hint: /)
     assert.match(text, `rerun 3 failed tasks: gridnode resubmit ${number}`)
   }

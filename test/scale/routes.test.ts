@@ -19,8 +19,6 @@ const added = 9 * few
 const resident = 10
 /** These routes return every job, never end, or read a fixed number of jobs that exceeds 10 N. */
 const unbounded = ['/v1/view/jobs/csv', '/v1/tunnel', '/v1/view/jobs/values']
-/** This route waits 20 s for a request, and reads no jobs without one. */
-const longPoll = '/v1/native-jobs/reads'
 
 async function scene(ctx: Context) {
   const site = await openSite(ctx, { 'console.url': '"https://localhost/"' })
@@ -59,6 +57,10 @@ for (const state of ['finished', 'open']) {
       const job = (await add(ada, 3 * resident, 'finished'))[0]!.slice(0, 6)
       // They fill the first page of the queue.
       await add(ada, 200, 'open')
+      // Without its wait of 20 s, the long poll is measured like any other route.
+      const { outputRelay } = node
+      const take = outputRelay.take.bind(outputRelay)
+      outputRelay.take = (user, isOwn) => take(user, isOwn, AbortSignal.timeout(1))
       const script = { script: '#!/bin/sh\ntrue\n' }
       const requests = new Map<string, () => Promise<unknown>>([
         ['list', () => site.ask(ada, { verb: 'list' })],
@@ -76,7 +78,7 @@ for (const state of ['finished', 'open']) {
         ['sacct', () => call(ada.via, 'GET /v1/batch?state=all&user=ada&limit=20')],
       ])
       for (const { method, path, access, parameters } of endpoints) {
-        if (method !== 'GET' || unbounded.includes(path) || path === longPoll) continue
+        if (method !== 'GET' || unbounded.includes(path)) continue
         const via =
           access.socket === 'none' ? (access.browser === 'none' ? token : browser).via : site.admin
         const route = `GET ${path.replace(':id', job)}${parameters.includes('limit') ? '?limit=20' : ''}`

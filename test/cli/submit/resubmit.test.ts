@@ -55,6 +55,9 @@ t.before(async (ctx) => {
   const { gridnode } = openDirectory(ctx)
   // The site's name is also a value of --sites.
   await gridnode('init --found trial --listen /ip4/127.0.0.1/tcp/0 --cores 2 remote')
+  // The site stores no inputs of a job in place, and these tests repeat stored jobs.
+  const config = join(env['GRIDNODE_DIR']!, 'gridnode.toml')
+  writeFileSync(config, readFileSync(config, 'utf8').replace('in_place = true', 'in_place = false'))
   const daemon = spawn(program, ['start'], { env: { ...process.env, ...env }, stdio: 'ignore' })
   ctx.after(() => daemon.kill('SIGKILL'))
   await eventually(async () => (await gridnode('sites')).out.includes('remote'), {
@@ -170,9 +173,7 @@ t('repeats a batch command, and copies the results back', async (ctx) => {
   const again = await submit(`resubmit ${job} --wait`)
   assert.equal([again.code, read('log1'), read('log2')], [0, 'good\n', 'good now\n'])
   const elsewhere = { env: { XDG_STATE_HOME: ctx.tmp() } }
-  // It ran in place, so the copy would run without its files.
-  const refused = await gridnode(`resubmit ${again.job}`, elsewhere)
-  assert.match(refused.err, 'cannot provide a copy of the job and its inputs')
+  assert.equal((await submit(`resubmit ${again.job} --wait`, elsewhere)).code, 0)
 })
 
 t('the advice for a job that cannot run fits 80 columns and replaces the job', async (ctx) => {

@@ -277,3 +277,13 @@ t('health tells an older site how to switch, and stays OK', async () => {
   assert.equal(state, before.state)
   assert.equal((await ended(sbatch(newPlace(), '--wrap', 'true'))).taskRows[0]!.inPlace, undefined)
 })
+
+t('resubmit refuses to repeat a job without the files that it used in place', async (ctx) => {
+  const here = newPlace({ input: 'one\n' })
+  const id = sbatch(here, '--wrap', 'cat input')
+  await ended(id)
+  const withoutRecord = { ...here, env: { ...here.env, XDG_STATE_HOME: ctx.tmp() } }
+  const { code, err } = attempt(withoutRecord, [program, 'resubmit', id])
+  assert.equal(code, 1)
+  assert.match(err, 'cannot provide a copy of the job and its inputs')
+})
