@@ -267,6 +267,19 @@ t('[OWNER-1] a token neither runs a job in place nor enters one', async (ctx) =>
   assert.match(attempt(portal, [program, 'exec', job, '--', 'true']).err, /runs in place/)
 })
 
+t('resubmit refuses to repeat a job without the files that it used in place', async (ctx) => {
+  const here = newPlace(
+    { input: 'one\n' },
+    { GRIDNODE_BATCH_OPTIONS: '--memory=256MiB --sites=home' },
+  )
+  const id = sbatch(here, '--wrap', 'cat input')
+  await ended(id)
+  const withoutRecord = { ...here, env: { ...here.env, XDG_STATE_HOME: ctx.tmp() } }
+  const { code, err } = attempt(withoutRecord, [program, 'resubmit', id])
+  assert.match(err, 'cannot provide a copy of the job and its inputs')
+  assert.equal(code, 1)
+})
+
 t('health tells an older site how to switch, and stays OK', async () => {
   const file = join(home().directory, 'gridnode.toml')
   const before = await home().client.get<HealthResponse>('/v1/health')
@@ -276,14 +289,4 @@ t('health tells an older site how to switch, and stays OK', async () => {
   assert.match(findings.find(({ check }) => check === 'in_place')!.todo, /accounts.in_place = true/)
   assert.equal(state, before.state)
   assert.equal((await ended(sbatch(newPlace(), '--wrap', 'true'))).taskRows[0]!.inPlace, undefined)
-})
-
-t('resubmit refuses to repeat a job without the files that it used in place', async (ctx) => {
-  const here = newPlace({ input: 'one\n' })
-  const id = sbatch(here, '--wrap', 'cat input')
-  await ended(id)
-  const withoutRecord = { ...here, env: { ...here.env, XDG_STATE_HOME: ctx.tmp() } }
-  const { code, err } = attempt(withoutRecord, [program, 'resubmit', id])
-  assert.equal(code, 1)
-  assert.match(err, 'cannot provide a copy of the job and its inputs')
 })
