@@ -18,14 +18,8 @@ import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Polling } from '../config/polling.ts'
 import type { Loop } from '../loop/loop.ts'
-import type {
-  Capacity,
-  Driver,
-  Isolation,
-  NamedQueue,
-  Observation,
-  TaskStatus,
-} from '../scheduler/driver.ts'
+import type { Capacity, NamedQueue } from '../scheduler/capacity.ts'
+import type { Driver, Isolation, Observation, TaskStatus } from '../scheduler/driver.ts'
 import { largestTasks } from '../scheduler/largest.ts'
 import type { JobsSpace, JobsSpaceState } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'

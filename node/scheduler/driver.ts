@@ -12,6 +12,7 @@ import type { NodeSelector } from '../../protocol/rules/jobs/platform/node-selec
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { QueueCalendar } from '../../protocol/rules/market/calendar.ts'
 import { Failure } from '../system/failure.ts'
+import type { Capacity } from './capacity.ts'
 import type { AccountJobs, LocalAccount } from './job-account.ts'
 
 export type { LocalAccount }
@@ -202,78 +203,6 @@ export interface Observation {
   readonly status: TaskStatus
   /** Set if the submission has `startsEpochMs`. */
   readonly isRental?: true
-}
-
-export interface QueueCapacity {
-  readonly name: string
-  readonly coresTotal: number
-  readonly coresFree: number
-  readonly walltimeSecondsMax: number
-  readonly memoryBytesPerNodeMax: number
-  readonly coresPerNodeMax: number
-  /** The largest nodes, if no single node has both the most cores and the most memory. */
-  readonly nodes?: readonly NodeCapacity[]
-}
-
-export interface NodeCapacity {
-  readonly cores: number
-  readonly memoryBytes: number
-}
-
-/**
- * Returns the most common core count and the smallest memory size among the nodes that have it.
- * Ignores nodes of unknown size.
- */
-export function commonNode(nodes: readonly NodeCapacity[]): Pick<Capacity, 'node'> {
-  const known = nodes.filter(({ cores, memoryBytes }) => cores > 0 && memoryBytes > 0)
-  const alike = Map.groupBy(known, ({ cores }) => cores)
-  const [commonest] = [...alike].toSorted(
-    ([a, left], [b, right]) => right.length - left.length || b - a,
-  )
-  if (!commonest) return {}
-  const [cores, group] = commonest
-  const memoryBytes = Math.min(...group.map((node) => node.memoryBytes))
-  return { node: { cores, memoryBytes } }
-}
-
-export interface NamedQueue {
-  readonly name: string
-  readonly capacity: Capacity
-}
-
-export interface Capacity {
-  readonly coresTotal: number
-  readonly coresFree: number
-  readonly memoryBytesTotal: number
-  readonly memoryBytesFree: number
-  /** Includes the tasks of all users, as far as the scheduler reports them. */
-  readonly tasksQueued: number
-  readonly tasksRunning: number
-  readonly queues: readonly QueueCapacity[]
-  /** Default: 1. */
-  readonly nodesTotal?: number
-  /** Size of the most common node. Omitted if there is only one node. */
-  readonly node?: NodeCapacity
-  /** Default: 0. */
-  readonly gpusTotal?: number
-  readonly gpusFree?: number
-  /** GPU models that can be requested, as the scheduler names them. */
-  readonly gpuModels?: readonly string[]
-  /** The CPU features that some nodes declare, in the scheduler's spelling. */
-  readonly nodeFeatures?: readonly string[]
-  /** Licenses that the scheduler manages, with their total counts. */
-  readonly licences?: readonly { readonly name: string; readonly count: number }[]
-  /**
-   * Which rentals require a reservation of whole nodes. Set only while the site offers rentals.
-   */
-  readonly reservesWholeNodes?: 'always' | 'gpus'
-  /** Capacity of each queue passed to `trackQueues`, as if it were the only queue in use. */
-  readonly named?: readonly NamedQueue[]
-  /**
-   * Messages that tell the site administrator why capacity is zero or lower than configured, such
-   * as "Slurm has no partition nosuch; it has main, long".
-   */
-  readonly reasons?: readonly string[]
 }
 
 /**

@@ -3,7 +3,7 @@
 // therefore supplemented by a list of the combinations that a single task can get.
 
 import { largestMax, type LargestTask } from '../../protocol/rules/jobs/needs.ts'
-import type { NodeCapacity, QueueCapacity } from './driver.ts'
+import type { NodeCapacity, QueueCapacity } from './capacity.ts'
 
 type Size = readonly number[]
 

@@ -5,10 +5,10 @@
 // Invariants: nothing happens between calls. `advance` catches up with the clock, and every call
 // runs it first. At the same instant, tasks end before tasks start, both in order of submission.
 
+import type { Capacity } from '../../node/scheduler/capacity.ts'
 import {
   SchedulerFailure,
   type Abilities,
-  type Capacity,
   type ControlAction,
   type ControlRefusal,
   type Driver,

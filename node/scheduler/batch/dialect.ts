@@ -8,9 +8,9 @@
 
 import type { Outcome } from '../../../protocol/base/outcome.ts'
 import type { CalendarNode, NodeUse } from '../../../protocol/rules/market/calendar.ts'
+import type { Capacity } from '../capacity.ts'
 import type {
   Abilities,
-  Capacity,
   ControlAction,
   ControlRefusal,
   DriverKind,

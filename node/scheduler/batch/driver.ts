@@ -13,15 +13,14 @@ import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
+import type { Capacity, NamedQueue } from '../capacity.ts'
 import {
   SchedulerFailure,
   type Abilities,
-  type Capacity,
   type ControlAction,
   type ControlRefusal,
   type Driver,
   type DriverKind,
-  type NamedQueue,
   type Observation,
   type DriverFinding,
   type PreemptionTerms,

@@ -2,7 +2,8 @@
 // run. Some schedulers accept such a job and leave it pending indefinitely. Pure.
 
 import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
-import type { Capacity, QueueCapacity, Submission, SubmitRefusal } from '../driver.ts'
+import type { Capacity, QueueCapacity } from '../capacity.ts'
+import type { Submission, SubmitRefusal } from '../driver.ts'
 
 /**
  * Returns the queues that a submission targets.

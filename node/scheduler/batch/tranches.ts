@@ -3,7 +3,8 @@
 
 import type { FSWatcher } from 'node:fs'
 import type { Outcome } from '../../../protocol/base/outcome.ts'
-import type { Capacity, Submission, SubmitRefusal } from '../driver.ts'
+import type { Capacity } from '../capacity.ts'
+import type { Submission, SubmitRefusal } from '../driver.ts'
 import { usesSudo } from '../processes/switch-account.ts'
 import type { StoredTranche, TrancheStore } from '../tranche-store.ts'
 import type { BatchRow, BatchShell, KnownJob, SchedulerDialect, Target } from './dialect.ts'

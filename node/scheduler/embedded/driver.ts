@@ -12,10 +12,10 @@ import { join } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { clock, type Timer } from '../../system/clock.ts'
+import type { Capacity } from '../capacity.ts'
 import {
   SchedulerFailure,
   type Abilities,
-  type Capacity,
   type ControlAction,
   type ControlRefusal,
   type Driver,

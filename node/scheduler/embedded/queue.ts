@@ -2,7 +2,8 @@
 // resources. Performs no I/O; the driver keeps it consistent with the records on disk.
 
 import { isDeepStrictEqual } from 'node:util'
-import type { Capacity, Observation, Submission, TaskStatus } from '../driver.ts'
+import type { Capacity } from '../capacity.ts'
+import type { Observation, Submission, TaskStatus } from '../driver.ts'
 import type { Handle } from '../processes/starter.ts'
 
 export interface Task {

@@ -1,7 +1,7 @@
 // Selects the sites of the other federation that may run tasks, and adds up their capacity. Pure.
 
 import { mebibyte } from '../../../protocol/base/units.ts'
-import type { Capacity } from '../driver.ts'
+import type { Capacity } from '../capacity.ts'
 import type { Offer } from './responses.ts'
 
 /** A job can name at most this many sites. */

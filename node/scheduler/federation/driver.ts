@@ -11,9 +11,9 @@ import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { clock, type Timer } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
+import type { Capacity } from '../capacity.ts'
 import {
   SchedulerFailure,
-  type Capacity,
   type ControlAction,
   type ControlRefusal,
   type Driver,

@@ -12,10 +12,10 @@ import { jobNameOf, ownerText, type ScriptDialect } from '../batch/job-script.ts
 import { checkNodeLimits } from '../batch/limits.ts'
 import { posixTime } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
+import type { Capacity } from '../capacity.ts'
 import {
   SchedulerFailure,
   type Abilities,
-  type Capacity,
   type ControlAction,
   type Submission,
   type SubmitRefusal,

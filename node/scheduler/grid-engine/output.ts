@@ -8,7 +8,8 @@ import { parseIndexes } from '../batch/indexes.ts'
 import { tagOfName } from '../batch/job-script.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { failureOf } from '../batch/shell.ts'
-import { commonNode, type Capacity, type QueueCapacity, type SubmitRefusal } from '../driver.ts'
+import { commonNode, type Capacity, type QueueCapacity } from '../capacity.ts'
+import type { SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
 /** Argument of `qstat -F` for `parseQueues`. */

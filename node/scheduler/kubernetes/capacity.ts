@@ -1,6 +1,6 @@
 // Computes the capacity of a namespace from its quotas, its pods and the cluster's nodes. Pure.
 
-import { commonNode, type Capacity } from '../driver.ts'
+import { commonNode, type Capacity } from '../capacity.ts'
 import { largestNodes } from '../largest.ts'
 import { gpuModelLabelDefault, gpuResourceDefault, type ManifestConfig } from './manifest.ts'
 import { condition, entry, field, outputOption, parseLines } from './template.ts'

@@ -10,13 +10,8 @@ import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { jobNameOf } from '../batch/job-script.ts'
 import { checkNodeLimits } from '../batch/limits.ts'
 import { failed, unreadable } from '../batch/shell.ts'
-import {
-  SchedulerFailure,
-  type Abilities,
-  type Capacity,
-  type Submission,
-  type SubmitRefusal,
-} from '../driver.ts'
+import type { Capacity } from '../capacity.ts'
+import { SchedulerFailure, type Abilities, type Submission, type SubmitRefusal } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
 import { capacityOption, parseCapacity, parseGpusPerNode, queueName } from './capacity.ts'
 import { enterArguments } from './enter.ts'

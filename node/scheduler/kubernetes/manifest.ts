@@ -5,7 +5,8 @@
 // readers of the API see no secrets, and Kubernetes expands no `$(NAME)` in them.
 
 import { jobNameOf, ownerText, plainName } from '../batch/job-script.ts'
-import type { Capacity, Submission } from '../driver.ts'
+import type { Capacity } from '../capacity.ts'
+import type { Submission } from '../driver.ts'
 import { containerCommand, scriptPath, taskPath } from './pod-script.ts'
 import { podFilesOf, podUser, subPathOf } from './volume.ts'
 

@@ -26,9 +26,9 @@ import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { lsfTime } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
+import { commonNode } from '../capacity.ts'
 import {
   chunksOf,
-  commonNode,
   SchedulerFailure,
   type Abilities,
   type ControlAction,

@@ -6,7 +6,8 @@
 
 import { parseJson } from '../../system/decoding.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
-import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
+import type { QueueCapacity } from '../capacity.ts'
+import type { SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
 /** Fields for `bjobs -o`. */

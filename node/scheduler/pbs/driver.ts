@@ -27,12 +27,11 @@ import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { posixTime } from '../batch/rentals/timing.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
+import { commonNode, type Capacity } from '../capacity.ts'
 import {
   chunksOf,
-  commonNode,
   SchedulerFailure,
   type Abilities,
-  type Capacity,
   type ControlAction,
   type ControlRefusal,
   type Submission,

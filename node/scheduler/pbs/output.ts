@@ -7,7 +7,8 @@ import { isRecord, parseJson } from '../../system/decoding.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseIndexes as parseIndexList } from '../batch/indexes.ts'
 import { tagOfName } from '../batch/job-script.ts'
-import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
+import type { QueueCapacity } from '../capacity.ts'
+import type { SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
 /** A job, subjob or array, as reported by `qstat -f`. */

@@ -8,7 +8,7 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { parseIndexes } from '../batch/indexes.ts'
-import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../driver.ts'
+import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../capacity.ts'
 import { largestNodes } from '../largest.ts'
 import { parseTime, phaseOf } from './output.ts'
 

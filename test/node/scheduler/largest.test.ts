@@ -1,7 +1,7 @@
 // Tests how the largest combinations of resources for one task are derived from a scheduler's
 // queues.
 
-import type { QueueCapacity } from '../../../node/scheduler/driver.ts'
+import type { QueueCapacity } from '../../../node/scheduler/capacity.ts'
 import { largestNodes, largestTasks } from '../../../node/scheduler/largest.ts'
 import { assert, suite } from '../../harness.ts'
 
