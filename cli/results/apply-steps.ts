@@ -1,6 +1,6 @@
 // Applies the planned steps of a merge to the local directory.
 //
-// Invariants: an entry is in the undo log before it is replaced. A file or link appears atomically.
+// Invariants: an entry is in the undo log before it is replaced. An entry appears atomically.
 // Files appear last, in the order in which the task wrote them.
 
 import {
@@ -8,6 +8,7 @@ import {
   copyFileSync,
   mkdirSync,
   renameSync,
+  rmdirSync,
   rmSync,
   symlinkSync,
   unlinkSync,
@@ -21,7 +22,7 @@ import {
   isNewer,
   utimeOf,
 } from '../../protocol/rules/jobs/file-attributes.ts'
-import { resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
+import { ownUmask, resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
@@ -107,24 +108,44 @@ function createDirectories(
   for (const [at, directory] of needed(path).entries()) {
     const location = localPath(share, directory)
     const status = statusOf(location)
-    if (status?.isDirectory()) continue
-    if (status) {
+    if (status && !status.isDirectory()) {
       requireUnchanged(location, merge.sent.has(directory) ? merge.local(directory) : undefined)
       unlinkSync(location)
     }
     const entry = merge.returned.get(origins[at] ?? '')
     const mode = entry?.kind === 'directory' ? entry.mode : undefined
-    mkdirSync(location, {
-      recursive: true,
-      mode: resultMode({ mode, executable: true }),
-    })
     const original = moved.get(directory)
-    if (original?.isDirectory()) {
-      setGroup(location, original.gid)
-      setMode(location, (original.mode & 0o7777) | 0o700)
-    }
-    if (mode !== undefined) setDirectoryMode(location, mode)
+    // A repeated merge does not change an existing directory. One whose mode or group mkdir cannot
+    // set is therefore completed under a temporary name.
+    if (original?.isDirectory() || (resultMode({ mode, executable: true }) & ownUmask()) !== 0) {
+      const part = partBeside(merge, location, 'directory')
+      if (!status?.isDirectory()) publishDirectory(createDirectory(part, mode, original), location)
+      if (statusOf(part)) rmdirSync(part)
+    } else if (!status?.isDirectory()) createDirectory(location, mode)
   }
+}
+
+function createDirectory(path: string, mode: number | undefined, original?: Stats): string {
+  mkdirSync(path, { recursive: true, mode: resultMode({ mode, executable: true }) })
+  if (original?.isDirectory()) {
+    setGroup(path, original.gid)
+    setMode(path, (original.mode & 0o7777) | 0o700)
+  }
+  if (mode !== undefined) setDirectoryMode(path, mode)
+  return path
+}
+
+/** Keeps a directory that another task has created in the meantime. */
+function publishDirectory(part: string, location: string): void {
+  try {
+    if (!statusOf(location)?.isDirectory()) renameSync(part, location)
+  } catch (error) {
+    if (!statusOf(location)?.isDirectory()) throw error
+  }
+}
+
+function partBeside({ job, task }: Merge, location: string, ending: string): string {
+  return join(dirname(location), `${partPrefix}${job}-${task}.${ending}`)
 }
 
 /** Prepares a step, and returns the function that makes it visible. */
@@ -142,7 +163,7 @@ function publisherOf(
   if (after.kind !== 'file') {
     if (after.kind === 'directory' || step.action === 'keep') return () => undefined
     return () => {
-      const link = join(dirname(location), `${partPrefix}${merge.job}-${merge.task}.link`)
+      const link = partBeside(merge, location, 'link')
       rmSync(link, { force: true })
       symlinkSync(after.target, link)
       replaceWith(link)
