@@ -43,6 +43,7 @@ import { buildGuests, buildPrices, priceIssues } from './prices.ts'
 import { buildQueues, queueIssues } from './queues.ts'
 import { gatewayIssues, type ApiConfig, type RoutesConfig } from './remote.ts'
 import { buildRentals, rentalIssues } from './rentals.ts'
+import { routeIssues } from './routing/routes.ts'
 import { buildScheduler, schedulerKeys, type SchedulerConfig } from './scheduler.ts'
 import { schemaFor, sections, type ConfigRead } from './schema.ts'
 import { buildSignOn, signOnIssues, type SignOnConfig } from './sign-on.ts'
@@ -319,6 +320,7 @@ function* contradictions(read: ConfigRead): Issues {
   yield* queueIssues(read)
   yield* priceIssues(read)
   yield* rentalIssues(read)
+  yield* routeIssues(read)
   yield* projectIssues(read)
   for (const [site] of read.credit.limits) {
     if (site !== read.site.name) continue

@@ -2,6 +2,7 @@
 
 import { join, resolve } from 'node:path'
 import { unreachable } from '../../protocol/base/assert.ts'
+import { namedAccounts } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { RentalConfig } from '../scheduler/batch/rentals/reservations.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import { EmbeddedDriver } from '../scheduler/embedded/driver.ts'
@@ -13,7 +14,7 @@ import { lsfDriver } from '../scheduler/lsf/driver.ts'
 import { noScheduler } from '../scheduler/no-scheduler.ts'
 import { pbsDriver } from '../scheduler/pbs/driver.ts'
 import { torqueDriver } from '../scheduler/pbs/torque.ts'
-import { slurmDriver } from '../scheduler/slurm/driver.ts'
+import { slurmDriver, type SlurmConfig as SlurmDriverConfig } from '../scheduler/slurm/driver.ts'
 import { clusterSettingsOf } from './cluster.ts'
 import type { Config } from './config.ts'
 import type { SlurmConfig } from './scheduler.ts'
@@ -70,7 +71,7 @@ export function driverFor(config: Config, site: DriverSite): Driver {
         taskDirectory: resolve(directory, config.staging.jobsDirectory, '.health'),
       })
     case 'slurm':
-      return slurmFor(scheduler, stateDirectory, rentals)
+      return slurmFor(scheduler, { stateDirectory, rentals, ...jobUsersOf(config) })
     case 'federation':
       return new FederationDriver({
         ...scheduler.driver,
@@ -89,11 +90,21 @@ export function driverFor(config: Config, site: DriverSite): Driver {
   }
 }
 
-function slurmFor(scheduler: SlurmConfig, stateDirectory: string, rentals: RentalConfig): Driver {
+/** Without a map, jobs run as the daemon's user. With `{user}`, they may run as anybody. */
+function jobUsersOf({ accounts }: Config): Pick<SlurmDriverConfig, 'jobUsers'> {
+  if (accounts.map.length === 0) return {}
+  const isOpen = accounts.map.some(({ account }) => account.includes('{'))
+  return { jobUsers: isOpen ? [] : namedAccounts(accounts) }
+}
+
+function slurmFor(
+  scheduler: SlurmConfig,
+  site: Pick<SlurmDriverConfig, 'stateDirectory' | 'rentals' | 'jobUsers'>,
+): Driver {
   const { confPath, binDirectory, partition, extraArguments } = scheduler
-  const { memoryEnforced, worklifeSeconds, bubblewrap } = scheduler
+  const { memoryEnforced, worklifeSeconds, bubblewrap, routes } = scheduler
   return slurmDriver({
-    stateDirectory,
+    ...site,
     ...(confPath !== undefined && { confPath }),
     ...(binDirectory !== undefined && { binDirectory }),
     ...(partition !== undefined && { partition }),
@@ -101,6 +112,6 @@ function slurmFor(scheduler: SlurmConfig, stateDirectory: string, rentals: Renta
     memoryEnforced,
     worklifeSeconds,
     bubblewrap,
-    rentals,
+    routes,
   })
 }

@@ -4,6 +4,7 @@
 import * as v from 'valibot'
 import { unreachable } from '../../protocol/base/assert.ts'
 import { schedulerKinds } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { Route } from '../scheduler/capacity.ts'
 import type { TaskLimits } from '../scheduler/embedded/isolation.ts'
 import type { GridEngineConfig } from '../scheduler/grid-engine/driver.ts'
 import type { HtcondorConfig } from '../scheduler/htcondor/driver.ts'
@@ -20,6 +21,7 @@ import * as fields from './fields.ts'
 import { key, optionalKey, requiredKey, type Machine } from './fields.ts'
 import * as kubernetes from './kubernetes.ts'
 import { pollingKeys } from './polling.ts'
+import { routesKey } from './routing/routes.ts'
 
 /** Runs jobs on this machine. */
 export interface EmbeddedConfig {
@@ -48,6 +50,7 @@ export interface SlurmConfig {
   readonly partition: string | undefined
   /** Passed unchanged to every sbatch call. */
   readonly extraArguments: readonly string[]
+  readonly routes: readonly Route[]
   /** Whether the cluster kills jobs that exceed their requested memory. */
   readonly memoryEnforced: boolean
   /** See `BatchConfig`. */
@@ -155,6 +158,7 @@ const batch = {
     example: '"/usr/bin"',
   }),
   arguments: key(argumentsDescription, fields.words('options such as ["-A", "grid"]'), []),
+  routes: routesKey,
   memory_enforced: key(
     'Whether the scheduler kills jobs that exceed their requested memory.',
     fields.flag(),
@@ -336,6 +340,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
     memoryEnforced: read.memory_enforced ?? false,
     worklifeSeconds: read.job_worklife ?? 0,
     bubblewrap: read.bubblewrap ?? false,
+    routes: read.routes ?? [],
   }
   const extraArguments = read.arguments ?? []
   const counted = { gpus: read.gpus ?? false, licences: read.licenses ?? [] }
@@ -368,6 +373,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         binDirectory: read.bin,
         partition: read.partition,
         extraArguments,
+        routes: common.routes,
         memoryEnforced: common.memoryEnforced,
         worklifeSeconds: common.worklifeSeconds,
         bubblewrap: common.bubblewrap,

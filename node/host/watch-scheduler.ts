@@ -18,9 +18,10 @@ import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Polling } from '../config/polling.ts'
 import type { Loop } from '../loop/loop.ts'
-import type { Capacity, NamedQueue } from '../scheduler/capacity.ts'
+import type { Capacity, NamedQueue, QueueCapacity } from '../scheduler/capacity.ts'
 import type { Driver, Isolation, Observation, TaskStatus } from '../scheduler/driver.ts'
 import { largestTasks } from '../scheduler/largest.ts'
+import { routeOptions } from '../scheduler/routes.ts'
 import type { JobsSpace, JobsSpaceState } from '../staging/jobs-space.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
@@ -98,7 +99,7 @@ function extendedCapacity(
   }
   const supported = abilityNames.filter((name) => supports[name])
   const { nodesTotal = 1, gpusTotal = 0, gpusFree = 0, licences = [] } = capacity
-  const queues = capacity.queues.map(({ name }) => name.slice(0, 64)).slice(0, 64)
+  const queues = [...new Set(capacity.queues.map(({ name }) => name.slice(0, 64)))].slice(0, 64)
   return {
     more: {
       abilities: supported,
@@ -291,18 +292,26 @@ export function watchScheduler(options: WatchOptions): Watch {
 
   /** Returns undefined if the scheduler does not report the queue. */
   const queueCapacityOf = ({ name, capacity }: NamedQueue): QueueCapacityRecord | undefined => {
-    const queue = capacity.queues.find((one) => one.name === name)
-    if (!queue || queue.coresTotal === 0) return undefined
-    const together = largestTasks([queue], unlimitedSeconds)
+    // A queue occurs once for each route that leads to it.
+    const own = capacity.queues.filter((one) => one.name === name)
+    const largest = (pick: (queue: QueueCapacity) => number): number =>
+      Math.max(0, ...own.map(pick))
+    if (largest((queue) => queue.coresTotal) === 0) return undefined
+    const together = largestTasks(own, unlimitedSeconds)
+    const routes = routeOptions(capacity)
     return {
       name,
-      coresTotal: queue.coresTotal,
-      coresFree: queue.coresFree,
+      coresTotal: largest((queue) => queue.coresTotal),
+      coresFree: largest((queue) => queue.coresFree),
       memoryMibTotal: Math.floor(capacity.memoryBytesTotal / 2 ** 20),
       memoryMibFree: Math.floor(capacity.memoryBytesFree / 2 ** 20),
-      coresPerTaskMax: queue.coresPerNodeMax,
-      memoryMibPerTaskMax: Math.floor(queue.memoryBytesPerNodeMax / 2 ** 20),
-      walltimeSecondsMax: Math.min(unlimitedSeconds, queue.walltimeSecondsMax),
+      coresPerTaskMax: largest((queue) => queue.coresPerNodeMax),
+      memoryMibPerTaskMax: Math.floor(largest((queue) => queue.memoryBytesPerNodeMax) / 2 ** 20),
+      walltimeSecondsMax: Math.min(
+        unlimitedSeconds,
+        largest((queue) => queue.walltimeSecondsMax),
+      ),
+      ...(routes.length > 0 && { routes }),
       nodesTotal: capacity.nodesTotal ?? 1,
       gpusTotal: capacity.gpusTotal ?? 0,
       gpusFree: capacity.gpusFree ?? 0,
@@ -323,6 +332,7 @@ export function watchScheduler(options: WatchOptions): Watch {
     const largest = (pick: (queue: Capacity['queues'][number]) => number): number =>
       queues.reduce((max, queue) => Math.max(max, pick(queue)), 0)
     const together = largestTasks(queues, unlimitedSeconds)
+    const routes = routeOptions(capacity)
     return {
       observedEpochMs: clock.now(),
       coresTotal: capacity.coresTotal,
@@ -344,6 +354,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       }),
       ...(together.length > 0 && { largest: together }),
       ...(reservesWholeNodes && { reservesWholeNodes }),
+      ...(routes.length > 0 && { routes }),
       ...(driver.calendar && { hasCalendar: true }),
       ...(capacities.length > 0 && { queues: capacities }),
       ...extendedCapacity(options, capacity),

@@ -1,5 +1,26 @@
 // Defines what a driver reports about its scheduler's queues, nodes and free resources.
 
+import type { RunningLimits, TaskLimit } from '../../protocol/rules/market/routes.ts'
+
+/** An entry of `scheduler.routes`. */
+export interface Route {
+  /** Zero-based. */
+  readonly position: number
+  readonly conditions: readonly TaskLimit[]
+  readonly gpuModel: string | undefined
+  /** Comma-separated. Undefined: the site's default. */
+  readonly queue: string | undefined
+  /** A submit filter selects the queue, and rejects jobs that name one. */
+  readonly omitsQueue: boolean
+  readonly qos: string | undefined
+  readonly account: string | undefined
+  /** In the scheduler's syntax. */
+  readonly constraint: string | undefined
+  /** The unit for which memory is requested. */
+  readonly memory: 'node' | 'core' | 'gpu' | 'none'
+  readonly arguments: readonly string[]
+}
+
 export interface QueueCapacity {
   readonly name: string
   readonly coresTotal: number
@@ -9,6 +30,11 @@ export interface QueueCapacity {
   readonly coresPerNodeMax: number
   /** The largest nodes, if no single node has both the most cores and the most memory. */
   readonly nodes?: readonly NodeCapacity[]
+  /** The scheduler's policy for one job. The sizes above do not exceed it. */
+  readonly limits?: readonly TaskLimit[]
+  readonly running?: RunningLimits
+  /** The scheduler does not know the memory of the nodes, and rejects a request for any. */
+  readonly lacksMemory?: true
 }
 
 export interface NodeCapacity {
@@ -65,6 +91,10 @@ export interface Capacity {
   readonly reservesWholeNodes?: 'always' | 'gpus'
   /** Capacity of each queue passed to `trackQueues`, as if it were the only queue in use. */
   readonly named?: readonly NamedQueue[]
+  /** Capacity of each route. `queues` then has those of all routes, and may repeat a name. */
+  readonly routes?: readonly Capacity[]
+  /** Set in the entries of `routes`. */
+  readonly route?: Route
   /**
    * Messages that tell the site administrator why capacity is zero or lower than configured, such
    * as "Slurm has no partition nosuch; it has main, long".

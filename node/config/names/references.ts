@@ -104,6 +104,10 @@ function* slurmReferences({ scheduler, prices, billing }: Config): Iterable<Refe
     option.exec(` ${scheduler.extraArguments.join(' ')}`)?.[1]?.split(',')
   yield* named('partition', 'scheduler.partition', scheduler.partition?.split(','))
   yield* named('partition', 'scheduler.arguments', argument(/ (?:--partition[= ]|-p ?)(\S+)/))
+  for (const { queue, account } of scheduler.routes) {
+    yield* named('partition', 'scheduler.routes', queue?.split(','))
+    yield* named('scheduler account', 'scheduler.routes', [account ?? ''])
+  }
   for (const { name, queue = '' } of prices.rows) {
     yield* named('partition', `price.${name}.queue`, [queue])
   }
@@ -120,6 +124,10 @@ function* queueReferences({ scheduler, prices }: Config): Iterable<Reference> {
   const plain = (queues = ''): string[] => queues.split(',').filter((one) => /^[\w.-]+$/.test(one))
   if ('queue' in scheduler.driver)
     yield* named('queue', 'scheduler.queue', plain(scheduler.driver.queue))
+  if ('routes' in scheduler.driver) {
+    for (const { queue } of scheduler.driver.routes ?? [])
+      yield* named('queue', 'scheduler.routes', plain(queue))
+  }
   for (const { name, queue } of prices.rows)
     yield* named('queue', `price.${name}.queue`, plain(queue))
 }

@@ -8,7 +8,7 @@
 
 import type { Outcome } from '../../../protocol/base/outcome.ts'
 import type { CalendarNode, NodeUse } from '../../../protocol/rules/market/calendar.ts'
-import type { Capacity } from '../capacity.ts'
+import type { Capacity, Route } from '../capacity.ts'
 import type {
   Abilities,
   ControlAction,
@@ -193,6 +193,7 @@ export interface JobRequest extends Submission {
   readonly beginsEpochMs?: number
   /** The reservation in which the job runs. */
   readonly reservationId?: string
+  readonly route?: Route
 }
 
 export interface Reservation {
@@ -416,6 +417,8 @@ export interface SchedulerDialect {
   ): Promise<DriverFinding | undefined>
 
   capacity(shell: BatchShell, signal: AbortSignal): Promise<Capacity>
+  /** Makes the next `capacity` call read the settings that are otherwise read rarely. */
+  clearCache?(): void
   /** Default queue for submissions. Undefined if the scheduler selects the queue. */
   readonly queue: string | undefined
 }

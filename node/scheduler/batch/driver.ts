@@ -13,7 +13,7 @@ import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
-import type { Capacity, NamedQueue } from '../capacity.ts'
+import type { Capacity, NamedQueue, Route } from '../capacity.ts'
 import {
   SchedulerFailure,
   type Abilities,
@@ -78,6 +78,7 @@ export interface BatchConfig extends ShellConfig, SubmitConfig {
   readonly stateDirectory: string
   /** Default: the site offers no rentals, and is identified by `stateDirectory`. */
   readonly rentals?: RentalConfig
+  readonly routes?: readonly Route[]
 }
 
 const forgetTimeoutMs = 120_000
@@ -113,6 +114,7 @@ export class BatchDriver implements Driver {
         this.#named = queues.map((name) => ({ name, dialect: forQueue(name) }))
         // Every reload of the configuration calls this function.
         this.#reservations?.clearDenial()
+        dialect.clearCache?.()
       }
     }
     this.kind = dialect.kind

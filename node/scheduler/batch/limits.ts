@@ -2,8 +2,11 @@
 // run. Some schedulers accept such a job and leave it pending indefinitely. Pure.
 
 import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
+import { checkLimits, selectRoute } from '../../../protocol/rules/market/routes.ts'
 import type { Capacity, QueueCapacity } from '../capacity.ts'
 import type { Submission, SubmitRefusal } from '../driver.ts'
+import { routeOptions, sizeOf } from '../routes.ts'
+import type { JobRequest } from './dialect.ts'
 
 /**
  * Returns the queues that a submission targets.
@@ -36,10 +39,10 @@ export function defaultQueue(
  */
 export function eligibleQueues(
   submission: Submission,
-  capacity: Pick<Capacity, 'queues'>,
+  capacity: Pick<Capacity, 'queues' | 'route'>,
   byDefault?: string,
 ): readonly QueueCapacity[] | undefined {
-  if (!(submission.queue ?? byDefault)?.includes(',')) return undefined
+  if (!(submission.queue ?? capacity.route?.queue ?? byDefault)?.includes(',')) return undefined
   const { coresPerTask, memoryBytesPerTask, walltimeSeconds, chunks } = submission.resources
   const cores = Math.max(...(chunks?.map((chunk) => chunk.coresPerNode) ?? [coresPerTask]))
   const memory = Math.max(...(chunks?.map((one) => one.memoryBytesPerNode) ?? [memoryBytesPerTask]))
@@ -47,7 +50,8 @@ export function eligibleQueues(
     (queue) =>
       queue.walltimeSecondsMax >= walltimeSeconds &&
       queue.coresPerNodeMax >= cores &&
-      queue.memoryBytesPerNodeMax >= memory,
+      queue.memoryBytesPerNodeMax >= memory &&
+      !checkLimits(sizeOf(submission.resources), queue.limits),
   )
   return fitting.length > 0 ? fitting : undefined
 }
@@ -102,25 +106,52 @@ export function checkNodeLimits(
 }
 
 /**
- * Returns the capacity of the submission's queue if it is tracked, otherwise the default capacity.
+ * [ROUTE-1] Returns the capacity of the submission's route, within its queue if that is tracked.
+ * The result still has `routes` if none applies.
  */
-export function capacityFor(
-  { queue }: Pick<Submission, 'queue'>,
-  capacity: Capacity | undefined,
-): Capacity | undefined {
-  return capacity?.named?.find(({ name }) => name === queue)?.capacity ?? capacity
+export function capacityFor({ queue, resources }: Submission, seen: Capacity): Capacity {
+  const capacity = seen.named?.find(({ name }) => name === queue)?.capacity ?? seen
+  const options = capacity.routes ? routeOptions(capacity) : []
+  // Nodes may have gone down since the bid, and the job then waits for them.
+  const regardless = options.map(({ nodes: _, ...one }) => ({ ...one, nodeLimits: [] }))
+  for (const candidates of options.length > 0 ? [options, regardless] : []) {
+    const selected = selectRoute(candidates, sizeOf(resources))
+    if (selected.ok)
+      return capacity.routes!.find((one) => one.route?.position === selected.value.route)!
+  }
+  return capacity
 }
 
-/** Rejects a walltime that none of the submission's queues allows. */
-export function checkWalltime(
+/** Returns the queue that the submit command names. */
+export function queueOf({ queue, route }: JobRequest, byDefault?: string): string | undefined {
+  return route?.omitsQueue ? undefined : (queue ?? byDefault)
+}
+
+/** Rejects a submission that no route accepts, or that exceeds the policy of all its queues. */
+export function checkPolicy(
   submission: Submission,
   capacity: Capacity,
   defaultQueue: string | undefined,
 ): SubmitRefusal | undefined {
+  const size = sizeOf(submission.resources)
+  if (capacity.routes) {
+    const options = routeOptions(capacity)
+    const selected = options.length > 0 ? selectRoute(options, size) : undefined
+    if (selected?.ok === false) return { reason: 'tooLarge', words: selected.refusal.detail }
+    return { reason: 'queueUnknown', words: capacity.reasons?.[0] ?? 'no route has a queue' }
+  }
   const candidates = queuesOf(submission, capacity, defaultQueue)
+  const refusals = candidates.map(({ limits }) => checkLimits(size, limits))
+  if (refusals[0] && refusals.every(Boolean))
+    return { reason: 'tooLarge', words: refusals[0].detail }
   const limit = Math.max(0, ...candidates.map((queue) => queue.walltimeSecondsMax))
   const walltime = submission.resources.walltimeSeconds
   if (candidates.length === 0 || walltime <= limit) return undefined
   const words = `walltime of ${walltime} seconds exceeds the limit of ${limit}; request less`
   return { reason: 'tooLarge', words }
+}
+
+export function withoutMemory(resources: Submission['resources']): Submission['resources'] {
+  const chunks = resources.chunks?.map((chunk) => ({ ...chunk, memoryBytesPerNode: 0 }))
+  return { ...resources, memoryBytesPerTask: 0, ...(chunks && { chunks }) }
 }

@@ -14,10 +14,11 @@ import type { BatchCommand, JobRequest, JobScript } from './dialect.ts'
 import { batchScript } from './job-script.ts'
 import {
   capacityFor,
-  checkWalltime,
+  checkPolicy,
   eligibleQueues,
   queuesOf,
   schedulerGpuModel,
+  withoutMemory,
 } from './limits.ts'
 import { needsReservation, type Reservations } from './rentals/reservations.ts'
 import { rentalTiming, utc } from './rentals/timing.ts'
@@ -72,7 +73,7 @@ export async function submitTranche(
     if (localId !== undefined) return ok({ localId })
   }
   const seen = session.capacity ?? (await parts.readCapacity())
-  const capacity = capacityFor(submission, seen) ?? seen
+  const capacity = capacityFor(submission, seen)
   const rejected = refusalOf(dialect, submission, capacity)
   if (rejected) {
     // An earlier attempt may have created a reservation.
@@ -149,15 +150,22 @@ function headroomOf(submission: Submission, capacity: Capacity, byDefault?: stri
   return Math.max(0, longest - submission.resources.walltimeSeconds)
 }
 
-/** Selects the eligible queues and the scheduler's names for the GPU model and CPU features. */
+/** Applies the route, and selects the queues and the scheduler's names for GPUs and CPU features. */
 function inSchedulerTerms(
   submission: Submission,
   capacity: Capacity,
   byDefault?: string,
-): Submission {
+): JobRequest {
+  const { route } = capacity
   const queues = eligibleQueues(submission, capacity, byDefault)
-  const { gpuModel, features: required = [], ...others } = submission.resources
-  const model = schedulerGpuModel(gpuModel, capacity.gpuModels)
+  const queue = queues?.map(({ name }) => name).join(',') ?? submission.queue ?? route?.queue
+  const chargeAccount = submission.chargeAccount ?? route?.account
+  const omitsMemory =
+    route?.memory === 'none' ||
+    (queues ?? queuesOf(submission, capacity, byDefault)).some((one) => one.lacksMemory)
+  const resources = omitsMemory ? withoutMemory(submission.resources) : submission.resources
+  const { gpuModel, features: required = [], ...others } = resources
+  const model = schedulerGpuModel(gpuModel ?? route?.gpuModel, capacity.gpuModels)
   const { nodeFeatures = [] } = capacity
   const features = required.flatMap((one) => {
     const accepted = one.split('|')
@@ -172,7 +180,9 @@ function inSchedulerTerms(
       ...(model !== undefined && { gpuModel: model }),
       ...(features.length > 0 && { features }),
     },
-    ...(queues && { queue: queues.map(({ name }) => name).join(',') }),
+    ...(queue !== undefined && { queue }),
+    ...(chargeAccount !== undefined && { chargeAccount }),
+    ...(route && { route }),
   }
 }
 
@@ -182,9 +192,7 @@ function refusalOf(
   submission: Submission,
   capacity: Capacity,
 ): SubmitRefusal | undefined {
-  return (
-    dialect.refuse?.(submission, capacity) ?? checkWalltime(submission, capacity, dialect.queue)
-  )
+  return dialect.refuse?.(submission, capacity) ?? checkPolicy(submission, capacity, dialect.queue)
 }
 
 /** Returns the command that would submit a script, or undefined if the job could never run. */
@@ -193,13 +201,13 @@ export function submitCommandOf(
   submission: Submission,
   seen: Capacity,
 ): readonly string[] | undefined {
-  const capacity = capacityFor(submission, seen) ?? seen
+  const capacity = capacityFor(submission, seen)
   if (refusalOf(dialect, submission, capacity)) return undefined
   const request = inSchedulerTerms(submission, capacity, dialect.queue)
   return dialect.submit(request, { text: '', path: '' }).argv
 }
 
-function withLongerLimit(submission: Submission, seconds: number): Submission {
+function withLongerLimit(submission: JobRequest, seconds: number): JobRequest {
   const { resources } = submission
   const walltimeSeconds = resources.walltimeSeconds + seconds
   return { ...submission, resources: { ...resources, walltimeSeconds } }

@@ -6,11 +6,12 @@ import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type { BatchCommand, JobRequest, SchedulerDialect, Target } from '../batch/dialect.ts'
-import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
+import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf, ownerText, type ScriptDialect } from '../batch/job-script.ts'
-import { checkNodeLimits } from '../batch/limits.ts'
+import { checkNodeLimits, queueOf } from '../batch/limits.ts'
 import { posixTime } from '../batch/rentals/timing.ts'
+import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import type { Capacity } from '../capacity.ts'
 import {
@@ -88,8 +89,13 @@ const graceSecondsDefault = 10
 const marginSeconds = 10
 
 export function gridEngineDriver(config: GridEngineConfig): BatchDriver {
-  const forQueue = (queue: string): SchedulerDialect => gridEngineDialect({ ...config, queue })
-  return new BatchDriver(gridEngineDialect(config), config, forQueue)
+  return routedDriver(config, { queue: config.queue, queues: 'list' }, (queue, route) =>
+    gridEngineDialect({
+      ...config,
+      ...(queue !== undefined && { queue }),
+      extraArguments: [...(config.extraArguments ?? []), ...(route?.arguments ?? [])],
+    }),
+  )
 }
 
 export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
@@ -219,9 +225,12 @@ function submitArguments(
 ): string[] {
   const { tag, tasks, resources, beginsEpochMs, reservationId } = submission
   const cores = resources.coresPerTask
-  const queue = submission.queue ?? config.queue
+  const queue = queueOf(submission, config.queue)
   const requested = requests(submission, config, afterSeconds)
-  const selected = selectorValues(resources.nodeSelectors, 'complex')
+  const selected = [
+    ...selectorValues(resources.nodeSelectors, 'complex'),
+    ...(submission.route?.constraint?.split(',') ?? []),
+  ]
   // Any complex that a script selects may be a load value, except for the host name.
   const hasLoadValue =
     requested.some(([name]) => loadValues.includes(name)) ||
@@ -274,7 +283,7 @@ function submitArguments(
 function reservedResources(submission: Submission, config: GridEngineConfig): string[] {
   const { parallelEnvironment, extraArguments = [] } = config
   const slots = submission.tasks.length * submission.resources.coresPerTask
-  const queue = submission.queue ?? config.queue
+  const queue = queueOf(submission, config.queue)
   const consumed = requests(submission, config, 0).filter(
     ([name]) => name !== 'h_rt' && !loadValues.includes(name),
   )

@@ -9,10 +9,17 @@
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
-import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
-import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
+import type {
+  BatchCommand,
+  JobRequest,
+  JobScript,
+  SchedulerDialect,
+  Target,
+} from '../batch/dialect.ts'
+import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
 import { checkNodeLimits } from '../batch/limits.ts'
+import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { SchedulerFailure, type Abilities, type ControlAction, type Submission } from '../driver.ts'
 import { ownEnvironment } from '../processes/inherited-environment.ts'
@@ -45,7 +52,12 @@ export interface HtcondorConfig extends BatchConfig {
 }
 
 export function htcondorDriver(config: HtcondorConfig): BatchDriver {
-  return new BatchDriver(htcondorDialect(config), config)
+  return routedDriver(config, { queue: config.queue, queues: 'none' }, (_queue, route) =>
+    htcondorDialect({
+      ...config,
+      extraLines: [...(config.extraLines ?? []), ...(route?.arguments ?? [])],
+    }),
+  )
 }
 
 /**
@@ -201,7 +213,7 @@ function abilitiesOf(config: HtcondorConfig): Abilities {
 }
 
 export function submitFile(
-  submission: Submission,
+  submission: JobRequest,
   script: JobScript,
   config: HtcondorConfig,
 ): string {
@@ -210,6 +222,8 @@ export function submitFile(
   const memoryMebibytes = Math.ceil(resources.memoryBytesPerTask / mebibyte)
   const licenses = (resources.licences ?? []).map(({ name, count }) => `${name}:${count}`)
   const gpus = resources.gpusPerTask ?? 0
+  const isNew = `NumJobStarts =?= undefined || NumJobStarts < ${startsAttribute}`
+  const constraint = submission.route?.constraint
   return [
     'universe = vanilla',
     'executable = /bin/sh',
@@ -234,7 +248,7 @@ export function submitFile(
     ...(gpus > 0 ? [`request_gpus = ${gpus}`] : []),
     ...(licenses.length > 0 ? [`concurrency_limits = ${licenses.join(',')}`] : []),
     // A task that has started is never matched again. If it returns to idle, it is lost.
-    `requirements = NumJobStarts =?= undefined || NumJobStarts < ${startsAttribute}`,
+    `requirements = ${constraint === undefined ? isNew : `(${isNew}) && (${constraint})`}`,
     'periodic_remove = ' +
       '(JobStatus == 2' +
       ` && time() - JobCurrentStartDate - CumulativeSuspensionTime > ${limit})` +

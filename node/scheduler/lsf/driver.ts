@@ -19,12 +19,13 @@ import type {
   SchedulerDialect,
   Target,
 } from '../batch/dialect.ts'
-import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
+import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
-import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
+import { checkNodeLimits, defaultQueue, queueOf } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { lsfTime } from '../batch/rentals/timing.ts'
+import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import { commonNode } from '../capacity.ts'
 import {
@@ -33,7 +34,6 @@ import {
   type Abilities,
   type ControlAction,
   type ControlRefusal,
-  type Submission,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
 import {
@@ -71,8 +71,13 @@ export interface LsfConfig extends BatchConfig {
 }
 
 export function lsfDriver(config: LsfConfig): BatchDriver {
-  const forQueue = (queue: string): SchedulerDialect => lsfDialect({ ...config, queue })
-  return new BatchDriver(lsfDialect(config), config, forQueue)
+  return routedDriver(config, { queue: config.queue, queues: 'list' }, (queue, route) =>
+    lsfDialect({
+      ...config,
+      ...(queue !== undefined && { queue }),
+      extraArguments: [...(config.extraArguments ?? []), ...(route?.arguments ?? [])],
+    }),
+  )
 }
 
 export function lsfDialect(config: LsfConfig): SchedulerDialect {
@@ -249,7 +254,7 @@ export function submitArguments(
   config: LsfConfig,
 ): string[] {
   const { tag, tasks, resources, beginsEpochMs } = submission
-  const queue = submission.queue ?? config.queue
+  const queue = queueOf(submission, config.queue)
   const name = jobNameOf(tag)
   return [
     '-J',
@@ -264,7 +269,7 @@ export function submitArguments(
     '/',
     // An automatic rerun would execute a task twice under one contract.
     '-rn',
-    ...resourceArguments(resources, config),
+    ...resourceArguments(submission, config),
     '-W',
     String(Math.ceil(resources.walltimeSeconds / 60)),
     // bsub expects multiple queues to be separated by spaces.
@@ -277,12 +282,15 @@ export function submitArguments(
   ]
 }
 
-function resourceArguments(resources: Submission['resources'], config: LsfConfig): string[] {
+function resourceArguments({ resources, route }: JobRequest, config: LsfConfig): string[] {
   const chunks = chunksOf(resources)
   const slots = chunks.reduce((sum, chunk) => sum + chunk.nodes * chunk.coresPerNode, 0)
   const memoryOf = (bytes: number, cores: number): number =>
     Math.ceil(bytes / mebibyte / (config.memoryPerSlot ? cores : 1))
-  const terms = selectorValues(resources.nodeSelectors, 'select').map((one) => `(${one})`)
+  const terms = [
+    ...selectorValues(resources.nodeSelectors, 'select'),
+    ...(route?.constraint === undefined ? [] : [route.constraint]),
+  ].map((one) => `(${one})`)
   const select = terms.length > 0 ? `select[${terms.join(' && ')}] ` : ''
   // The site's own list of hosts takes precedence.
   const hosts = config.extraArguments?.includes('-m')

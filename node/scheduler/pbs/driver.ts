@@ -20,12 +20,13 @@ import type {
   SchedulerDialect,
   Target,
 } from '../batch/dialect.ts'
-import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
+import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf, ownerText } from '../batch/job-script.ts'
-import { checkNodeLimits, defaultQueue } from '../batch/limits.ts'
+import { checkNodeLimits, defaultQueue, queueOf } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { posixTime } from '../batch/rentals/timing.ts'
+import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { commonNode, type Capacity } from '../capacity.ts'
 import {
@@ -76,8 +77,13 @@ export interface PbsConfig extends BatchConfig {
 }
 
 export function pbsDriver(config: PbsConfig): BatchDriver {
-  const forQueue = (queue: string): SchedulerDialect => pbsDialect({ ...config, queue })
-  return new BatchDriver(pbsDialect(config), config, forQueue)
+  return routedDriver(config, { queue: config.queue, queues: 'single' }, (queue, route) =>
+    pbsDialect({
+      ...config,
+      ...(queue !== undefined && { queue }),
+      extraArguments: [...(config.extraArguments ?? []), ...(route?.arguments ?? [])],
+    }),
+  )
 }
 
 export function pbsDialect(config: PbsConfig): SchedulerDialect {
@@ -228,12 +234,12 @@ export function pbsAbilities(config: PbsConfig): Abilities {
 
 export function submitArguments(submission: JobRequest, config: PbsConfig): string[] {
   const { tag, tasks, resources, environment } = submission
-  const queue = submission.queue ?? config.queue
+  const queue = queueOf(submission, config.queue)
   const licenses = (resources.licences ?? []).flatMap(({ name, count }) => [
     '-l',
     `${name}=${count}`,
   ])
-  const select = selectOf(resources, environment['GRIDNODE_SLOTS'])
+  const select = selectOf(submission, environment['GRIDNODE_SLOTS'])
   return [
     '-N',
     jobNameOf(tag),
@@ -283,7 +289,7 @@ export function ownerArguments({ owner }: Submission): string[] {
  * `listed` (`NODESxSLOTS` for each chunk), or one per core by default. MPI implementations number
  * the nodes by these slots.
  */
-function selectOf(resources: Submission['resources'], listed = ''): string {
+function selectOf({ resources, route }: JobRequest, listed = ''): string {
   const slots = listed.split(' ').map((part) => part.split('x').map(Number))
   const chunks = chunksOf(resources)
   const isListed =
@@ -298,6 +304,7 @@ function selectOf(resources: Submission['resources'], listed = ''): string {
         ...(gpusPerNode > 0 ? [`ngpus=${gpusPerNode}`] : []),
         ...(isOne ? [] : [`mpiprocs=${isListed ? slots[at]![1] : coresPerNode}`]),
         ...selectorValues(resources.nodeSelectors, 'chunk', 'resource'),
+        ...(route?.constraint === undefined ? [] : [route.constraint]),
       ].join(':'),
     )
     .join('+')

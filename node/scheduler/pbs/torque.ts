@@ -8,10 +8,11 @@ import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type { JobRequest, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
-import { BatchDriver } from '../batch/driver.ts'
+import type { BatchDriver } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { jobNameOf } from '../batch/job-script.ts'
-import { defaultQueue } from '../batch/limits.ts'
+import { defaultQueue, queueOf } from '../batch/limits.ts'
+import { routedDriver } from '../batch/routed-dialect.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
 import { chunksOf, type Chunk } from '../driver.ts'
 import {
@@ -28,8 +29,17 @@ import { pbsQueues } from './output.ts'
 import { torqueNodes, torqueQueues, torqueRows } from './torque-output.ts'
 
 export function torqueDriver(config: PbsConfig): BatchDriver {
-  const forQueue = (queue: string): SchedulerDialect => torqueDialect({ ...config, queue })
-  return new BatchDriver(torqueDialect(config), config, forQueue)
+  return routedDriver(config, { queue: config.queue, queues: 'single' }, (queue, route) =>
+    torqueDialect({
+      ...config,
+      ...(queue !== undefined && { queue }),
+      extraArguments: [
+        ...(config.extraArguments ?? []),
+        ...(route?.qos === undefined ? [] : ['-l', `qos=${route.qos}`]),
+        ...(route?.arguments ?? []),
+      ],
+    }),
+  )
 }
 
 /** PBSE_UNKJOBID (15001), truncated to an 8-bit exit code. */
@@ -131,7 +141,7 @@ export function submitArguments(
   config: PbsConfig,
 ): string[] {
   const { tag, tasks, resources } = submission
-  const queue = submission.queue ?? config.queue
+  const queue = queueOf(submission, config.queue)
   const chunks = chunksOf(resources)
   const bytes = chunks.reduce(
     (sum, { nodes, memoryBytesPerNode }) => sum + nodes * memoryBytesPerNode,
@@ -157,7 +167,7 @@ export function submitArguments(
     '-r',
     config.operator ? 'y' : 'n',
     '-l',
-    `nodes=${chunks.map((chunk) => nodesOf(chunk, resources)).join('+')}`,
+    `nodes=${chunks.map((chunk) => nodesOf(chunk, submission)).join('+')}`,
     ...selectorValues(resources.nodeSelectors, 'resource').flatMap((one) => ['-l', one]),
     ...(bytes > 0 ? ['-l', `mem=${Math.ceil(bytes / mebibyte)}mb`] : []),
     '-l',
@@ -172,7 +182,7 @@ export function submitArguments(
 
 function nodesOf(
   { nodes, coresPerNode, gpusPerNode }: Chunk,
-  { nodeSelectors }: JobRequest['resources'],
+  { resources: { nodeSelectors }, route }: JobRequest,
 ): string {
   const [named] = nodes === 1 ? selectorValues(nodeSelectors, 'node') : []
   return [
@@ -180,6 +190,7 @@ function nodesOf(
     `ppn=${coresPerNode}`,
     ...(gpusPerNode > 0 ? [`gpus=${gpusPerNode}`] : []),
     ...selectorValues(nodeSelectors, 'property'),
+    ...(route?.constraint === undefined ? [] : [route.constraint]),
   ].join(':')
 }
 

@@ -65,6 +65,7 @@ export interface NodeRow {
   readonly gpusFree: number
   readonly gpuModels: readonly string[]
   readonly features: readonly string[]
+  readonly lacksMemory?: true
 }
 
 /**
@@ -82,14 +83,20 @@ const reservable = /^(idle|mixed|allocated|completing|planned|reserved|maint)[+~
  * counted once in the totals.
  *
  * @param only comma-separated partition names; the default partition if omitted
+ * @param constraint excludes the nodes that lack its features
  * @returns undefined if a line is malformed
  */
-export function parseNodes(text: string, only?: string): NodesSeen | undefined {
+export function parseNodes(
+  text: string,
+  only?: string,
+  constraint?: string,
+): NodesSeen | undefined {
   const all = parseNodeRows(text)
   if (!all) return undefined
   const byDefault = all.find((row) => row.isDefault)?.partition
   const names = only?.split(',') ?? (byDefault === undefined ? [] : [byDefault])
-  const rows = all.filter(({ partition }) => names.includes(partition))
+  const named = all.filter(({ partition }) => names.includes(partition))
+  const rows = named.filter(({ features }) => satisfies(features, constraint)).map(withMemory)
   const nodes = [
     ...new Map(
       rows.toSorted((a, b) => Number(a.usable) - Number(b.usable)).map((row) => [row.node, row]),
@@ -98,7 +105,9 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
   const sum = (pick: (row: NodeRow) => number): number =>
     nodes.reduce((total, row) => total + pick(row), 0)
   // A feature remains known while its nodes are down, so that its jobs wait for them.
-  const nodeFeatures = [...new Set(rows.flatMap((row) => row.features))].toSorted(compareBytes)
+  const nodeFeatures = [...new Set(rows.flatMap((row) => row.features))]
+    .filter((one) => cpuFeatureNamed(one) !== undefined)
+    .toSorted(compareBytes)
   return {
     ...(nodeFeatures.length > 0 && { nodeFeatures }),
     coresTotal: sum((row) => row.cores),
@@ -111,8 +120,34 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
     nodesTotal: nodes.length,
     ...commonNode(nodes),
     queues: [...Map.groupBy(rows, (row) => row.partition)].map(([name, own]) => queueOf(name, own)),
-    reasons: reasonsOf(all, only, names),
+    reasons: [
+      ...reasonsOf(all, only, names),
+      ...(named.length > 0 && rows.length === 0
+        ? [`no node in Slurm partition ${names.join(', ')} has the features ${constraint}`]
+        : []),
+    ],
   }
+}
+
+/** Evaluates `a&b` and `a|b`. Any node may satisfy an expression with counts or parentheses. */
+function satisfies(features: readonly string[], constraint: string | undefined): boolean {
+  const has = (name: string): boolean => features.includes(name)
+  if (constraint === undefined) return true
+  if (/^[\w.:=+&,-]+$/.test(constraint)) return constraint.split(/[&,]/).every(has)
+  return !/^[\w.:=+|-]+$/.test(constraint) || constraint.split('|').some(has)
+}
+
+/** Slurm starts any job on a node without RealMemory, so the offer should exclude few. */
+const assumedBytesPerCore = 4_096 * mebibyte
+
+/** RealMemory defaults to 1 MiB. */
+function withMemory(row: NodeRow): NodeRow {
+  if (row.memoryBytes !== mebibyte) return row
+  const [memoryBytes, memoryBytesFree] = [
+    row.cores * assumedBytesPerCore,
+    row.coresFree * assumedBytesPerCore,
+  ]
+  return { ...row, memoryBytes, memoryBytesFree, lacksMemory: true }
 }
 
 /** Parses `sinfo -N`. Returns undefined if a line is malformed. */
@@ -158,7 +193,7 @@ function parseNode(line: string, usableStates: RegExp): NodeRow | undefined {
     walltimeSecondsMax,
     gpus: usable ? gpusOf(gres) : 0,
     gpuModels: usable ? gpuModelsOf(gres) : [],
-    features: features.split(',').filter((one) => cpuFeatureNamed(one) !== undefined),
+    features: features.split(','),
     gpusFree: isOpen ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
   }
 }
@@ -178,6 +213,7 @@ function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
     walltimeSecondsMax: maxOf((row) => row.walltimeSecondsMax),
     memoryBytesPerNodeMax: maxOf((row) => row.memoryBytes),
     coresPerNodeMax: maxOf((row) => row.coresPerTaskMax),
+    ...(rows.some((row) => row.lacksMemory) && { lacksMemory: true }),
     nodes: largestNodes(
       rows.map(({ coresPerTaskMax: cores, memoryBytes }) => ({ cores, memoryBytes })),
     ),

@@ -6,7 +6,9 @@ import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selec
 import type { BatchCommand, BatchRow, JobRequest, QueryParams, Target } from '../batch/dialect.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
+import { queueOf } from '../batch/limits.ts'
 import { slurmTime } from '../batch/rentals/timing.ts'
+import type { Route } from '../capacity.ts'
 import { chunksOf, type Chunk, type ControlAction, type Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
@@ -19,7 +21,7 @@ interface SubmitOptions {
 /** Builds a single sbatch call for all tasks. The script is passed on standard input. */
 export function submitArguments(submission: JobRequest, options: SubmitOptions): string[] {
   const { tag, tasks, resources, beginsEpochMs, reservationId } = submission
-  const partition = submission.queue ?? options.partition
+  const partition = queueOf(submission, options.partition)
   return [
     '--parsable',
     `--job-name=${jobNameOf(tag)}`,
@@ -36,7 +38,7 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
     ...(tasks.length > 1 ? [`--array=0-${tasks.length - 1}`] : []),
     ...licenseArguments(resources),
     // Each node type is a component of a heterogeneous job, with its own resources.
-    ...componentsOf(resources).flatMap((args, at) => [
+    ...componentsOf(submission).flatMap((args, at) => [
       ...(at > 0 ? [':'] : []),
       ...args,
       `--time=${Math.ceil(resources.walltimeSeconds / 60)}`,
@@ -52,21 +54,40 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
   ]
 }
 
-function componentsOf(resources: Resources): string[][] {
+/** Returns the value of the last such option, which is the one that sbatch uses. */
+export function optionIn(args: readonly string[], long: string, short: string): string | undefined {
+  const pattern = new RegExp(`^(?:--${long}(?:=|$)|-${short}=?)`)
+  const at = args.findLastIndex((arg) => pattern.test(arg))
+  return at < 0 ? undefined : args[at]!.replace(pattern, '') || args[at + 1]
+}
+
+/** Adds the options of a route to the site's arguments, over which they take precedence. */
+export function routeArguments(site: readonly string[], route: Route | undefined): string[] {
+  if (!route) return [...site]
+  const { qos, constraint } = route
+  return [
+    // The route's queue is among the partitions that these name.
+    ...site.filter((arg) => !/^(--partition=|-p.)/.test(arg)),
+    ...(qos === undefined ? [] : [`--qos=${qos}`]),
+    ...(constraint === undefined ? [] : [`--constraint=${constraint}`]),
+    ...route.arguments,
+  ]
+}
+
+function componentsOf(request: JobRequest): string[][] {
+  const { resources } = request
   const { processes } = resources
   const chunks = chunksOf(resources)
   const [first] = chunks
   if (processes && chunks.every((chunk) => chunk.gpusPerNode === first!.gpusPerNode)) {
-    return [
-      [...processArguments(processes, chunks), ...sizeArguments(largestOf(chunks), resources)],
-    ]
+    return [[...processArguments(processes, chunks), ...sizeArguments(largestOf(chunks), request)]]
   }
   return chunks.map((chunk) => [
     `--nodes=${chunk.nodes}`,
     `--ntasks=${chunk.nodes}`,
     ...(chunk.nodes > 1 ? ['--ntasks-per-node=1'] : []),
     `--cpus-per-task=${chunk.coresPerNode}`,
-    ...sizeArguments(chunk, resources),
+    ...sizeArguments(chunk, request),
   ])
 }
 
@@ -102,17 +123,23 @@ export function largestOf(chunks: readonly Chunk[]): Chunk {
 }
 
 function sizeArguments(
-  { memoryBytesPerNode, gpusPerNode }: Chunk,
-  { gpuModel, nodeSelectors }: Resources,
+  { memoryBytesPerNode, coresPerNode, gpusPerNode }: Chunk,
+  { resources: { gpuModel, nodeSelectors }, route }: JobRequest,
 ): string[] {
-  const memoryMebibytes = Math.ceil(memoryBytesPerNode / mebibyte)
+  const [option, units] =
+    route?.memory === 'core'
+      ? ['mem-per-cpu', coresPerNode]
+      : route?.memory === 'gpu' && gpusPerNode > 0
+        ? ['mem-per-gpu', gpusPerNode]
+        : ['mem', 1]
+  const memoryMebibytes = Math.ceil(memoryBytesPerNode / mebibyte / units)
   const model = gpuModel === undefined ? '' : `${gpuModel}:`
   const gres = [
     ...(gpusPerNode > 0 ? [`gpu:${model}${gpusPerNode}`] : []),
     ...selectorValues(nodeSelectors, 'gres'),
   ]
   return [
-    ...(memoryMebibytes > 0 ? [`--mem=${memoryMebibytes}M`] : []),
+    ...(memoryMebibytes > 0 ? [`--${option}=${memoryMebibytes}M`] : []),
     ...(gres.length > 0 ? [`--gres=${gres.join(',')}`] : []),
   ]
 }
@@ -122,7 +149,7 @@ function constraintArguments(resources: Resources, extra: readonly string[]): st
   const { features: cpu = [], nodeSelectors } = resources
   const features = [...selectorValues(nodeSelectors, 'constraint'), ...cpu]
   if (features.length === 0) return [...extra]
-  const own = [...extra.join(' ').matchAll(/(?:^| )(?:--constraint[= ]|-C ?)(\S+)/g)].at(-1)?.[1]
+  const own = optionIn(extra, 'constraint', 'C')
   const terms = [...features, ...(own === undefined ? [] : [own])]
   const grouped = terms.map((one) => (terms.length > 1 && /^[^[(]*\|/.test(one) ? `(${one})` : one))
   return [...extra, `--constraint=${grouped.join('&')}`]
@@ -132,7 +159,7 @@ function constraintArguments(resources: Resources, extra: readonly string[]): st
 function exclusionArguments({ nodeSelectors }: Resources, extra: readonly string[]): string[] {
   const excluded = selectorValues(nodeSelectors, 'exclude')
   if (excluded.length === 0) return []
-  const own = [...extra.join(' ').matchAll(/(?:^| )(?:--exclude[= ]|-x ?)(\S+)/g)].at(-1)?.[1]
+  const own = optionIn(extra, 'exclude', 'x')
   return [`--exclude=${[...excluded, ...(own === undefined ? [] : [own])].join(',')}`]
 }
 

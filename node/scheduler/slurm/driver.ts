@@ -4,8 +4,10 @@
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
 import type { BatchRow, SchedulerDialect } from '../batch/dialect.ts'
-import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
+import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
+import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
+import type { Route } from '../capacity.ts'
 import { SchedulerFailure, type Abilities } from '../driver.ts'
 import { querySlurmAccounting } from './accounting.ts'
 import { parseCounts, parseLicenses, parseNodes } from './capacity.ts'
@@ -14,14 +16,18 @@ import {
   controlCommands,
   countsArguments,
   nodesArguments,
+  optionIn,
   queryArguments,
+  routeArguments,
   slurmScript,
   startAgainArguments,
   submitArguments,
 } from './commands.ts'
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
+import { withPolicy } from './policy.ts'
 import { preemptionFault } from './preemption.ts'
 import { reservesWholeNodes, slurmReservations } from './reservations.ts'
+import { openSettings, type SettingsReader } from './settings.ts'
 
 export interface SlurmConfig extends BatchConfig {
   /** Path of slurm.conf. If omitted, Slurm uses its own default. */
@@ -35,6 +41,8 @@ export interface SlurmConfig extends BatchConfig {
    * false.
    */
   readonly memoryEnforced?: boolean
+  /** The users whose associations limit the offer. Default: the daemon's. Empty if unknown. */
+  readonly jobUsers?: readonly string[]
 }
 
 /**
@@ -44,15 +52,35 @@ export interface SlurmConfig extends BatchConfig {
 const alreadyDoneCode = 2_021 % 256
 
 export function slurmDriver(config: SlurmConfig): BatchDriver {
-  const forQueue = (partition: string): SchedulerDialect => slurmDialect({ ...config, partition })
-  return new BatchDriver(slurmDialect(config), config, forQueue)
+  const settings = openSettings(config.jobUsers)
+  const queue = optionIn(config.extraArguments ?? [], 'partition', 'p') ?? config.partition
+  return routedDriver(config, { queue, queues: 'list' }, (partition, route) =>
+    slurmDialect({ ...config, ...(partition !== undefined && { partition }) }, { route, settings }),
+  )
 }
 
-export function slurmDialect(config: SlurmConfig): SchedulerDialect {
+interface DialectParts {
+  readonly route?: Route | undefined
+  /** Shared by the dialects of a driver. */
+  readonly settings?: SettingsReader
+}
+
+export function slurmDialect(
+  config: SlurmConfig,
+  { route, settings = openSettings(config.jobUsers) }: DialectParts = {},
+): SchedulerDialect {
   const { confPath } = config
   const submitEnvironment = confPath === undefined ? {} : { SLURM_CONF: confPath }
-  const extraArguments = config.extraArguments ?? []
-  const partition = partitionIn(extraArguments) ?? config.partition
+  const extraArguments = routeArguments(config.extraArguments ?? [], route)
+  const partition = optionIn(extraArguments, 'partition', 'p') ?? config.partition
+  const selection = {
+    qos: optionIn(extraArguments, 'qos', 'q'),
+    account: route?.account ?? optionIn(extraArguments, 'account', 'A'),
+    hasDefaultMemory:
+      route?.memory === 'none' &&
+      !!config.memoryEnforced &&
+      !extraArguments.includes('--exclusive'),
+  }
   return {
     kind: 'slurm',
     title: 'Slurm',
@@ -117,11 +145,11 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       argv: ['scancel', '--batch', '--signal=TERM', ...cancelArguments(jobId, positions)],
     }),
     async checkPreemption(shell, terms, signal) {
-      const [settings, partitions] = await Promise.all([
+      const [text, partitions] = await Promise.all([
         shell.output(['scontrol', 'show', 'config'], signal),
         shell.output(['scontrol', '--all', '-o', 'show', 'partition'], signal),
       ])
-      return preemptionFault({ config: settings, partitions, ownPartition: partition }, terms)
+      return preemptionFault({ config: text, partitions, ownPartition: partition }, terms)
     },
     control: controlCommands,
     unbufferedVariable: 'SLURM_UNBUFFEREDIO',
@@ -159,17 +187,21 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     },
     repair: (rows) =>
       startAgainArguments(rows, clock.now()).map((args) => ({ argv: ['scontrol', ...args] })),
+    clearCache: settings.clear,
     async capacity(shell, signal) {
       const [text, counts, licenses] = await Promise.all([
         shell.output(['sinfo', ...nodesArguments()], signal),
-        shell.output(['squeue', ...countsArguments(partition)], signal),
+        // The site's dialect counts the jobs of all routes with one call.
+        route ? '' : shell.output(['squeue', ...countsArguments(partition)], signal),
         shell.output(['scontrol', '-o', 'show', 'licenses'], signal),
       ])
-      const nodes = parseNodes(text, partition)
+      const nodes = parseNodes(text, partition, route?.constraint)
       if (!nodes) throw unreadable('sinfo', text)
       const { queued, running } = parseCounts(counts)
+      const policy = await settings.read(shell, signal)
       return {
         ...nodes,
+        queues: nodes.queues.map((queue) => withPolicy(queue, policy, selection)),
         tasksQueued: queued,
         tasksRunning: running,
         licences: parseLicenses(licenses),
@@ -181,18 +213,6 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       }
     },
   }
-}
-
-/**
- * Returns the partition in `scheduler.arguments`. These come last on the command line and therefore
- * take precedence.
- */
-function partitionIn(args: readonly string[]): string | undefined {
-  const at = args.findLastIndex((arg) => /^(--partition(=|$)|-p)/.test(arg))
-  const arg = args[at]
-  return arg === '-p' || arg === '--partition'
-    ? args[at + 1]
-    : arg?.replace(/^(--partition=|-p=?)/, '')
 }
 
 function abilitiesOf(config: SlurmConfig): Abilities {

@@ -2,6 +2,7 @@
 
 import { formatDuration } from '../../../protocol/base/units.ts'
 import type { DriverFinding, PreemptionTerms } from '../driver.ts'
+import { fieldsOf, type Fields } from './settings.ts'
 
 interface PreemptionSettings {
   /** Output of `scontrol show config`. */
@@ -11,8 +12,6 @@ interface PreemptionSettings {
   /** The partitions of the site's own tasks. Undefined for Slurm's default partition. */
   readonly ownPartition: string | undefined
 }
-
-type Fields = ReadonlyMap<string, string>
 
 /** Returns the first problem. With preemption by QOS, the partitions do not decide. */
 export function preemptionFault(
@@ -72,8 +71,4 @@ function faultOf(
       `set GraceTime for partition ${name} in slurm.conf to ${noticeSeconds} plus ` +
       'scheduler.poll_interval in seconds, or lower notice',
   }
-}
-
-function fieldsOf(line: string): Fields {
-  return new Map([...line.matchAll(/(\w+)=(\S*)/g)].map(([, name, value]) => [name!, value!]))
 }

@@ -62,6 +62,7 @@ import { tasksLeft } from './refusals.ts'
 import { considerRental } from './rentals/availability.ts'
 import { awaitCalendar, takeWaitingCalls } from './rentals/calendar-reads.ts'
 import { needsCalendar } from './rentals/reservable.ts'
+import { routeFor, withinRoute } from './routing/routes.ts'
 
 export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'announce'>): void {
   // [BUY-1] Only a call by gossip reaches such a site.
@@ -139,6 +140,8 @@ function consider(
   const known = hostStateFor(turn, call, { price, factorPermille })
   if (!known) return refuse(noScheduler)
   const state = account.ok ? known : { ...known, noAccount: account.refusal.detail }
+  const route = routeFor(turn, call, row.queue)
+  if (!route.ok) return route
   const capacity =
     startMs === undefined
       ? considerAnnouncement(
@@ -153,7 +156,7 @@ function consider(
     price,
     factorPermille,
     chosen,
-    room: capacity.value,
+    room: withinRoute(turn, call, { room: capacity.value, queue: row.queue }),
     account: account.ok ? account.value : undefined,
   })
 }

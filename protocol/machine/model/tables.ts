@@ -29,6 +29,7 @@ import type { InputTree, OpenBid } from '../../rules/market/contract.ts'
 import type { GuestRules } from '../../rules/market/guests.ts'
 import type { ClusterOffer, StoredOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
+import type { RouteOption } from '../../rules/market/routes.ts'
 import type { DataCapacity, DataRules } from '../../rules/market/site-data.ts'
 import type { AccountTables } from './account-records.ts'
 import type { JobArchiveTables } from './archive-records.ts'
@@ -186,6 +187,7 @@ export interface QueueCapacityRecord
       | 'walltimeSecondsMax'
       | 'largest'
       | 'reservesWholeNodes'
+      | 'routes'
     >,
     Pick<CapacityMore, 'nodesTotal' | 'gpusTotal' | 'gpusFree'> {
   readonly name: string
@@ -216,6 +218,8 @@ export interface CapacityRecord {
   readonly platform?: OwnPlatform
   /** Capacity of the queues named in the price list. The values above exclude them. */
   readonly queues?: readonly QueueCapacityRecord[]
+  /** [ROUTE-1] Undefined if the values above describe all limits. */
+  readonly routes?: readonly RouteOption[]
   /** [RENT-7] Set if the driver can reserve only whole nodes, for all rentals or those with GPUs. */
   readonly reservesWholeNodes?: 'always' | 'gpus'
   /** [RENT-16] The driver performs `readCalendar`. */

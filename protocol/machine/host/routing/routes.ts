@@ -1,0 +1,73 @@
+// [ROUTE-1] [ROUTE-3] Restricts a bid to what the route of its tasks allows.
+
+import { clip } from '../../../base/clip.ts'
+import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
+import type { Announcement } from '../../../rules/market/announce.ts'
+import type { BidCapacity, CallRefusal } from '../../../rules/market/bid.ts'
+import {
+  selectRoute,
+  taskSizeOf,
+  tasksStartingBy,
+  type RouteOption,
+  type TaskSize,
+} from '../../../rules/market/routes.ts'
+import type { Turn } from '../../model/turn.ts'
+
+type Called = Pick<Announcement, 'cores' | 'memory_mib' | 'walltime_seconds' | 'needs'>
+
+function sizeOf(call: Called): TaskSize {
+  const chunks = call.needs?.chunks ?? [{ ...call, nodes: 1, gpus: call.needs?.gpus ?? 0 }]
+  return taskSizeOf(
+    chunks.map(({ nodes, cores, memory_mib: memoryMib, gpus }) => ({
+      nodes,
+      cores,
+      memoryMib,
+      gpus,
+    })),
+    call.walltime_seconds,
+  )
+}
+
+/**
+ * Returns undefined if the site has neither routes nor limits beyond those of its offer.
+ *
+ * @param queue the queue of the price row, if it names one
+ */
+export function routeFor(
+  { view }: Pick<Turn, 'view'>,
+  call: Called,
+  queue?: string,
+): Outcome<RouteOption | undefined, CallRefusal> {
+  const capacity = view.get('capacity', 'own')
+  const { routes = [] } =
+    (queue === undefined ? capacity : capacity?.queues?.find(({ name }) => name === queue)) ?? {}
+  if (routes.length === 0) return ok(undefined)
+  const selected = selectRoute(routes, sizeOf(call))
+  if (selected.ok) return selected
+  return refuse({ ...selected.refusal, detail: clip(selected.refusal.detail, 500) })
+}
+
+/** Turns the slots that only other routes have into queue slots. */
+export function withinRoute(
+  turn: Pick<Turn, 'view'>,
+  call: Announcement,
+  { room, queue }: { readonly room: BidCapacity; readonly queue: string | undefined },
+): BidCapacity {
+  const route = routeFor(turn, call, queue)
+  if (!route.ok || !route.value || call.start_ms !== undefined) return room
+  const own = turn.view.get('capacity', 'own')?.routes ?? []
+  // A task is submitted to all queues of its route that accept it.
+  const siblings = queue === undefined ? own.filter((one) => one.route === route.value!.route) : []
+  const size = sizeOf(call)
+  const starting = [route.value, ...siblings]
+    .filter((one) => selectRoute([one], size).ok)
+    .map((one) => tasksStartingBy(one, size))
+  const slots = Math.min(room.slots, Math.max(...starting))
+  if (slots === room.slots) return room
+  return {
+    ...room,
+    slots,
+    queueSlots: Math.min(room.slots + room.queueSlots - slots, Math.max(1, room.queueSlots)),
+    queueSeconds: Math.max(room.queueSeconds, call.walltime_seconds),
+  }
+}
