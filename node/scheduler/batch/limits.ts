@@ -1,8 +1,8 @@
 // Selects the queues that are eligible for a submission, and detects submissions that no node can
 // run. Some schedulers accept such a job and leave it pending indefinitely. Pure.
 
-import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { checkLimits, selectRoute } from '../../../protocol/rules/market/routes.ts'
+import { isGpuSlice, matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import type { Capacity, QueueCapacity } from '../capacity.ts'
 import type { Submission, SubmitRefusal } from '../driver.ts'
 import { routeOptions, sizeOf } from '../routes.ts'
@@ -58,13 +58,28 @@ export function eligibleQueues(
 
 /**
  * Returns the scheduler's name for a GPU model, or undefined if it has none. In that case no model
- * is requested from the scheduler, and the site configuration declares the model.
+ * is requested from the scheduler, and the site configuration declares the model. Beside slices,
+ * the only whole model is the default, because the scheduler would treat a slice as a GPU.
  */
 export function schedulerGpuModel(
   model: string | undefined,
   known: readonly string[] = [],
 ): string | undefined {
-  return model === undefined ? undefined : matchingGpuModel(model, known)
+  const whole = known.filter((one) => !isGpuSlice(one))
+  const byDefault = whole.length === 1 && known.length > 1 ? whole[0] : undefined
+  return (model === undefined ? undefined : matchingGpuModel(model, known)) ?? byDefault
+}
+
+/** Rejects a whole GPU where there are only slices. Homes of 0.4.0 take a slice for its GPU. */
+export function checkGpuSlices(
+  { resources: { gpuModel } }: Pick<Submission, 'resources'>,
+  { gpuModels = [] }: Pick<Capacity, 'gpuModels'>,
+): SubmitRefusal | undefined {
+  if (gpuModel === undefined || gpuModels.length === 0 || !gpuModels.every(isGpuSlice))
+    return undefined
+  if (matchingGpuModel(gpuModel, gpuModels) !== undefined) return undefined
+  const words = `no GPU of the model ${gpuModel}, only slices: ${gpuModels.join(', ')}`
+  return { reason: 'tooLarge', words }
 }
 
 /**

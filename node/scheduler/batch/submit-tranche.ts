@@ -15,6 +15,7 @@ import { batchScript } from './job-script.ts'
 import {
   capacityFor,
   checkPolicy,
+  checkGpuSlices,
   eligibleQueues,
   queuesOf,
   schedulerGpuModel,
@@ -192,7 +193,11 @@ function refusalOf(
   submission: Submission,
   capacity: Capacity,
 ): SubmitRefusal | undefined {
-  return dialect.refuse?.(submission, capacity) ?? checkPolicy(submission, capacity, dialect.queue)
+  return (
+    dialect.refuse?.(submission, capacity) ??
+    checkGpuSlices(submission, capacity) ??
+    checkPolicy(submission, capacity, dialect.queue)
+  )
 }
 
 /** Returns the command that would submit a script, or undefined if the job could never run. */

@@ -33,18 +33,33 @@ export function requiredGpuModel(requirement: string): string | undefined {
 
 /**
  * Finds `model` in `known`, ignoring case: an exact match, or else a name with it as a component.
+ * A slice matches only a request that names its profile, such as `1g.10gb` or `a100_1g.10gb`.
  */
 export function matchingGpuModel(model: string, known: readonly string[]): string | undefined {
   const name = model.toLowerCase()
+  const profile = sliceProfileOf(name)
+  const wanted = profile === undefined ? [name] : componentsOf(name)
   return (
     known.find((one) => one.toLowerCase() === name) ??
-    known.find((one) =>
-      one
-        .toLowerCase()
-        .split(/[ _.-]/)
-        .includes(name),
+    known.find(
+      (one) =>
+        sliceProfileOf(one) === profile && wanted.every((part) => componentsOf(one).includes(part)),
     )
   )
+}
+
+/** Returns whether the name is that of a part of a GPU (NVIDIA MIG). */
+export function isGpuSlice(model: string): boolean {
+  return sliceProfileOf(model) !== undefined
+}
+
+function sliceProfileOf(model: string): string | undefined {
+  const [profile] = /(?<![a-z0-9])(\d+c[._])?\d+g[._]\d+gb/.exec(model.toLowerCase()) ?? []
+  return profile?.replaceAll('_', '.')
+}
+
+function componentsOf(model: string): string[] {
+  return model.toLowerCase().split(/[ _.-]/)
 }
 
 /** Returns the offer attributes that publish these models, truncated to the size limit. */

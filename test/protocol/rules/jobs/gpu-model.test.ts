@@ -1,6 +1,10 @@
 // Tests which sites match a job that requests a GPU model.
 
-import { gpuModelAttributes, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
+import {
+  gpuModelAttributes,
+  matchingGpuModel,
+  withGpuModel,
+} from '../../../../protocol/rules/jobs/gpu-model.ts'
 import {
   compileRequirement,
   valuesNamed,
@@ -46,3 +50,13 @@ t(
     assert.equal(siteWith(...many), { gpu_models: many.slice(0, 25).join(',') })
   },
 )
+
+t('a slice matches only a request that names its profile', () => {
+  const known = ['a100_1g.10gb', 'a100_3g.40gb', 'a100_80gb', 'h100_1g.10gb']
+  const requests = ['A100', '40gb', 'h100', '1g.10gb', 'H100_1g.10gb', '3g_40gb', '2g.20gb']
+  assert.equal(
+    requests.map((model) => matchingGpuModel(model, known)),
+    ['a100_80gb', undefined, undefined, 'a100_1g.10gb', 'h100_1g.10gb', 'a100_3g.40gb', undefined],
+  )
+  assert.equal(fits(withGpuModel(undefined, 'a100'), siteWith('a100_1g.10gb')), false)
+})
