@@ -135,7 +135,7 @@ function fileText(
     sections.set(title, (sections.get(title) ?? new Map<string, string>()).set(path.at(-1)!, value))
   }
   const parts = [...sections].map(([title, keys]) => {
-    const lines = [...keys].map(([name, value]) => `${name} = ${value}\n`)
+    const lines = [...keys].map(([name, value]) => `${name} = ${withRouteLines(name, value)}\n`)
     for (const [name, line] of commented.get(title) ?? []) if (!keys.has(name)) lines.push(line)
     return `[${title}]\n${lines.join('')}`
   })
@@ -146,6 +146,16 @@ function fileText(
     parts.push(`[${releasedPath(path).join('.')}]\n${[...lines.values()].join('')}`)
   }
   return [comment, ...parts].join('\n')
+}
+
+/** Puts each route on a line of its own. Leaves a list unchanged whose strings have braces. */
+function withRouteLines(name: string, value: string): string {
+  const tables = value.match(/\{ \w+ = [^{}]* \}/g)
+  if (name !== 'routes' || !tables || `[${tables.join(', ')}]` !== value) return value
+  const isBalanced = tables.every(
+    (table) => !/['\\]/.test(table) && table.split('"').length % 2 === 1,
+  )
+  return isBalanced ? `[\n${tables.map((table) => `  ${table},\n`).join('')}]` : value
 }
 
 const head = `# ${configFileName}: the configuration of this site.

@@ -17,6 +17,7 @@ import { lsfDialect } from '../scheduler/lsf/driver.ts'
 import { pbsDialect } from '../scheduler/pbs/driver.ts'
 import { torqueDialect } from '../scheduler/pbs/torque.ts'
 import { run } from '../scheduler/processes/exec.ts'
+import { draftSlurmRoutes } from '../scheduler/slurm/draft-routes.ts'
 import { slurmDialect } from '../scheduler/slurm/driver.ts'
 import { messageOf } from '../system/failure.ts'
 import { isRealProgram } from '../system/real-program.ts'
@@ -120,9 +121,12 @@ const timeoutMs = 30_000
 export async function detectSchedulers(
   environment: Environment,
   only?: BatchKind,
+  draftsRoutes = false,
 ): Promise<Detected> {
   const selected = only === undefined ? (Object.keys(probes) as BatchKind[]) : [only]
-  const results = await Promise.all(selected.map((kind) => detectOne(kind, environment)))
+  const results = await Promise.all(
+    selected.map((kind) => detectOne(kind, environment, draftsRoutes)),
+  )
   const all = results.flatMap((one) => (one && 'kind' in one ? [one] : []))
   // The same command may belong to one of several schedulers.
   const unidentified = new Map<string, UnidentifiedCommand>()
@@ -140,6 +144,7 @@ export async function detectSchedulers(
 async function detectOne(
   kind: BatchKind,
   environment: Environment,
+  draftsRoutes: boolean,
 ): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
   const { argv, pattern, variables, hasGpusKey } = probes[kind]
   const path = environment['PATH'] ?? ''
@@ -185,7 +190,8 @@ async function detectOne(
     const capacity = await dialect.capacity(shell, signal)
     const more = kind === 'grid-engine' ? await gridEngineKeys(shell, signal) : {}
     const gpus = hasGpusKey && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
-    return { ...base, capacity, why: '', keys: { ...keys, ...more, ...gpus } }
+    const routes = kind === 'slurm' && draftsRoutes ? await slurmKeys(shell, signal) : {}
+    return { ...base, capacity, why: '', keys: { ...keys, ...more, ...gpus, ...routes } }
   } catch (error) {
     const why = messageOf(error).split('\n')[0] ?? ''
     return { ...base, capacity: undefined, why, keys }
@@ -231,6 +237,14 @@ function dialectOf(kind: BatchKind, locations: Readonly<Record<string, string>>)
     default:
       return unreachable(kind)
   }
+}
+
+async function slurmKeys(shell: BatchShell, signal: AbortSignal): Promise<Record<string, string>> {
+  const tables = (await draftSlurmRoutes(shell, signal)).map((route) => {
+    const pairs = Object.entries(route).map(([key, value]) => `${key} = ${JSON.stringify(value)}`)
+    return `{ ${pairs.join(', ')} }`
+  })
+  return tables.length === 0 ? {} : { routes: `[${tables.join(', ')}]` }
 }
 
 const environmentsMax = 50

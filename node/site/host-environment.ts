@@ -109,7 +109,12 @@ export async function survey(
   if (requested === 'kubernetes') return surveyCluster(given, true)
   const { detectSchedulers, detectSoftwareRoots } = await import('./detect-scheduler.ts')
   const only = requested === undefined || requested === 'embedded' ? undefined : requested
-  const { found: all, mute: unidentified } = await detectSchedulers(process.env, only)
+  const draftsRoutes =
+    requested !== 'embedded' &&
+    !Object.keys(given).some((key) =>
+      /^scheduler\.(routes|partition|arguments|conf|bin)$/.test(key),
+    )
+  const { found: all, mute: unidentified } = await detectSchedulers(process.env, only, draftsRoutes)
   const selected =
     requested === 'embedded'
       ? undefined
@@ -121,6 +126,11 @@ export async function survey(
   for (const [key, value] of Object.entries(selected?.keys ?? {})) set[`scheduler.${key}`] = value
   const notes = all.map((one) => describeScheduler(one, one === selected))
   notes.push(...(cluster?.notes ?? []))
+  if ('scheduler.routes' in set) {
+    notes.push(
+      'Routes were drafted from the partitions that are open to all users; remove those that jobs may not use (scheduler.routes).',
+    )
+  }
   if (requested !== 'embedded')
     notes.push(...unidentified.map((one) => describeUnidentified(one, only)))
   if (only !== undefined && all.length === 0 && unidentified.length === 0) {

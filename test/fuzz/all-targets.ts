@@ -20,6 +20,7 @@ import { routeTargets } from './route-targets.ts'
 import { rulesTargets } from './rules-targets.ts'
 import { scanTarget } from './scan-target.ts'
 import { sessionTargets } from './session-targets.ts'
+import { slurmPolicyTarget } from './slurm-policy-target.ts'
 import { stepTargets } from './step-targets.ts'
 import type { Target } from './target.ts'
 import { ticketTargets } from './ticket-targets.ts'
@@ -35,6 +36,7 @@ export function allTargets(): Target[] {
     ...kubernetesTargets,
     ...federationTargets,
     ...calendarTargets,
+    slurmPolicyTarget,
     ...nativeTargets,
     ...metricsTargets,
     ...userTargets(),

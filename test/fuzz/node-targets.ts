@@ -418,7 +418,7 @@ const texts: readonly Target[] = [
           reasons.every((reason) => reason.length > 0),
           'the reason is not empty',
         )
-        for (const { name: __, nodes: sizes = [], ...queue } of queues) {
+        for (const { name: __, nodes: sizes = [], lacksMemory: _memory, ...queue } of queues) {
           counts(...[queue, ...sizes].flatMap((one) => Object.values(one) as number[]))
         }
       }

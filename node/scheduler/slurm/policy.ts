@@ -227,5 +227,5 @@ function tresOf(list: string | undefined, name: string): number | undefined {
   const [, digits, unit = ''] = /^(\d{1,15}(?:\.\d+)?)([KMGTP]?)$/.exec(text ?? '') ?? []
   if (digits === undefined) return undefined
   const power = unit === '' ? 0 : 'KMGTP'.indexOf(unit) + (name === 'mem' ? -1 : 1)
-  return Math.floor(Number(digits) * 1_024 ** power)
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.floor(Number(digits) * 1_024 ** power))
 }

@@ -40,6 +40,8 @@ const sorted = (text: string): string[] => text.split('\n').toSorted()
 t('Slurm answers for the cluster, for interactive jobs and for its own ids', async () => {
   const { run, attempt } = shell('slurm')
   const native = await run('/usr/bin/sbatch --parsable -H job.sh')
+  // The database learns of a job a few seconds later.
+  await eventually(async () => (await run(`/usr/bin/sacct -n -j ${native}`)) !== '')
   await assertUnchanged('slurm', [
     'sinfo -p main',
     'sinfo --version',

@@ -282,11 +282,9 @@ t(
       await work.run(`git init -q; echo '[a-z]*' >.git/info/exclude; echo README >>.git/info/exclude
       umask 007; ulimit -Ss unlimited; ulimit -Sn 777
       id=$(sbatch --parsable -H -t 1 -o out --wrap '${script}'); echo $id >id
-      until [ ! -e ~/.local/state/gridnode/batch/late/$(printf %012x $id) ]; do sleep 0.1; done`)
+      until [ ! -e ~/.local/state/gridnode/batch/late/$(gridnode status --json $id | jq -r .job) ]; do sleep 0.1; done`)
       const release =
-        host === 'sge'
-          ? 'scontrol release $(cat id)'
-          : 'gridnode job release $(printf %012x $(cat id))'
+        host === 'sge' ? 'scontrol release $(cat id)' : 'gridnode job release $(cat id)'
       await work.run(`echo released >late; ${release}`)
       await eventually(async () => (await work.run('squeue -h')) === '')
       assert.equal(work.read('out'), '0007\nunlimited\n777\nreleased\n')

@@ -1,0 +1,46 @@
+// Tests how routes restrict the bids of a host.
+
+import { assert, suite } from '../../../harness.ts'
+import { capacity, dispatch, federation } from '../pair.ts'
+import { ask, bidFor } from './calls.ts'
+
+const t = suite('routes of a host')
+const route = { conditions: [], limits: [], nodeLimits: [], coresFree: 8, gpusFree: 0 }
+const routes = [
+  {
+    ...route,
+    route: 0,
+    queue: 'short',
+    coresFree: 1,
+    conditions: [{ quantity: 'walltime', max: 60, source: 'route 1' }],
+  },
+  {
+    ...route,
+    route: 1,
+    queue: 'long',
+    running: { jobs: 2 },
+    limits: [{ quantity: 'cores', max: 2, source: 'QOS long' }],
+  },
+]
+
+function routed() {
+  const [world, home, host] = federation(2)
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ routes }) })
+  return [world, [home!, host!]] as const
+}
+
+t('[ROUTE-1] a call that no route accepts is refused with the limit', () => {
+  const refusal = ask(...routed(), { cores: 3, walltime_seconds: 61 }, 0)
+  assert.equal(refusal, 'cores: a task requests 3 cores, but QOS long allows at most 2 cores')
+})
+
+t('[ROUTE-1] [ROUTE-3] a bid has only the slots that its route can start', () => {
+  const sites = routed()
+  const calls = [{}, { cores: 2 }, { walltime_seconds: 61 }]
+  const bids = calls.map((call) => bidFor(...sites, { tasks: 4, ...call }))
+  assert.equal(
+    bids.map(({ slots }) => slots),
+    [1, 0, 2],
+  )
+  assert.ok(bids.every((bid) => bid.queue_slots > 0 && bid.queue_seconds >= 60))
+})

@@ -1,0 +1,144 @@
+// Tests routes, and the limits of partitions, QOS and associations, with a daemon and a real Slurm.
+
+import { userInfo } from 'node:os'
+import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
+import type { OfferRow } from '../../protocol/api/jobs.ts'
+import { ended, openFederation, whyOf, type Federation } from '../e2e/federation.ts'
+import { logOf, submit, type Work } from '../e2e/jobs.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
+import { openCluster } from './slurm-rig.ts'
+
+const t = suite('routes on Slurm')
+let federation: Federation
+let cluster: SlurmCluster
+
+const routes = [
+  '{ gpus_min = 1, queue = "gpu", memory = "gpu" }',
+  '{ queue = "mpi", memory = "none" }',
+  '{ queue = "main", qos = "normal", memory = "core" }',
+  '{ queue = "main", qos = "long", account = "slow", constraint = "old" }',
+]
+
+t.before(async (ctx) => {
+  cluster = await openCluster(ctx, {
+    accounting: true,
+    nodes: [
+      { name: 'n1', cpus: 4, features: 'old' },
+      { name: 'g1', cpus: 4, gpus: 2 },
+    ],
+    configuration: [
+      'AccountingStorageEnforce=associations,limits,qos',
+      'AccountingStorageTRES=gres/gpu',
+    ],
+    partitions: [
+      'PartitionName=mpi Nodes=n1,g1 MinNodes=2 MaxTime=60',
+      'PartitionName=gpu Nodes=g1 MaxTime=60',
+    ],
+  })
+  const { username } = userInfo()
+  for (const line of [
+    'modify qos normal set MaxWall=2:00:00 Flags=DenyOnLimit',
+    'add qos long MaxTRES=cpu=2',
+    'add qos gpu MinTRES=gres/gpu=1 Flags=DenyOnLimit',
+    'add account slow MaxWall=12:00:00 QOS=long DefaultQOS=long',
+    `add user ${username} account=slow`,
+    'add account grid',
+    `add user ${username} account=grid`,
+  ]) {
+    await cluster.command(['sacctmgr', '-i', ...line.split(' ')])
+  }
+  await cluster.command(['scontrol', 'update', 'partitionname=gpu', 'qos=gpu'])
+  const set = {
+    'scheduler.conf': JSON.stringify(cluster.confPath),
+    'scheduler.arguments': '["--account=grid"]',
+  }
+  federation = await openFederation(ctx, {
+    sites: [
+      {
+        name: 'r.example',
+        scheduler: 'slurm',
+        set: { ...set, 'scheduler.routes': `[${routes.join(', ')}]` },
+      },
+      {
+        name: 'p.example',
+        scheduler: 'slurm',
+        set: { ...set, 'scheduler.partition': '"main,mpi,gpu"' },
+      },
+    ],
+  })
+})
+
+function submitAt(name: string, { options, ...work }: Partial<Work>): Promise<string> {
+  return submit(federation.site(name), {
+    script: '#!/bin/sh\ntrue\n',
+    ...work,
+    options: { place: 'home', ...options },
+  })
+}
+
+/** Runs a job, and returns the options of its Slurm job. */
+async function optionsAt(name: string, work: Partial<Work>): Promise<string> {
+  const job = await submitAt(name, work)
+  assert.equal((await ended(federation.site(name), job)).state, 'done')
+  const jobs = await cluster.command(['scontrol', '-o', 'show', 'job'])
+  const line = jobs.split('\n').find((one) => one.includes(job)) ?? jobs
+  const fields =
+    /(?<= (?:Account|QOS|Partition|Features)=)\w+|(?<= )(?:MinMemory\w+=[1-9]\w*|MemPerTres=\S+)/g
+  return line.match(fields)!.join(' ')
+}
+
+t('[ROUTE-1] each job takes the first route that its limits allow', async () => {
+  const cases = [
+    [{ cores: 2 }, 'grid normal main MinMemoryCPU=32M'],
+    [{ walltimeSeconds: 3 * 3_600 }, 'slow long main MinMemoryNode=64M old'],
+    [{ options: { nodes: 2 } }, 'grid normal mpi'],
+    [{ options: { gpus: 2 } }, 'grid normal gpu MemPerTres=gres.gpu:32'],
+  ] as const
+  const outputs = await Promise.all(cases.map(([work]) => optionsAt('r.example', work)))
+  for (const [at, [, expected]] of cases.entries())
+    assert.match(outputs[at]!, new RegExp(`^${expected}$`))
+})
+
+t(
+  '[ROUTE-3] the offer has the limits of the association, and a job beyond its QOS gets no bid',
+  async () => {
+    const site = federation.site('r.example')
+    const offers = await site.client.get<OfferRow[]>('/v1/offers')
+    const limits = offers.map((row) => [row.site, row.walltimeSecondsMax])
+    assert.equal(Object.fromEntries(limits), { 'r.example': 12 * 3_600, 'p.example': 2 * 3_600 })
+    const job = await submitAt('r.example', { cores: 4, walltimeSeconds: 3 * 3_600 })
+    await eventually(async () =>
+      /limit for 4 cores .* is 2h|QOS long allows at most 2 cores/.test(
+        JSON.stringify(await whyOf(site, job)),
+      ),
+    )
+    assert.equal(await cluster.command(['squeue', '-h', '-t', 'pending']), '')
+  },
+)
+
+t(
+  '[ROUTE-3] without routes, an array at the limit of its QOS avoids partitions with a minimum size',
+  async () => {
+    const [site, work] = [
+      federation.site('p.example'),
+      { tasks: '1-3', walltimeSeconds: 2 * 3_600 },
+    ]
+    const { state, tasks } = await ended(site, await submitAt('p.example', work))
+    assert.equal([state, tasks.done], ['done', 3])
+    assert.match(await optionsAt('p.example', {}), /^grid normal main /)
+    assert.ok(!/QOSM|rejected/.test(site.log()))
+  },
+)
+
+t('init drafts a route for each partition and QOS that extends the default one', async () => {
+  await cluster.command(['scontrol', 'update', 'partitionname=main', 'nodes=n1'])
+  await cluster.command(['scontrol', 'update', 'partitionname=mpi', 'allowgroups=root'])
+  const { found } = await detectSchedulers({ ...cluster.env, PATH: slurmBin }, 'slurm', true)
+  const drafted = [
+    '{ queue = "main", qos = "normal" }',
+    '{ queue = "main", qos = "long" }',
+    '{ gpus_min = 1, queue = "gpu", qos = "normal" }',
+  ]
+  assert.equal(found[0]!.keys['routes'], `[${drafted.join(', ')}]`)
+})
