@@ -77,26 +77,36 @@ function submitAt(name: string, { options, ...work }: Partial<Work>): Promise<st
   })
 }
 
-/** Runs a job, and returns the options of its Slurm job. */
-async function optionsAt(name: string, work: Partial<Work>): Promise<string> {
-  const job = await submitAt(name, work)
+/** Runs a job, and returns the options of the Slurm job with its time limit. */
+async function optionsAt(
+  name: string,
+  walltimeSeconds: number,
+  work: Partial<Work> = {},
+): Promise<string> {
+  const job = await submitAt(name, { ...work, walltimeSeconds })
   assert.equal((await ended(federation.site(name), job)).state, 'done')
+  const limit = `TimeLimit=${new Date(walltimeSeconds * 1_000).toISOString().slice(11, 19)}`
   const jobs = await cluster.command(['scontrol', '-o', 'show', 'job'])
-  const line = jobs.split('\n').find((one) => one.includes(job)) ?? jobs
   const fields =
     /(?<= (?:Account|QOS|Partition|Features)=)\w+|(?<= )(?:MinMemory\w+=[1-9]\w*|MemPerTres=\S+)/g
-  return line.match(fields)!.join(' ')
+  return jobs
+    .split('\n')
+    .find((one) => one.includes(limit))!
+    .match(fields)!
+    .join(' ')
 }
 
 t('[ROUTE-1] each job takes the first route that its limits allow', async () => {
   const cases = [
-    [{ cores: 2 }, 'grid normal main MinMemoryCPU=32M'],
-    [{ walltimeSeconds: 3 * 3_600 }, 'slow long main MinMemoryNode=64M old'],
-    [{ options: { nodes: 2 } }, 'grid normal mpi'],
-    [{ options: { gpus: 2 } }, 'grid normal gpu MemPerTres=gres.gpu:32'],
+    [300, { cores: 2 }, 'grid normal main MinMemoryCPU=32M'],
+    [3 * 3_600, {}, 'slow long main MinMemoryNode=64M old'],
+    [360, { options: { nodes: 2 } }, 'grid normal mpi'],
+    [420, { options: { gpus: 2 } }, 'grid normal gpu MemPerTres=gres.gpu:32'],
   ] as const
-  const outputs = await Promise.all(cases.map(([work]) => optionsAt('r.example', work)))
-  for (const [at, [, expected]] of cases.entries())
+  const outputs = await Promise.all(
+    cases.map(([seconds, work]) => optionsAt('r.example', seconds, work)),
+  )
+  for (const [at, [, , expected]] of cases.entries())
     assert.match(outputs[at]!, new RegExp(`^${expected}$`))
 })
 
@@ -126,7 +136,7 @@ t(
     ]
     const { state, tasks } = await ended(site, await submitAt('p.example', work))
     assert.equal([state, tasks.done], ['done', 3])
-    assert.match(await optionsAt('p.example', {}), /^grid normal main /)
+    assert.match(await optionsAt('p.example', 480), /^grid normal main /)
     assert.ok(!/QOSM|rejected/.test(site.log()))
   },
 )
