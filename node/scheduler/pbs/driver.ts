@@ -43,7 +43,6 @@ import {
   isOver,
   parseId,
   parsePbsJson,
-  pbsNodes,
   pbsQueues,
   pbsRefusal,
   pbsRows,
@@ -55,6 +54,7 @@ import {
   type PbsNode,
   type PbsQueue,
 } from './output.ts'
+import { pbsNodes } from './vnodes.ts'
 
 export interface PbsConfig extends BatchConfig {
   /** Server name. Default: the server in `pbs.conf`. */

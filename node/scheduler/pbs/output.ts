@@ -107,7 +107,7 @@ export function pbsRows(jobs: readonly PbsJob[], tagOf = tagOfName): BatchRow[] 
     if (!named || state === undefined) return undefined
     const isArrayParent = named.array && named.index === undefined
     const phase = isArrayParent
-      ? arrayPhase(state)
+      ? arrayPhase(state, attributes)
       : named.array && !isOwn(state, attributes)
         ? 'none'
         : phaseOf(state, attributes)
@@ -132,7 +132,7 @@ function measures(
 ): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | 'phase'> {
   const cpuSeconds = parseSeconds(resourceAt(attributes, 'resources_used', 'cput') ?? '') ?? 0
   const memoryBytes = parseBytes(resourceAt(attributes, 'resources_used', 'mem') ?? '') ?? 0
-  const isPending = phase === 'queued' || phase === 'held'
+  const isPending = phase === 'queued' || phase === 'held' || phase === 'stuck'
   const ended = !isPending && phase !== 'running' && phase !== 'suspended'
   const status = textAt(attributes, 'Exit_status')
   return {
@@ -150,7 +150,7 @@ function measures(
   }
 }
 
-function arrayPhase(state: string): BatchPhase | 'none' | undefined {
+function arrayPhase(state: string, attributes: Attributes): BatchPhase | 'none' | undefined {
   switch (state) {
     case 'Q':
     case 'B':
@@ -158,7 +158,7 @@ function arrayPhase(state: string): BatchPhase | 'none' | undefined {
     case 'W':
       return 'queued'
     case 'H':
-      return 'held'
+      return holdOf(attributes)
     case 'F':
     case 'M':
     case 'E':
@@ -176,7 +176,7 @@ function phaseOf(state: string, attributes: Attributes): BatchPhase | 'none' | u
     case 'W':
       return 'queued'
     case 'H':
-      return 'held'
+      return holdOf(attributes)
     case 'R':
     case 'E':
       return 'running'
@@ -191,6 +191,12 @@ function phaseOf(state: string, attributes: Attributes): BatchPhase | 'none' | u
     default:
       return undefined
   }
+}
+
+/** After 21 failed starts the server sets a system hold. A dependency is a system hold too. */
+function holdOf(attributes: Attributes): BatchPhase {
+  const hasFailed = /too many failed attempts/.test(textAt(attributes, 'comment') ?? '')
+  return hasFailed && textAt(attributes, 'Hold_Types')?.includes('s') ? 'stuck' : 'held'
 }
 
 /**
@@ -278,7 +284,7 @@ export function parseBytes(text: string): number | undefined {
   return match[3]?.toLowerCase() === 'w' ? bytes * 8 : bytes
 }
 
-/** Resources of one node. The vnodes of a host have distinct names. */
+/** Resources of one host. */
 export interface PbsNode {
   readonly name: string
   readonly usable: boolean
@@ -293,31 +299,12 @@ export interface PbsNode {
   readonly jobs: readonly string[]
 }
 
-/** Converts the nodes of `pbsnodes -av -F json`. */
-export function pbsNodes(nodes: readonly PbsJob[]): PbsNode[] {
-  return nodes.map(({ id, attributes }) => {
-    const states = (textAt(attributes, 'state') ?? '').split(',')
-    const of = (list: string, name: string): string => resourceAt(attributes, list, name) ?? '0'
-    return {
-      name: id,
-      usable: states.every((state) => /^(free|job-busy|job-exclusive|resv-exclusive)$/.test(state)),
-      cores: Number(of('resources_available', 'ncpus')) || 0,
-      coresBusy: Number(of('resources_assigned', 'ncpus')) || 0,
-      memoryBytes: parseBytes(of('resources_available', 'mem')) ?? 0,
-      memoryBytesBusy: parseBytes(of('resources_assigned', 'mem')) ?? 0,
-      gpus: Number(of('resources_available', 'ngpus')) || 0,
-      gpusBusy: Number(of('resources_assigned', 'ngpus')) || 0,
-      queue: textAt(attributes, 'queue'),
-      jobs: (textAt(attributes, 'jobs') ?? '').split(',').filter((job) => job !== ''),
-    }
-  })
-}
-
 export interface PbsQueue {
   readonly name: string
   readonly usable: boolean
   readonly walltimeSecondsMax: number
   readonly coresMax: number
+  readonly memoryBytesMax: number
   readonly queued: number
   /** Destinations of a routing queue. Undefined for an execution queue. */
   readonly routes: readonly string[] | undefined
@@ -350,6 +337,7 @@ export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
       fromRouteOnly: /^true$/i.test(textAt(attributes, 'from_route_only') ?? ''),
       walltimeSecondsMax: parseSeconds(maxOf('walltime') ?? '') ?? unlimitedSeconds,
       coresMax: Number(maxOf('ncpus') ?? Infinity),
+      memoryBytesMax: parseBytes(maxOf('mem') ?? '') ?? Infinity,
       queued: count('Queued') + count('Held') + count('Waiting'),
     }
   })
@@ -401,7 +389,10 @@ export function queueCapacity(
     walltimeSecondsMax: limit((one) => one.walltimeSecondsMax),
     coresTotal: sum((node) => node.cores),
     coresFree: sum((node) => Math.max(0, node.cores - node.coresBusy)),
-    memoryBytesPerNodeMax: maxOf((node) => node.memoryBytes),
+    memoryBytesPerNodeMax: Math.min(
+      limit((one) => one.memoryBytesMax),
+      maxOf((node) => node.memoryBytes),
+    ),
     coresPerNodeMax: Math.min(
       limit((one) => one.coresMax),
       maxOf((node) => node.cores),

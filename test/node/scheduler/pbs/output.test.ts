@@ -17,7 +17,6 @@ import {
   parseIndexes,
   parsePbsJson,
   parseSeconds,
-  pbsNodes,
   pbsQueues,
   pbsRefusal,
   pbsRows,
@@ -36,6 +35,7 @@ import {
   supportsIdleLimit,
   torqueDialect,
 } from '../../../../node/scheduler/pbs/torque.ts'
+import { pbsNodes } from '../../../../node/scheduler/pbs/vnodes.ts'
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -176,6 +176,84 @@ t('sums the nodes of a queue, except those that are down', () => {
       [16, 13, 8, 86_400],
       [48, 13, 32, 366 * 86_400],
     ],
+  )
+})
+
+function listing(entries: Readonly<Record<string, object>>) {
+  return parsePbsJson(JSON.stringify({ pbs_version: '23.06.06', entries }), 'entries') ?? []
+}
+
+function vnode(host: string, state: string, ncpus = 32, assigned = 0): object {
+  return {
+    state,
+    resources_available: { host, ncpus, mem: `${ncpus}gb`, ngpus: ncpus / 32 },
+    resources_assigned: { ncpus: assigned },
+  }
+}
+
+t('counts the usable vnodes of a host as one node', () => {
+  const nodes = pbsNodes(
+    listing({
+      a: vnode('a', 'free', 0),
+      'a[0]': vnode('a', 'free', 32, 3),
+      'a[1]': vnode('a', 'free'),
+      'b[0]': vnode('b', 'offline'),
+      'b[1]': vnode('b', 'free'),
+      login: vnode('login', 'free', 0),
+    }),
+  )
+  const seen = pbsCapacity(nodes, pbsQueues(listing({ workq: {} })), 'workq')
+  assert.equal([seen.nodesTotal, seen.coresTotal, seen.coresFree], [2, 96, 93])
+  assert.equal(seen.queues[0]?.nodes, [{ cores: 64, memoryBytes: 64 * 2 ** 30 }])
+})
+
+t('nothing is free on an exclusive vnode, and everything on a sleeping one', () => {
+  const seenIn = (state: string): unknown => {
+    const seen = pbsCapacity(pbsNodes(listing({ a: vnode('a', state) })), [], undefined)
+    return [seen.coresTotal, seen.coresFree, seen.memoryBytesFree / 2 ** 30, seen.gpusFree]
+  }
+  for (const state of ['job-exclusive', 'resv-exclusive', 'job-busy,resv-exclusive', 'busy']) {
+    assert.equal(seenIn(state), [32, 0, 0, 0], state)
+  }
+  assert.equal(seenIn('sleep'), [32, 32, 32, 1])
+  assert.equal(seenIn('offline,sleep'), [0, 0, 0, 0])
+})
+
+t("resources_max.mem limits a queue's memory, also behind a routing queue", () => {
+  const queues = pbsQueues(
+    listing({
+      small: { resources_max: { mem: '8gb' } },
+      route: { queue_type: 'Route', route_destinations: 'small' },
+      any: {},
+    }),
+  )
+  const seen = pbsCapacity(pbsNodes(listing({ a: vnode('a', 'free') })), queues, undefined)
+  assert.equal(
+    seen.queues.map(({ memoryBytesPerNodeMax }) => memoryBytesPerNodeMax / 2 ** 30),
+    [8, 8, 32],
+  )
+})
+
+t('a system hold after failed starts is stuck, and any other job hold is not', () => {
+  const held = (Hold_Types: string, comment: string): object => ({
+    Job_Name: `gn-${'1'.repeat(16)}`,
+    job_state: 'H',
+    array_indices_remaining: '1-2',
+    Hold_Types,
+    comment,
+  })
+  const failed = 'job held, too many failed attempts to run'
+  const rows = pbsRows(
+    listing({
+      '1.head': held('s', failed),
+      '2[].head': held('s', 'Job Array Held, too many failed attempts to run subjob 2[0].head'),
+      '3.head': held('u', failed),
+      '4.head': held('s', ''),
+    }),
+  )
+  assert.equal(
+    rows?.map(({ phase }) => phase),
+    ['stuck', 'stuck', 'held', 'held'],
   )
 })
 
