@@ -39,10 +39,13 @@ import type { RunResult } from '../processes/exec.ts'
 import {
   hostFields,
   hostGpuFields,
+  hostGroupsOf,
+  hostsOf,
   isOver,
   isUnreachable,
   jobFields,
   parseAccounting,
+  parseHostGroups,
   parseHosts,
   parseJobs,
   parseMemory,
@@ -172,10 +175,17 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       const byDefault = queues.filter(({ isDefault }) => isDefault).map(({ name }) => name)
       const selected =
         config.queue ?? defaultQueue(byDefault.join(',') || undefined, config.extraArguments)
-      const usable = hosts.filter((host) => host.usable)
+      const own = queues.filter(({ name }) => selected?.split(',').includes(name) ?? true)
+      const groupNames = [...new Set(own.flatMap(hostGroupsOf))]
+      const groups = await hostGroups(shell, groupNames, signal)
+      const usable = [...new Set(own.flatMap((queue) => hostsOf(queue, hosts, groups)))]
       const sum = (of: (host: (typeof usable)[number]) => number): number =>
         usable.reduce((total, host) => total + of(host), 0)
       const reasons = queueReasons('LSF', selected, queues)
+      const unknown = groupNames.filter((name) => !groups.has(name))
+      if (unknown.length > 0) {
+        reasons.push(`bmgroup does not list ${unknown.join(', ')}, so all hosts are offered`)
+      }
       if (missing.length > 0) {
         reasons.push(
           `LSF has no shared resource ${missing.join(', ')}; these licenses are counted as 0`,
@@ -204,12 +214,9 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
         licences: names.map((name) => ({ name, count: shared.get(name) ?? 0 })),
         tasksQueued: queues.reduce((total, queue) => total + queue.slotsWaiting, 0),
         tasksRunning: queues.reduce((total, queue) => total + queue.slotsRunning, 0),
-        queues: queues
-          .filter(
-            ({ usable: open, name }) =>
-              open && (selected === undefined || selected.split(',').includes(name)),
-          )
-          .map((queue) => queueCapacity(queue, hosts, memory)),
+        queues: own
+          .filter((queue) => queue.usable)
+          .map((queue) => queueCapacity(queue, hostsOf(queue, hosts, groups), memory)),
       }
     },
   }
@@ -226,6 +233,16 @@ async function sharedResources(
   const result = await shell.run({ argv: ['bhosts', '-s'] }, signal)
   if (result.code !== 0 && isUnreachable(result.stderr)) throw failure('bhosts', result)
   return parseShared(result.stdout)
+}
+
+/** The caller reports missing groups, so a site where bmgroup cannot run still hosts jobs. */
+async function hostGroups(
+  shell: BatchShell,
+  wanted: readonly string[],
+  signal: AbortSignal,
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  if (wanted.length === 0) return new Map()
+  return parseHostGroups(await shell.output(['bmgroup', '-r', '-w'], signal).catch(() => ''))
 }
 
 const placeholderResources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 }

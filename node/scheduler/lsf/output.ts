@@ -270,6 +270,10 @@ interface LsfQueue {
   readonly isDefault: boolean
   readonly usable: boolean
   readonly walltimeSecondsMax: number
+  readonly coresMax: number
+  readonly memoryBytesMax: number
+  /** The entries of HOSTS: `all`, `node1`, `group/`, each of which `~` excludes. */
+  readonly hosts: readonly string[]
   readonly slotsWaiting: number
   readonly slotsRunning: number
 }
@@ -287,34 +291,94 @@ export function parseQueues(text: string): LsfQueue[] | undefined {
     const names = (lines[at] ?? '').trim().split(/\s+/)
     const values = (lines[at + 1] ?? '').trim().split(/\s+/)
     const value = (name: string): string => values[names.indexOf(name)] ?? ''
-    // If default limits are also listed, the maximum limits follow them.
-    const limits = part.slice(Math.max(0, part.indexOf('MAXIMUM LIMITS:')))
-    const minutes = /^ *RUNLIMIT[^\n]*\n *([\d.]+) min/m.exec(limits)?.[1]
+    const limits = limitsOf(part)
+    const minutes = Number.parseFloat(limits.get('RUNLIMIT') ?? '')
+    const hosts = /^HOSTS: +(.*)/m.exec(part)?.[1] ?? 'all'
     return {
       name: lines[0]?.trim() ?? '',
       usable: value('STATUS').startsWith('Open:Active'),
       isDefault: /This is (the default queue|one of the default queues)\.$/m.test(part),
-      walltimeSecondsMax:
-        minutes === undefined ? unlimitedSeconds : Math.floor(Number(minutes) * 60),
+      walltimeSecondsMax: Number.isNaN(minutes) ? unlimitedSeconds : Math.floor(minutes * 60),
+      // PROCLIMIT is the name before LSF 9.1.3.
+      coresMax: Number(limits.get('TASKLIMIT') ?? limits.get('PROCLIMIT')) || Infinity,
+      memoryBytesMax: parseBytes(limits.get('MEMLIMIT') ?? '') || Infinity,
+      // `+2` is a preference, and `!` marks a candidate for the first host of a job.
+      hosts: hosts
+        .replaceAll(/\+\d*|!/g, '')
+        .trim()
+        .split(/\s+/),
       slotsWaiting: Number(value('PEND')) || 0,
       slotsRunning: Number(value('RUN')) || 0,
     }
   })
 }
 
-export function queueCapacity(
+/** Returns a queue's maximum limits, which are printed as rows of names above rows of values. */
+function limitsOf(queue: string): Map<string, string> {
+  const maximum = queue.replace(/^DEFAULT LIMITS:[^]*?(^MAXIMUM LIMITS:|^USERS:)/m, '')
+  const limits = new Map<string, string>()
+  for (const [, heading = '', row = ''] of maximum.matchAll(/^((?: *[A-Z]+LIMIT\b)+) *\n(.*)/gm)) {
+    const names = heading.trim().split(/ +/)
+    const values = row.match(/[\d.]+(?: min(?: of \S+)?| [KMGT]\b)?/g) ?? []
+    // TASKLIMIT has a row of its own, with up to three values: minimum, default and maximum.
+    names.forEach((name, at) => limits.set(name, values.at(at - names.length) ?? ''))
+  }
+  return limits
+}
+
+/** Parses `bmgroup -r -w` into the hosts of each group. */
+export function parseHostGroups(text: string): Map<string, string[]> {
+  const rows = text.split('\n').map((line) => line.replace(/\(.*/, '').trim().split(/\s+/))
+  return new Map(
+    rows.slice(1).map(([name = '', ...hosts]) => [`${name.replaceAll('/', '')}/`, hosts]),
+  )
+}
+
+/** The host groups that a queue names, each with its slash. */
+export function hostGroupsOf({ hosts }: LsfQueue): string[] {
+  return hosts.filter((entry) => entry.endsWith('/')).map((entry) => entry.replace(/^~/, ''))
+}
+
+/** Returns the usable hosts of a queue. A group that is not in `groups` restricts nothing. */
+export function hostsOf(
   queue: LsfQueue,
   hosts: readonly LsfHost[],
+  groups: ReadonlyMap<string, readonly string[]>,
+): LsfHost[] {
+  const expand = (entry: string, unknown: readonly string[]): readonly string[] =>
+    entry.endsWith('/') ? (groups.get(entry) ?? unknown) : [entry]
+  const included = new Set(
+    queue.hosts.flatMap((entry) => (entry.startsWith('~') ? [] : expand(entry, ['all']))),
+  )
+  const excluded = new Set(
+    queue.hosts.flatMap((entry) => (entry.startsWith('~') ? expand(entry.slice(1), []) : [])),
+  )
+  const isForAll = included.has('all') || included.has('others')
+  return hosts.filter(
+    ({ name, usable }) => usable && (isForAll || included.has(name)) && !excluded.has(name),
+  )
+}
+
+/** @param usable the result of `hostsOf` */
+export function queueCapacity(
+  queue: LsfQueue,
+  usable: readonly LsfHost[],
   memory: ReadonlyMap<string, number>,
 ): QueueCapacity {
-  const usable = hosts.filter((host) => host.usable)
+  const maxOf = (of: (host: LsfHost) => number): number => Math.max(0, ...usable.map(of))
   return {
     name: queue.name,
     walltimeSecondsMax: queue.walltimeSecondsMax,
     coresTotal: usable.reduce((sum, host) => sum + host.cores, 0),
     coresFree: usable.reduce((sum, host) => sum + Math.max(0, host.cores - host.coresBusy), 0),
-    memoryBytesPerNodeMax: Math.max(0, ...usable.map((host) => memory.get(host.name) ?? 0)),
-    coresPerNodeMax: Math.max(0, ...usable.map((host) => host.cores)),
+    memoryBytesPerNodeMax: Math.min(
+      queue.memoryBytesMax,
+      maxOf(({ name }) => memory.get(name) ?? 0),
+    ),
+    coresPerNodeMax: Math.min(
+      queue.coresMax,
+      maxOf(({ cores }) => cores),
+    ),
     nodes: largestNodes(
       usable.map(({ name, cores }) => ({ cores, memoryBytes: memory.get(name) ?? 0 })),
     ),

@@ -1,11 +1,12 @@
 // Tests the parsers of LSF's output (test/fixtures/lsf), and the arguments of its commands.
 
-import type { BatchRow } from '../../../../node/scheduler/batch/dialect.ts'
+import type { BatchRow, BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { lsfDialect, submitArguments } from '../../../../node/scheduler/lsf/driver.ts'
 import {
   endOf,
+  hostsOf,
   parseAccounting,
   parseBytes,
   parseHosts,
@@ -153,13 +154,67 @@ t('sums the cores and memory of usable hosts, and parses queue limits', () => {
   assert.ok(queues?.[0])
   const { coresTotal, coresFree, coresPerNodeMax, memoryBytesPerNodeMax } = queueCapacity(
     queues[0],
-    hosts ?? [],
+    hostsOf(queues[0], hosts ?? [], new Map()),
     memory,
   )
   assert.equal(
     [coresTotal, coresFree, coresPerNodeMax, memoryBytesPerNodeMax],
     [24, 13, 16, 64 * 2 ** 30],
   )
+})
+
+/** The capacity of one queue on the hosts n1 to n4, which have 8 to 32 cores and 256 GiB. */
+async function capacityWith(lines: string, bmgroup?: string) {
+  const names = ['n1', 'n2', 'n3', 'n4']
+  const RECORDS = names.map((HOST_NAME, at) => ({ HOST_NAME, STATUS: 'ok', MAX: 8 * (at + 1) }))
+  const outputs: Readonly<Record<string, string | undefined>> = {
+    bhosts: JSON.stringify({ RECORDS }),
+    lshosts: ['HOST_NAME maxmem', ...names.map((name) => `${name} 256G`)].join('\n'),
+    bqueues: `QUEUE: q\nPRIO NICE STATUS\n 30 0 Open:Active\n\n${lines}\n`,
+    bmgroup,
+  }
+  const output = async ([program = '']: readonly string[]): Promise<string> =>
+    outputs[program] ?? (await Promise.reject(new Error(`${program} is missing`)))
+  const shell = { output } as unknown as BatchShell
+  const dialect = lsfDialect({ stateDirectory: '/', queue: 'q' })
+  return await dialect.capacity(shell, new AbortController().signal)
+}
+
+t('a queue offers only the hosts and host groups in its HOSTS', async () => {
+  const groups = 'GROUP_NAME    HOSTS     GROUP_ADMIN\nsmall   n1 n2  ( - )\nlarge   n4  ( n3 )\n'
+  for (const [hosts, cores] of [
+    ['all ', 80],
+    ['n1 n3+2', 32],
+    ['n1! others+1', 80],
+    ['small/ large/+1', 56],
+    ['all ~small/ ~n4', 24],
+    ['none', 0],
+  ] as const) {
+    const { coresTotal, queues, reasons } = await capacityWith(`HOSTS:  ${hosts}`, groups)
+    assert.equal([coresTotal, queues[0]?.coresTotal, reasons], [cores, cores, undefined], hosts)
+  }
+  const { coresTotal, reasons } = await capacityWith('HOSTS:  small/')
+  assert.equal(
+    [coresTotal, reasons],
+    [80, ['bmgroup does not list small/, so all hosts are offered']],
+  )
+})
+
+t('a queue offers no more than its maximum limits, and its defaults limit nothing', async () => {
+  const defaults = 'DEFAULT LIMITS:\n MEMLIMIT\n    100 M\n\n'
+  const never = 366 * 86_400
+  for (const [limits, expected] of [
+    [defaults, [32, 256, never]],
+    [`${defaults}MAXIMUM LIMITS:\n CORELIMIT MEMLIMIT\n      0 M     250 G\n`, [32, 250, never]],
+    [' MEMLIMIT SWAPLIMIT\n 2097152 K  8 G\n\n TASKLIMIT\n 1 2 12\n', [12, 2, never]],
+    [' CPULIMIT RUNLIMIT\n 20.0 min of x86_64  30.0 min of x86_64\n', [32, 256, 1_800]],
+    [' PROCLIMIT\n 4\n', [4, 256, never]],
+  ] as const) {
+    const [queue] = (await capacityWith(`${limits}\nUSERS: all\nHOSTS:  all`)).queues
+    const { coresPerNodeMax, memoryBytesPerNodeMax, walltimeSecondsMax } = queue!
+    const seen = [coresPerNodeMax, memoryBytesPerNodeMax / 2 ** 30, walltimeSecondsMax]
+    assert.equal(seen, [...expected], limits)
+  }
 })
 
 t('parses job ids, times and sizes', () => {
