@@ -209,9 +209,10 @@ t('several partitions can be configured, and an unknown one is reported', async 
   const wrong = slurmDriver({ ...rig.config, partition: 'nosuch', stateDirectory: ctx.tmp() })
   await wrong.start()
   ctx.after(() => wrong.stop())
-  assert.equal((await wrong.capacity(never)).reasons, [
-    'Slurm has no partition nosuch; it has main, guests, own',
-  ])
+  assert.match(
+    (await wrong.capacity(never)).reasons?.join() ?? '',
+    /^Slurm has no partition nosuch; it has main, guests, own\./,
+  )
 })
 
 t(

@@ -72,11 +72,12 @@ export interface NodeRow {
  * States of nodes that are operational and accept jobs. A `planned` or `mixed-` node is reserved
  * for a larger job and accepts shorter jobs until then. The other flags indicate power saving and
  * scheduled reboots. Excluded are `*` (not responding), `$` (maintenance) and `^` (rebooting). A
- * `reserved` node is idle within a reservation, so nothing on it is free until that ends.
+ * `reserved` node is idle within a reservation, and a `blocked` one beside a job that has its
+ * topology block to itself, so nothing on them is free until that ends.
  */
-const working = /^(idle|mixed|allocated|completing|planned|reserved)[+~#%!@-]*$/
+const working = /^(idle|mixed|allocated|completing|planned|reserved|blocked)[+~#%!@-]*$/
 /** A node in a maintenance reservation can be reserved for a later time. */
-const reservable = /^(idle|mixed|allocated|completing|planned|reserved|maint)[+~#%!@$-]*$/
+const reservable = /^(idle|mixed|allocated|completing|planned|reserved|blocked|maint)[+~#%!@$-]*$/
 
 /**
  * Parses `sinfo -N`, which prints one line per node and partition. A node in several partitions is
@@ -199,7 +200,7 @@ function parseNode(line: string, usableStates: RegExp): NodeRow | undefined {
 }
 
 function acceptsJobs({ usable, state }: Pick<NodeRow, 'usable' | 'state'>): boolean {
-  return usable && !state.startsWith('reserved')
+  return usable && !/^(reserved|blocked)/.test(state)
 }
 
 function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
@@ -223,6 +224,9 @@ function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
 /** Maximum number of items that a message lists. */
 const listedMax = 8
 
+/** sinfo omits a partition whose nodes are all hidden, as if it did not exist. */
+const cloudHint = '. Slurm 22.05 lists powered-down cloud nodes only with PrivateData=cloud'
+
 /** Explains why the selected partitions provide no capacity. Empty if all of them provide some. */
 function reasonsOf(
   all: readonly NodeRow[],
@@ -237,10 +241,10 @@ function reasonsOf(
   const has = known.length === 0 ? 'it reports no partitions with nodes' : `it has ${listed(known)}`
   const missing = names.filter((name) => !known.includes(name))
   if (only === undefined && names.length === 0) {
-    return [`Slurm has no default partition, and none is configured; ${has}`]
+    return [`Slurm has no default partition, and none is configured; ${has}${cloudHint}`]
   }
   const reasons =
-    missing.length === 0 ? [] : [`Slurm has no partition ${missing.join(', ')}; ${has}`]
+    missing.length === 0 ? [] : [`Slurm has no partition ${missing.join(', ')}; ${has}${cloudHint}`]
   for (const name of names) {
     const rows = all.filter((row) => row.partition === name)
     const [first] = rows

@@ -245,11 +245,13 @@ export function startAgainArguments(rows: readonly BatchRow[], nowEpochMs: numbe
 
 /**
  * Queries use `--all`. Without it, only root sees the jobs and nodes of hidden partitions, and
- * partitions for guest jobs are often hidden.
+ * partitions for guest jobs are often hidden. Without `--array`, squeue merges a held task into the
+ * row of the array's other pending tasks.
  */
 export function queryArguments({ users, onlyTag }: QueryParams): string[] {
   const only = onlyTag === undefined ? [] : [`--name=${jobNameOf(onlyTag)}`]
-  return ['--all', '-h', '-t', 'all', `--user=${users.join(',')}`, '-O', jobFields, ...only]
+  const user = `--user=${users.join(',')}`
+  return ['--all', '--array', '-h', '-t', 'all', user, '-O', jobFields, ...only]
 }
 
 export function nodesArguments(): string[] {

@@ -221,15 +221,16 @@ t('reports why there is no capacity to offer', () => {
   const reasons = (text: string, only?: string): readonly string[] | undefined =>
     parseNodes(text, only)?.reasons
   const sinfo = fixture('sinfo.txt')
+  const cloud = '. Slurm 22.05 lists powered-down cloud nodes only with PrivateData=cloud'
   assert.equal(reasons(sinfo), [])
   assert.equal(reasons(sinfo, 'main,nosuch'), [
-    'Slurm has no partition nosuch; it has main, endless, short',
+    `Slurm has no partition nosuch; it has main, endless, short${cloud}`,
   ])
   assert.equal(reasons(sinfo.replaceAll('*', '')), [
-    'Slurm has no default partition, and none is configured;' + ' it has endless, main, short',
+    `Slurm has no default partition, and none is configured; it has endless, main, short${cloud}`,
   ])
   assert.equal(reasons('', 'main'), [
-    'Slurm has no partition main; it reports no partitions with nodes',
+    `Slurm has no partition main; it reports no partitions with nodes${cloud}`,
   ])
   const line = (node: string, state: string, available: string): string =>
     `${node}|main*|${state}|0/4/0/4|4096|0|1:00:00|(null)|(null)|${available}|UNLIMITED|\n`
@@ -241,6 +242,11 @@ t('reports why there is no capacity to offer', () => {
   assert.equal(reasons(line('n1', 'drained', 'up') + line('n2', 'down*', 'up')), [
     'no node in Slurm partition main is available: n1 is drained, n2 is down*',
   ])
+})
+
+t('a blocked node counts, but nothing on it is free', () => {
+  const seen = parseNodes('n1|main*|blocked|0/8/0/8|4096|0|1:00:00|gpu:1|(null)|')
+  assert.equal([seen?.coresTotal, seen?.coresFree, seen?.gpusFree], [8, 0, 0])
 })
 
 t('counts used GPUs that have no type, and parses numeric model names', () => {
