@@ -12,6 +12,7 @@ import { eventually, type Context } from '../harness.ts'
 import { readableTree } from '../readable-tree.ts'
 import { gridEngineMissing } from '../real/grid-engine-cluster.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
+import { slurmPrefix } from '../real/slurm-installation.ts'
 import { perimeterPrograms, tunnelUrl } from './remote/perimeter.ts'
 import { extraMachines, openTopology } from './remote/topology.ts'
 import { buildSite, type CampusSite, type SiteId, type SiteOptions } from './site.ts'
@@ -52,6 +53,7 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
     '/opt/gridnode/node_modules': readableTree(ctx, join(checkout, 'node_modules')),
     [checkoutMount]: checkout,
     [packagesMount]: modulePackages,
+    ...(ids.includes('slurm') && slurmPrefix !== undefined && { [slurmPrefix]: slurmPrefix }),
   }
   const sites = await allOf(
     ids.map((id, index) =>

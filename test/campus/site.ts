@@ -9,6 +9,7 @@ import { eventually, exitOf, type Context } from '../harness.ts'
 import { openRawClient, type RawClient } from '../raw-client.ts'
 import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
+import { slurmPrefix } from '../real/slurm-installation.ts'
 import { bootMachine, type Account, type MachinePlan, type RunOptions } from './machine.ts'
 import { checkoutMount, installModules, limitToRhel8, type ModuleSystem } from './software.ts'
 import type { SchedulerPlan } from './start-scheduler.ts'
@@ -266,9 +267,9 @@ async function startScheduler(root: Account, { id, slurm, gridEngine }: SitePlan
       : { kind: 'grid-engine', options: { slots: 8, ...gridEngine } }
   // Without the login profile: the daemons must not pass it on to jobs.
   await root.run(
-    `cd ${checkoutMount} && env -i PATH="$PATH" node_modules/.bin/node ` +
-      'test/campus/start-scheduler.ts "$PLAN"',
-    { env: { PLAN: JSON.stringify(plan) } },
+    `cd ${checkoutMount} && env -i PATH="$PATH" GRIDNODE_TEST_SLURM_PREFIX="$PREFIX" ` +
+      'node_modules/.bin/node test/campus/start-scheduler.ts "$PLAN"',
+    { env: { PLAN: JSON.stringify(plan), PREFIX: slurmPrefix ?? '/usr' } },
   )
 }
 

@@ -1,9 +1,10 @@
 // Starts the scheduler of a campus site. It runs as root inside the site and then exits; the
 // daemons end with the site. The argument is a SchedulerPlan as JSON.
 
-import { appendFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFileSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { startGridEngine, type GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import { startSlurmCluster, type SlurmClusterOptions } from '../real/slurm-cluster.ts'
+import { slurmBin, slurmPrefix } from '../real/slurm-installation.ts'
 
 export type SchedulerPlan =
   | { readonly kind: 'slurm'; readonly options: SlurmClusterOptions }
@@ -28,8 +29,8 @@ async function startSlurm(options: SlurmClusterOptions): Promise<void> {
     },
   }))
   for (const { name, host } of nodes) appendFileSync('/etc/hosts', `${host.address} ${name}\n`)
-  // The site has no control groups, and slurmd exits if it cannot detect their version.
-  writeFileSync(`${directory}/cgroup.conf`, 'CgroupPlugin=cgroup/v1\n')
+  // Users and the daemon find the commands where a site has them.
+  if (slurmPrefix !== undefined) cpSync(slurmBin, '/usr/bin', { recursive: true })
   await startSlurmCluster(directory, { ...options, nodes })
   rmSync('/etc/slurm', { recursive: true, force: true })
   symlinkSync(directory, '/etc/slurm')

@@ -1,14 +1,12 @@
 // Starts Slurm with one compute node that is also the head node, as root inside a test machine.
 // Jobs see the data directory and the backups there, so only accounts and modes protect them.
 
-import { mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync, symlinkSync } from 'node:fs'
 import { startSlurmCluster } from '../real/slurm-cluster.ts'
 
 const directory = '/var/spool/scheduler'
 process.umask(0o022)
 mkdirSync(directory, { recursive: true })
-// slurmd exits if it cannot detect the version of control groups.
-writeFileSync(`${directory}/cgroup.conf`, 'CgroupPlugin=cgroup/v1\n')
 await startSlurmCluster(directory, { nodes: [{ name: 'n1', cpus: 4 }] })
 rmSync('/etc/slurm', { recursive: true, force: true })
 symlinkSync(directory, '/etc/slurm')

@@ -19,6 +19,15 @@ import {
   type SlurmDatabase,
   type StartDaemon,
 } from './slurm-database.ts'
+import {
+  pluginDirectory,
+  slurmBin,
+  slurmMajorVersion,
+  slurmPath,
+  slurmPrefix,
+} from './slurm-installation.ts'
+
+export { slurmBin }
 
 export interface SlurmClusterOptions {
   /** Default: `gn`. Concurrent clusters need different names. */
@@ -69,35 +78,33 @@ export interface SlurmCluster {
 
 const timeoutMs = 300_000
 const programs = ['munged', 'slurmctld', 'slurmd', 'sbatch']
-
-/** The `make install` prefix of a Slurm to use instead of the installed one. */
-const prefix = process.env['GRIDNODE_TEST_SLURM_PREFIX']
-
-/** The directory of the commands. */
-export const slurmBin = prefix === undefined ? '/usr/bin' : join(prefix, 'bin')
-
-/** The directory in which Debian and others install daemons. It is not in every user's PATH. */
-const path = [
-  ...(prefix === undefined ? [] : [slurmBin, join(prefix, 'sbin')]),
-  process.env['PATH'] ?? '',
-  '/usr/sbin',
-  '/usr/local/sbin',
-  '/sbin',
-].join(':')
+/** The slurmd of a Debian package would start the machine's slurmstepd. */
+const stepDaemon = slurmPrefix === undefined ? [] : ['-d', join(slurmPrefix, 'sbin/slurmstepd')]
 
 /** Returns the missing programs, or an empty list if a cluster can be started. */
 export function slurmMissing({ accounting = false }: SlurmClusterOptions = {}): string[] {
-  const directories = path.split(':')
+  if (slurmPrefix !== undefined && !existsSync(join(slurmBin, 'sbatch'))) {
+    return [`Slurm in ${slurmPrefix}`]
+  }
+  const directories = slurmPath.split(':')
   const wanted = [...programs, ...(accounting ? databasePrograms : [])]
   return wanted.filter((program) => !directories.some((dir) => existsSync(join(dir, program))))
 }
 
-/** @param directory an absolute, empty directory; Unix sockets require a short path */
+/**
+ * Also puts the cluster's commands first in the PATH of this process, so that the daemons and jobs
+ * of a test do not find those of another version.
+ *
+ * @param directory an absolute, empty directory; Unix sockets require a short path
+ */
 export async function startSlurmCluster(
   directory: string,
   options: SlurmClusterOptions = {},
 ): Promise<SlurmCluster> {
   const nodes = options.nodes ?? [{ name: 'n1', cpus: 4 }]
+  if (slurmPrefix !== undefined && !process.env['PATH']?.startsWith(`${slurmBin}:`)) {
+    process.env['PATH'] = `${slurmBin}:${process.env['PATH']}`
+  }
   // munged requires directories that others can traverse but not write to.
   chmodSync(directory, 0o755)
   const spools = nodes.map((node) => `spool-${node.name}`)
@@ -108,6 +115,9 @@ export async function startSlurmCluster(
   const confPath = join(directory, 'slurm.conf')
   const placed = nodes.map((node, i) => ({ ...node, port: nodePorts[i] ?? 0 }))
   writeFileSync(join(directory, 'plugstack.conf'), '')
+  // slurmd exits if it cannot detect the version of control groups, although it uses none.
+  const cgroups = slurmMajorVersion() >= 24 ? 'disabled' : 'cgroup/v1'
+  writeFileSync(join(directory, 'cgroup.conf'), `CgroupPlugin=${cgroups}\n`)
   writeFileSync(
     join(directory, 'gres.conf'),
     nodes
@@ -132,7 +142,7 @@ export async function startSlurmCluster(
     const { code, stdout, stderr } = await run(argv, {
       timeoutMs,
       input,
-      env: { ...env, ...more, PATH: path },
+      env: { ...env, ...more, PATH: slurmPath },
     })
     if (code !== 0) throw new Error(`${argv.join(' ')} ended with ${code}: ${stderr || stdout}`)
     return stdout
@@ -178,7 +188,7 @@ export async function startSlurmCluster(
     const daemonOf = new Map<string, Daemon>()
     for (const { name, host } of nodes) {
       const pidFile = join(directory, `run/slurmd-${name}.pid`)
-      const argv = [...(host?.within ?? []), 'slurmd', '-N', name, '-f', confPath]
+      const argv = [...(host?.within ?? []), 'slurmd', '-N', name, '-f', confPath, ...stepDaemon]
       daemonOf.set(name, await daemon(argv, pidFile))
     }
     const ready = async (): Promise<boolean> => {
@@ -298,16 +308,6 @@ function configurationText(
     ...(options.partitions ?? []),
   ]
   return `${lines.join('\n')}\n`
-}
-
-/** Debian keeps the plugins of its packages in a directory of their own. */
-function pluginDirectory(): string[] {
-  if (prefix !== undefined) return [`PluginDir=${join(prefix, 'lib/slurm')}`]
-  const known = ['x86_64', 'aarch64'].flatMap((machine) =>
-    ['slurm-wlm', 'slurm'].map((name) => `/usr/lib/${machine}-linux-gnu/${name}`),
-  )
-  const found = known.find((directory) => existsSync(join(directory, 'select_cons_tres.so')))
-  return found ? [`PluginDir=${found}`] : []
 }
 
 function readTail(path: string): string {

@@ -9,6 +9,7 @@ import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { eventually } from '../harness.ts'
 import { freePorts } from './free-ports.ts'
+import { pluginDirectory } from './slurm-installation.ts'
 
 /** Runs a program that daemonizes and writes its pid to the file. */
 export type StartDaemon = (
@@ -91,6 +92,7 @@ export async function startSlurmDatabase(
       `AuthInfo=socket=${join(directory, 'munge/socket')}`,
       `PidFile=${join(directory, 'run/slurmdbd.pid')}`,
       `LogFile=${join(directory, 'log/slurmdbd.log')}`,
+      ...pluginDirectory(),
       'StorageType=accounting_storage/mysql',
       'StorageHost=localhost',
       'StorageUser=root',
