@@ -250,8 +250,12 @@ export function startAgainArguments(rows: readonly BatchRow[], nowEpochMs: numbe
  */
 export function queryArguments({ users, onlyTag }: QueryParams): string[] {
   const only = onlyTag === undefined ? [] : [`--name=${jobNameOf(onlyTag)}`]
-  const user = `--user=${users.join(',')}`
-  return ['--all', '--array', '-h', '-t', 'all', user, '-O', jobFields, ...only]
+  return ['--all', '--array', '-h', '-t', 'all', usersArgument(users), '-O', jobFields, ...only]
+}
+
+/** The squeue of 26.05 ignores the name of the account with ID 65534, but accepts the ID. */
+export function usersArgument(users: readonly string[]): string {
+  return `--user=${[...users, ...(users.includes('nobody') ? ['65534'] : [])].join(',')}`
 }
 
 export function nodesArguments(): string[] {

@@ -22,6 +22,7 @@ import {
   slurmScript,
   startAgainArguments,
   submitArguments,
+  usersArgument,
 } from './commands.ts'
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
 import { withPolicy } from './policy.ts'
@@ -115,7 +116,14 @@ export function slurmDialect(
     readWaiting: (words) =>
       /sleeping and retrying/.test(words) ? { reason: 'full', words } : undefined,
     accountJobs: {
-      list: (user) => ['squeue', '--all', '-h', `--user=${user}`, '-O', 'ArrayJobID:|,HetJobID:|'],
+      list: (user) => [
+        'squeue',
+        '--all',
+        '-h',
+        usersArgument([user]),
+        '-O',
+        'ArrayJobID:|,HetJobID:|',
+      ],
       // The components of a heterogeneous job have IDs of their own.
       read: (result) =>
         [...requireSuccess('squeue', result).matchAll(/^(\d+)\|([1-9]\d*)?/gm)].map(
