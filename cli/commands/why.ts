@@ -33,7 +33,7 @@ import {
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { adviceLines, returnedTasksText, shortageLines } from '../jobs/job-text.ts'
 import { withTimeLeft } from '../jobs/rental-text.ts'
-import { interruptibleText, isStartUnknown, reasonText, verdictText } from '../jobs/why-text.ts'
+import { bidTermsText, isStartUnknown, reasonText, verdictText } from '../jobs/why-text.ts'
 
 export const why: Command = {
   usage: ['[options] JOB'],
@@ -189,7 +189,7 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
     )
   }
   for (const row of bids) {
-    const terms = interruptibleText(row)
+    const terms = bidTermsText(row)
     if (terms !== undefined) text += listed(terms, layout.width)
     text += excludedText(context, row)
   }

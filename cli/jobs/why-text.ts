@@ -4,6 +4,7 @@ import type { WhyRow } from '../../protocol/api/jobs.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
 import { reasonName } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
+import { allocatedText } from '../../protocol/rules/market/allocation-unit.ts'
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
   bid: 'bids',
@@ -50,8 +51,11 @@ export function reasonText(row: WhyRow): string {
   return `${code}${row.detail === undefined ? '' : `: ${row.detail}`}`
 }
 
-/** [SPARE-2] Describes a bid for interruptible capacity. Returns undefined for any other row. */
-export function interruptibleText({ site, noticeSeconds }: WhyRow): string | undefined {
-  if (noticeSeconds === undefined) return undefined
-  return `${site}: interruptible, with ${formatDuration(noticeSeconds)} of notice`
+/** [SPARE-2] [UNIT-2] Describes the unusual terms of a bid. Returns undefined if it has none. */
+export function bidTermsText({ site, noticeSeconds, allocated }: WhyRow): string | undefined {
+  const terms = [
+    noticeSeconds !== undefined && `interruptible, with ${formatDuration(noticeSeconds)} of notice`,
+    allocated && allocatedText(allocated),
+  ].filter(Boolean)
+  return terms.length === 0 ? undefined : `${site}: ${terms.join('; ')}`
 }

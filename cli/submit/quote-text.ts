@@ -11,7 +11,7 @@ import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { clockText, credits, inLocalTime, printable, table } from '../base/output.ts'
-import { interruptibleText, reasonText, verdictText } from '../jobs/why-text.ts'
+import { bidTermsText, reasonText, verdictText } from '../jobs/why-text.ts'
 
 const sitesNamed = 2
 const together: Readonly<Record<number, string>> = { 1: 'no single site', 2: 'no two sites' }
@@ -113,7 +113,7 @@ function notesText(
   }
   const planned = new Set(response.plans.flatMap((plan) => plan.sites.map(({ site }) => site)))
   for (const row of response.sites) {
-    const terms = planned.has(row.site) ? interruptibleText(row) : undefined
+    const terms = planned.has(row.site) ? bidTermsText(row) : undefined
     if (terms !== undefined) lines.push(terms)
   }
   lines.push(...excludedLines(response, all))

@@ -1,5 +1,6 @@
 // Defines what a driver reports about its scheduler's queues, nodes and free resources.
 
+import type { AllocationUnit } from '../../protocol/rules/market/allocation-unit.ts'
 import type { RunningLimits, TaskLimit } from '../../protocol/rules/market/routes.ts'
 
 /** An entry of `scheduler.routes`. */
@@ -35,6 +36,8 @@ export interface QueueCapacity {
   readonly running?: RunningLimits
   /** The scheduler does not know the memory of the nodes, and rejects a request for any. */
   readonly lacksMemory?: true
+  /** [UNIT-1] Omitted if a job gets exactly the cores that it requests. */
+  readonly unit?: AllocationUnit
 }
 
 export interface NodeCapacity {

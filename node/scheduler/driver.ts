@@ -177,6 +177,8 @@ export interface EndedTask extends TaskMetrics {
   /** Equal to `endedEpochMs` if the task never started. */
   readonly startedEpochMs: number
   readonly endedEpochMs: number
+  /** [UNIT-3] The task's share of the core time that the scheduler allocated, if known. */
+  readonly coreMs?: number
   /** The scheduler's termination reason, if the command did not exit on its own. */
   readonly words?: string
 }

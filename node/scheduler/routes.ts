@@ -24,7 +24,9 @@ export function sizeOf(resources: Resources): TaskSize {
 /** Returns an empty list if the largest sizes in the offer describe all limits. */
 export function routeOptions(capacity: Capacity): RouteOption[] {
   const { routes, queues } = capacity
-  const isLimited = queues.some(({ limits = [], running }) => limits.length > 0 || running)
+  const isLimited = queues.some(
+    ({ limits = [], running, unit }) => limits.length > 0 || running || unit,
+  )
   return (routes ?? (isLimited ? [capacity] : [])).flatMap((own) =>
     own.queues.map((queue) => optionOf(queue, own)),
   )
@@ -32,7 +34,7 @@ export function routeOptions(capacity: Capacity): RouteOption[] {
 
 function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption {
   const { route, nodesTotal = 1, gpusTotal = 0, gpusFree = 0, gpuModels = [] } = capacity
-  const { name, limits = [], running, nodes = [] } = queue
+  const { name, limits = [], running, nodes = [], unit } = queue
   const source = `queue ${name}`
   const atMost = (quantity: TaskLimit['quantity'], max: number): TaskLimit => ({
     quantity,
@@ -60,6 +62,7 @@ function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption {
     coresFree: queue.coresFree,
     gpusFree,
     ...(running && { running }),
+    ...(unit && { unit }),
   }
 }
 

@@ -21,7 +21,7 @@ import { requireSuccess } from './shell.ts'
 
 export interface ControlFile {
   /** File name extension, appended to the base path of the task's records. */
-  readonly ending: 'signal' | 'again' | 'sh'
+  readonly ending: 'signal' | 'again' | 'sh' | 'stop' | 'paused' | 'start'
   readonly text: string
 }
 

@@ -136,6 +136,8 @@ export interface BatchRow {
    * Time for which a finished job was suspended in favor of local jobs. This time is not charged.
    */
   readonly suspendedMs?: number
+  /** The cores that the job has or had. While it is pending, those that it requests. */
+  readonly cores?: number
   /** Usage so far, on all nodes. Absent if the scheduler has not measured it. */
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number

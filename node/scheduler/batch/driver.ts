@@ -46,6 +46,7 @@ import type { BatchShell, SchedulerDialect, Target } from './dialect.ts'
 import { enterBatchTask } from './enter.ts'
 import { followJobs, lockTasks, preventFurtherTasks, rowsOfTasks } from './job-of-task.ts'
 import { outageAtStart } from './outage.ts'
+import { controlPacked } from './packing/control.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
 import {
@@ -330,7 +331,7 @@ export class BatchDriver implements Driver {
     }
     const { submission } = tranche
     const at = { dialect: this.#dialect, shell: this.shell }
-    return enterBatchTask(at, { submission, task, jobId }, signal)
+    return enterBatchTask(at, { submission, task, jobId, isPacked: !!tranche.packing }, signal)
   }
 
   async control(
@@ -363,6 +364,14 @@ export class BatchDriver implements Driver {
     )
     if (action.kind !== 'hold' && action.kind !== 'release')
       await awaitScriptsStarted(tasks, signal)
+    const { submission, packing } = tranche
+    if (packing) {
+      const jobs = { ...this.#scheduler, submission, all: tranche.tasks, packing, jobId }
+      const persist = (): void => persistTranche(session, tranche, jobId)
+      return controlPacked(jobs, { tasks, action, persist }, signal).finally(() =>
+        this.#hint(session),
+      )
+    }
     if (shared) tasks = await this.#prepareControl(tranche, tasks, action, signal)
     if (tasks.length === 0) return ok(undefined)
     const positions = tasks.map(({ jobPosition }) => jobPosition)

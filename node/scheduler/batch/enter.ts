@@ -18,10 +18,13 @@ export async function enterBatchTask(
     submission,
     task,
     jobId,
+    isPacked,
   }: {
     readonly submission: Submission
     readonly task: BatchTask
     readonly jobId: string
+    /** A process that the scheduler starts would outlive the task in a shared job. */
+    readonly isPacked: boolean
   },
   signal: AbortSignal,
 ): Promise<Outcome<TaskEntry, ControlRefusal>> {
@@ -31,7 +34,7 @@ export async function enterBatchTask(
   const start = taskStart(submission, task.taskIndex)
   // A process in one user namespace cannot see the sockets of another, so `forward` stays outside.
   const innerPrefix = submission.asOwner?.innerPrefix ?? start.prefix
-  if (!dialect.enter) {
+  if (!dialect.enter || isPacked) {
     const prefix = execArguments(task.base, submission.account)
     return ok({ prefix, innerPrefix, environment: shell.environment, cwd: '/' })
   }

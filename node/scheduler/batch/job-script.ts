@@ -7,7 +7,7 @@
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
-import type { Submission } from '../driver.ts'
+import type { Resources, Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
 import { lacksInputs } from '../processes/input-check.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
@@ -97,6 +97,8 @@ export interface ScriptDialect {
    * them, separated by commas.
    */
   readonly cancelCommand?: string
+  /** Shell lines that limit the scheduler's launcher to one task's share of a job (packing/). */
+  readonly shareVariables?: (resources: Resources) => readonly string[]
 }
 
 export interface ScriptOptions {
@@ -110,12 +112,14 @@ export interface ScriptOptions {
   readonly worklifeSeconds?: number
   /** The daemon's TZ variable. */
   readonly timeZone?: string | undefined
+  /** If other tasks run in the job concurrently: code for each poll, and for the task's exit. */
+  readonly sharing?: { readonly watch: string; readonly classify: string }
 }
 
 export function batchScript(
   submission: Submission,
   dialect: ScriptDialect,
-  { graceSeconds, hintPath, worklifeSeconds = 0, timeZone }: ScriptOptions,
+  { graceSeconds, hintPath, worklifeSeconds = 0, timeZone, sharing }: ScriptOptions,
 ): string {
   const { tag, tasks, resources, account, assignedEpochMs } = submission
   const cleanup = account && assignedEpochMs ? nodeCleanup(account, assignedEpochMs) : ''
@@ -156,7 +160,7 @@ released() {
   # The scheduler does not start held jobs, so a running job has been released.
   read -r word <"$base.start" && [ "$word" = held ] && mv "$base.start" "$base.held"
 } 2>/dev/null
-claim || { released && claim; } || {
+claim || ${sharing ? '' : '{ released && claim; } || '}{
   # After a requeue, the last task of this job may run again.
   ${worklifeSeconds === 0 ? '' : selectLatestTask}
   [ -e "$base.again" ] && mv "$base.again" "$base.used" 2>/dev/null || {
@@ -210,7 +214,7 @@ run() {
   if [ "$elapsed" -ge $((walltime * 100)) ]; then
     case $code in 124) ended=walltime code=143 ;; 137 | 143) ended=walltime ;; esac
   fi
-  ${watchesLimit ? 'note_limit' : ''}
+  ${watchesLimit ? 'note_limit' : ''}${sharing?.classify ?? ''}
   # Slurm and others signal the task's processes first, and this script last.
   [ -z "$ended" ] && [ "$code" -ne 143 ] || linger
   [ "$ended" != walltime ] || elapsed=$((elapsed < walltime * 100 ? walltime * 100 : elapsed))
@@ -237,8 +241,9 @@ finish() {
   [ "$1" -ne ${claimedElsewhereCode} ] || exit 1
   exit "$1"
 }
-${isPolled ? pollLoop : ''}
+${isPolled ? pollLoop(sharing?.watch) : ''}
 run
+${sharing ? 'deliver KILL' : ''}
 ${worklifeSeconds === 0 ? '' : nextTaskLoop({ tasks: tasks.length, worklifeSeconds, shared, cancelCommand })}
 hint
 ${reserved === undefined ? '' : `case $code in ${reserved}) code=1 ;; esac`}
@@ -408,7 +413,7 @@ trap pass USR1
 trap : HUP QUIT USR2 ALRM XCPU`
 
 /** Background loop that polls for control files and `exec` requests, and takes the samples. */
-const pollLoop = `${waitForWakeup}
+const pollLoop = (watch = ''): string => `${waitForWakeup}
 (
   trap - TERM INT USR1 HUP QUIT USR2 ALRM XCPU
   visited= pause=1 rung=$placed
@@ -418,6 +423,7 @@ const pollLoop = `${waitForWakeup}
     read -r running child up <"$job_base.now" && place "$running" || continue
     [ "$running" = "$rung" ] || { rung=$running; ln "$job_base.bell" "$base.bell"; }
     [ ! -f "$base.signal" ] && [ ! -f "$base.again" ] || kill -s USR1 $$
+    ${watch}
     ${acceptExecRequest}
     read -r now idle </proc/uptime
     # The task can write the file, and an invalid number would terminate this loop.

@@ -7,6 +7,8 @@ import { updateContainerTasks } from './containers.ts'
 import type { BatchRow } from './dialect.ts'
 import { followJobs, idleJobs, lockTasks } from './job-of-task.ts'
 import { afterFailure, afterResponse, markLateEnds } from './outage.ts'
+import { noteCoreTime } from './packing/core-time.ts'
+import { unpackRows } from './packing/rows.ts'
 import { passOnPreemption } from './preemption.ts'
 import { indexRows } from './rows.ts'
 import { neverRan, updateFromAccounting, updateStatus, type BatchTask } from './task-state.ts'
@@ -46,6 +48,7 @@ export async function poll(
         { tranche, jobId: tranche.jobId, places: rowsByPosition },
         signal,
       )
+      noteCoreTime(tranche, rowsByPosition)
       await passOnPreemption(scheduler, tranche, rowsByPosition, signal)
       if ([...rowsByPosition.values()].some(({ phase }) => phase === 'stuck'))
         stuck.set(tranche, rowsByPosition)
@@ -205,7 +208,11 @@ async function updateMissing(
   let found = 0
   for (const tranche of missing) {
     const { submission, tasks, jobId = '' } = tranche
-    const rowsByPosition = indexRows(byTag.get(submission.tag) ?? [], jobId, tasks.length)
+    const rowsByPosition = indexRows(
+      unpackRows(byTag.get(submission.tag) ?? [], tranche),
+      jobId,
+      tasks.length,
+    )
     const checked = tasks.filter(isMissing)
     for (const task of checked) {
       const row = rowsByPosition.get(task.jobPosition)
@@ -215,6 +222,7 @@ async function updateMissing(
       else task.accountingFailedEpochMs = clock.now()
     }
     await lockUnstarted(scheduler, tranche, checked, signal)
+    noteCoreTime(tranche, rowsByPosition)
   }
   const longer = Math.min(2 * session.accountingPauseMs, accountingPauseMsMax)
   session.accountingPauseMs = found > 0 ? accountingPauseMsMin : longer
@@ -226,12 +234,14 @@ async function queryAccounting(
   { stopping }: Session,
   missing: readonly Tranche[],
 ): Promise<AccountingResponse> {
-  const jobs = missing.map(({ submission: { tag, account }, tasks, jobId = '' }) => ({
+  const jobs = missing.map(({ submission: { tag, account }, tasks, jobId = '', packing }) => ({
     tag,
     jobId,
-    tasks: tasks.length,
+    tasks: Math.ceil(tasks.length / (packing?.tasksPerJob ?? 1)),
     user: account?.name ?? user,
-    positions: tasks.filter(isMissing).map((task) => task.jobPosition),
+    positions: tasks
+      .filter(isMissing)
+      .map((task) => Math.floor(task.jobPosition / (packing?.tasksPerJob ?? 1))),
   }))
   const askedEpochMs = clock.now()
   const signal = AbortSignal.any([stopping.signal, clock.deadline(accountingTimeoutMs)])

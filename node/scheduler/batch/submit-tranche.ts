@@ -21,6 +21,8 @@ import {
   schedulerGpuModel,
   withoutMemory,
 } from './limits.ts'
+import { packedRequest, tasksPerJobOf } from './packing/request.ts'
+import { packedScript } from './packing/script.ts'
 import { needsReservation, type Reservations } from './rentals/reservations.ts'
 import { rentalTiming, utc } from './rentals/timing.ts'
 import { submitJob } from './submit.ts'
@@ -82,21 +84,31 @@ export async function submitTranche(
     return refuse(rejected)
   }
   const headroomSeconds = headroomOf(submission, capacity, dialect.queue)
+  const tasksPerJob = tasksPerJobOf(
+    submission,
+    eligibleQueues(submission, capacity, dialect.queue) ??
+      queuesOf(submission, capacity, dialect.queue),
+  )
   const tranche: Tranche = known ?? {
     sequence: ++session.sequence,
     submission,
     tasks: batchTasks(submission),
     jobId: undefined,
-    worklifeSeconds: sharesJobs(submission)
-      ? Math.min(parts.config.worklifeSeconds ?? 0, headroomSeconds)
-      : 0,
+    ...(tasksPerJob > 1 && { packing: { tasksPerJob, jobRows: new Map() } }),
+    worklifeSeconds:
+      sharesJobs(submission) && tasksPerJob === 1
+        ? Math.min(parts.config.worklifeSeconds ?? 0, headroomSeconds)
+        : 0,
     hasIdleJobs: false,
   }
   persistTranche(session, tranche, undefined)
   session.tranches.set(submission.tag, tranche)
   const script = await scriptOf(parts, tranche, capacity, signal)
   const plain = withLongerLimit(
-    inSchedulerTerms(submission, capacity, dialect.queue),
+    packedRequest(
+      inSchedulerTerms(submission, capacity, dialect.queue),
+      tranche.packing?.tasksPerJob ?? 1,
+    ),
     tranche.worklifeSeconds,
   )
   const request = await withRental(parts, plain, headroomSeconds, signal)
@@ -251,7 +263,7 @@ function commandOf({ dialect }: Scheduler, request: JobRequest, script: JobScrip
 
 async function scriptOf(
   { scheduler: { dialect, shell }, config, hintPath }: SubmitParts,
-  { submission, tasks, worklifeSeconds }: Tranche,
+  { submission, tasks, worklifeSeconds, packing }: Tranche,
   capacity: Capacity,
   signal: AbortSignal,
 ): Promise<JobScript> {
@@ -261,12 +273,15 @@ async function scriptOf(
     const params = { submission: inSchedulerTerms(submission, capacity), graceSeconds, capacity }
     return { text: await dialect.containers!.prepare(shell, params, signal), path: '' }
   }
-  const text = batchScript(submission, dialect.script, {
-    graceSeconds,
-    hintPath,
-    worklifeSeconds,
-    timeZone: process.env['TZ'],
-  })
+  const options = { graceSeconds, hintPath, worklifeSeconds, timeZone: process.env['TZ'] }
+  const { memoryEnforced } = dialect.abilities
+  const text = packing
+    ? packedScript(submission, dialect.script, {
+        ...options,
+        tasksPerJob: packing.tasksPerJob,
+        memoryEnforced,
+      })
+    : batchScript(submission, dialect.script, options)
   const base = tasks[0]?.base ?? ''
   if (dialect.scriptFile) {
     await writeControlFiles(shell, [base], { ending: 'sh', text }, submission.account, signal)

@@ -54,6 +54,8 @@ export interface BatchTask {
   jobPosition: number
   /** CPU time that the job had used before this task. Undefined if this is its first task. */
   cpuMsBefore: number | undefined
+  /** The cores that the scheduler has allocated to that job. */
+  jobCores?: number
   /** Only the job at this position may start the task. */
   isHeld: boolean
   /** Progress of the job at this position. */

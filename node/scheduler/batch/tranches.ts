@@ -10,6 +10,8 @@ import type { StoredTranche, TrancheStore } from '../tranche-store.ts'
 import type { BatchRow, BatchShell, KnownJob, SchedulerDialect, Target } from './dialect.ts'
 import { lockTasks } from './job-of-task.ts'
 import type { Outage } from './outage.ts'
+import { cancelPacked } from './packing/control.ts'
+import { unpackRows, type Packing } from './packing/rows.ts'
 import { batchTasks, type BatchTask } from './task-state.ts'
 
 export interface Scheduler {
@@ -26,6 +28,8 @@ export interface Note {
   readonly cancelled: readonly number[]
   readonly stuck?: readonly { readonly position: number; readonly words: string }[]
   readonly worklifeSeconds?: number
+  /** With the positions that the driver has held. */
+  readonly packing?: { readonly tasksPerJob: number; readonly held: readonly number[] }
   readonly isRepeated?: true
 }
 
@@ -35,6 +39,8 @@ export interface Tranche {
   readonly tasks: readonly BatchTask[]
   /** Time after its start during which a job starts additional tasks. 0: only its own task. */
   readonly worklifeSeconds: number
+  /** Set if several tasks run concurrently in each job. */
+  readonly packing?: Packing
   jobId: string | undefined
   /** Some jobs remain although their tasks have run elsewhere or finished. */
   hasIdleJobs: boolean
@@ -75,8 +81,9 @@ export function restoreTranche({ sequence, submission, note }: StoredTranche<Not
   for (const task of tasks) {
     task.cancelled = note.cancelled.includes(task.position)
     task.stuck = note.stuck?.find(({ position }) => position === task.position)?.words
+    task.isHeld = note.packing?.held.includes(task.position) ?? false
   }
-  const { jobId, worklifeSeconds = 0, isRepeated } = note
+  const { jobId, worklifeSeconds = 0, isRepeated, packing } = note
   return {
     sequence,
     submission,
@@ -84,6 +91,7 @@ export function restoreTranche({ sequence, submission, note }: StoredTranche<Not
     worklifeSeconds,
     jobId,
     hasIdleJobs: false,
+    ...(packing && { packing: { tasksPerJob: packing.tasksPerJob, jobRows: new Map() } }),
     ...(isRepeated && { isRepeated }),
   }
 }
@@ -93,7 +101,8 @@ export function persistTranche(
   tranche: Tranche,
   jobId: string | undefined,
 ): void {
-  const { sequence, submission, tasks, worklifeSeconds } = tranche
+  const { sequence, submission, tasks, worklifeSeconds, packing } = tranche
+  const held = tasks.filter((task) => task.isHeld).map((task) => task.position)
   const cancelled = tasks.filter((task) => task.cancelled).map((task) => task.position)
   const stuck = tasks.flatMap(({ position, stuck: words }) =>
     words === undefined ? [] : [{ position, words }],
@@ -103,6 +112,7 @@ export function persistTranche(
     cancelled,
     ...(stuck.length > 0 && { stuck }),
     ...(worklifeSeconds > 0 && { worklifeSeconds }),
+    ...(packing && { packing: { tasksPerJob: packing.tasksPerJob, held } }),
     ...(tranche.isRepeated && { isRepeated: tranche.isRepeated }),
   }
   store.save({ sequence, submission, note })
@@ -151,7 +161,10 @@ export async function queryRows(
     const more = dialect.readRows(await shell.run({ ...command, account }, signal))
     rows.push(...more.filter((row) => own.some(({ tag }) => tag === row.tag)))
   }
-  return onlyTag === undefined ? rows : rows.filter((row) => row.tag === onlyTag)
+  const selected = onlyTag === undefined ? rows : rows.filter((row) => row.tag === onlyTag)
+  return jobs
+    .flatMap(({ tag }) => session.tranches.get(tag) ?? [])
+    .reduce<readonly BatchRow[]>(unpackRows, selected)
 }
 
 /** Returns the IDs of the jobs that have the tag in their name, oldest first. */
@@ -191,6 +204,11 @@ export async function cancelJobs(
   signal: AbortSignal,
 ): Promise<void> {
   const { account } = tranche.submission
+  const { submission, tasks: all, packing } = tranche
+  if (packing && positions !== 'all') {
+    const tasks = positions.map((position) => all[position]!)
+    return await cancelPacked({ dialect, shell, submission, all, packing, jobId }, tasks, signal)
+  }
   if (dialect.containers) {
     // A container may still be created, or start before it is deleted.
     const tasks = tranche.tasks.filter(({ cancelled }) => cancelled)

@@ -98,14 +98,18 @@ export function parseSlurmCalendar(
 }
 
 /** Jobs request CPUs, which may be hardware threads, whereas reservations count cores. */
-export function cpusPerCore(topology: string, partition: string): number {
+export function cpusPerCore(
+  topology: string,
+  partition: string,
+  per: 'core' | 'socket' = 'core',
+): number {
   const lines = topology.split('\n').filter((line) => line.startsWith(`${partition} `))
   const ratios = lines.map((line) => {
     const [, cpus = 0, sockets = 0, cores = 0] = line.split(' ').map(Number)
-    return Math.floor(cpus / (sockets * cores))
+    return Math.floor(cpus / (per === 'core' ? sockets * cores : sockets))
   })
   const smallest = Math.min(...ratios)
-  return smallest > 0 && smallest <= 64 ? smallest : 1
+  return smallest > 0 && smallest <= (per === 'core' ? 64 : 4_096) ? smallest : 1
 }
 
 function byNode<Item extends { readonly nodes: readonly string[] }>(

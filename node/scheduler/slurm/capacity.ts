@@ -131,7 +131,7 @@ export function parseNodes(
 }
 
 /** Evaluates `a&b` and `a|b`. Any node may satisfy an expression with counts or parentheses. */
-function satisfies(features: readonly string[], constraint: string | undefined): boolean {
+export function satisfies(features: readonly string[], constraint: string | undefined): boolean {
   const has = (name: string): boolean => features.includes(name)
   if (constraint === undefined) return true
   if (/^[\w.:=+&,-]+$/.test(constraint)) return constraint.split(/[&,]/).every(has)
@@ -142,7 +142,7 @@ function satisfies(features: readonly string[], constraint: string | undefined):
 const assumedBytesPerCore = 4_096 * mebibyte
 
 /** RealMemory defaults to 1 MiB. */
-function withMemory(row: NodeRow): NodeRow {
+export function withMemory(row: NodeRow): NodeRow {
   if (row.memoryBytes !== mebibyte) return row
   const [memoryBytes, memoryBytesFree] = [
     row.cores * assumedBytesPerCore,

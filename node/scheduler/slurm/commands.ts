@@ -12,6 +12,7 @@ import type { Route } from '../capacity.ts'
 import { chunksOf, type Chunk, type ControlAction, type Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
+import { shareVariables } from './step-share.ts'
 
 interface SubmitOptions {
   readonly partition?: string | undefined
@@ -185,6 +186,7 @@ export const slurmScript: ScriptDialect = {
   suspendsForLocalJobs: true,
   killsScriptLast: true,
   cancelCommand: 'scancel "${job}_[$positions]"',
+  shareVariables,
 }
 
 /**

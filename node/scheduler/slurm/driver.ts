@@ -10,6 +10,7 @@ import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import type { Route } from '../capacity.ts'
 import { SchedulerFailure, type Abilities } from '../driver.ts'
 import { querySlurmAccounting } from './accounting.ts'
+import { withUnit } from './allocation.ts'
 import { parseCounts, parseLicenses, parseNodes } from './capacity.ts'
 import {
   cancelArguments,
@@ -209,7 +210,9 @@ export function slurmDialect(
       const policy = await settings.read(shell, signal)
       return {
         ...nodes,
-        queues: nodes.queues.map((queue) => withPolicy(queue, policy, selection)),
+        queues: nodes.queues
+          .map((queue) => withPolicy(queue, policy, selection))
+          .map((queue) => withUnit(queue, policy, { nodes: text, args: extraArguments, route })),
         tasksQueued: queued,
         tasksRunning: running,
         licences: parseLicenses(licenses),

@@ -24,6 +24,7 @@ export const jobFields = [
   'NodeList',
   'TimeUsed',
   'PreemptTime',
+  'NumCPUs',
 ]
   .map((field) => `${field}:|`)
   .join(',')
@@ -39,7 +40,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     const fields = line.split('|')
     if (fields.length < 8) return undefined
     const [jobId = '', index = '', state = '', name = '', start, end, exit, reason = ''] = fields
-    const [priority = '', nodes = '', used = '', preemptTime] = fields.slice(8)
+    const [priority = '', nodes = '', used = '', preemptTime, cpus = ''] = fields.slice(8)
     const tag = tagOfName(name)
     // `--all` also lists jobs that were revoked because another cluster of a Slurm federation runs
     // them.
@@ -63,6 +64,7 @@ export function parseJobs(text: string): BatchRow[] | undefined {
       ...startOf(phase, parseExit(exit ?? ''), nodes),
       ...killOf(phase, exit ?? ''),
       ...preemptionOf(state, preemptTime),
+      ...(/^[1-9]\d{0,8}$/.test(cpus) && { cores: Number(cpus) }),
     })
   }
   return rows

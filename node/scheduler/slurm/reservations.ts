@@ -17,10 +17,12 @@ import { memoizingShell } from '../batch/query-batching.ts'
 import { slurmTime, utc, type RentalTiming } from '../batch/rentals/timing.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import { chunksOf, type Chunk } from '../driver.ts'
+import { consumablesOf, isExclusive } from './allocation.ts'
 import { cpusPerCore, readSlurmCalendar, topologyCommand } from './calendar.ts'
 import { parseNodeRows, type NodeRow } from './capacity.ts'
 import { largestOf, nodesArguments } from './commands.ts'
 import { refusalOf } from './output.ts'
+import { fieldsOf } from './settings.ts'
 
 /** Maximum number of partitions and node selections that are tried for one reservation. */
 const attemptsMax = 16
@@ -214,12 +216,19 @@ export function needsWholeNodes(
   partitions: string | undefined,
 ): boolean {
   if (!/^SelectType +=.*cons_/m.test(config)) return true
-  const byDefault = /^SelectTypeParameters +=(.*)$/m.exec(config)?.[1] ?? ''
-  return listing.split('\n').some((line) => {
-    const name = /^PartitionName=(\S+)/.exec(line)?.[1] ?? ''
-    if (!(partitions?.split(',').includes(name) ?? / Default=YES/.test(line))) return false
-    const own = / SelectTypeParameters=(CR_\S+)/.exec(line)?.[1]
-    const isExclusive = / (OverSubscribe=EXCLUSIVE|ExclusiveUser=YES|Exclusive=(?!NO\b))/.test(line)
-    return isExclusive || /MEMORY/i.test(own ?? byDefault)
-  })
+  return listing
+    .split('\n')
+    .map(fieldsOf)
+    .some((partition) => {
+      const name = partition.get('PartitionName') ?? ''
+      if (!(partitions?.split(',').includes(name) ?? partition.get('Default') === 'YES'))
+        return false
+      const isRestricted =
+        partition.get('ExclusiveUser') === 'YES' || (partition.get('Exclusive') ?? 'NO') !== 'NO'
+      return (
+        isExclusive(config, partition) ||
+        isRestricted ||
+        consumablesOf(config, partition).includes('MEMORY')
+      )
+    })
 }

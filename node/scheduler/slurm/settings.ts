@@ -7,6 +7,7 @@ import { userInfo } from 'node:os'
 import { clock } from '../../system/clock.ts'
 import type { BatchShell } from '../batch/dialect.ts'
 import { SchedulerFailure } from '../driver.ts'
+import { topologyCommand } from './calendar.ts'
 
 export type Fields = ReadonlyMap<string, string>
 
@@ -14,6 +15,8 @@ export interface SlurmSettings {
   /** Output of `scontrol show config`. */
   readonly config: string
   readonly partitions: readonly Fields[]
+  /** Output of `topologyCommand`. */
+  readonly topology?: string
   /** Empty unless Slurm enforces them. */
   readonly qos: readonly Fields[]
   /** Those of the job accounts, and of the scheduler accounts to which these belong. */
@@ -78,7 +81,8 @@ async function readCluster(shell: BatchShell, signal: AbortSignal) {
   const config = await shell.output(['scontrol', 'show', 'config'], signal)
   const listing = await shell.output(['scontrol', '--all', '-o', 'show', 'partition'], signal)
   const partitions = listing.split('\n').map(fieldsOf)
-  return { config, partitions: partitions.filter((one) => one.has('PartitionName')) }
+  const topology = await shell.output(topologyCommand, signal)
+  return { config, partitions: partitions.filter((one) => one.has('PartitionName')), topology }
 }
 
 async function readDatabase(

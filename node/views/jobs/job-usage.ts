@@ -62,7 +62,7 @@ export function adviceLineOf(tables: Tables, id: JobId): string {
 /** Returns no rows for free work, and for contracts that an older version has opened. */
 export function chargesOf(
   tables: Tables,
-  { prices, charged = noUsage, tranches }: HomeContract,
+  { prices, charged = noUsage, tranches, allocated }: HomeContract,
   { cores, gpus = 0 }: JobDocument,
 ): ChargeRow[] {
   if (!prices) return []
@@ -82,7 +82,7 @@ export function chargesOf(
     charge('task', usage.tasks),
     charge('core_hour', usage.core_s),
     charge('gib_hour', usage.gib_s),
-    ...(gpus > 0 ? [charge('gpu_hour', usage.core_s * gpus, cores)] : []),
+    ...(gpus > 0 ? [charge('gpu_hour', usage.core_s * gpus, allocated?.cores ?? cores)] : []),
   ]
 }
 

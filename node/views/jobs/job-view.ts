@@ -490,6 +490,7 @@ export function whyRow(site: string, entry: AuctionEntry): WhyRow {
         startInSeconds: startSeconds(entry),
         completionInSeconds: entry.completionSeconds,
         taskPrice: String(entry.taskCap),
+        ...(entry.bid.allocated && { allocated: entry.bid.allocated }),
         ...(entry.bid.notice_s !== undefined && { noticeSeconds: entry.bid.notice_s }),
         awardedTasks: entry.awarded,
         ...(entry.rank > 0 && { rank: entry.rank }),

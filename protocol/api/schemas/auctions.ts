@@ -213,6 +213,17 @@ export const whyRow = named(
     startInSeconds: optional(integer()),
     completionInSeconds: optional(integer()),
     noticeSeconds: optional(integer('Set if the bid is for interruptible capacity: its notice.')),
+    allocated: optional(
+      object({
+        cores: integer(
+          'The cores of one scheduler job, which are charged instead of those requested.',
+        ),
+        tasks: integer('The tasks that share such a job.'),
+        millicores: integer(
+          'The thousandths of a core per task from which `taskPrice` is computed.',
+        ),
+      }),
+    ),
     taskPrice: optional(amount('Price of one task at its full walltime, which is also the cap.')),
     awardedTasks: optional(integer()),
     rank: optional(integer()),

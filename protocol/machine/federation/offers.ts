@@ -32,6 +32,7 @@ import {
 } from '../host/capacity.ts'
 import { offersInterruptible, preemptibleCores } from '../host/preemptible.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
+import { offeredUnits } from '../host/routing/units.ts'
 import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
 import { prefetchModules } from '../links/module-lists.ts'
 import { isQuarantined } from '../links/quarantine.ts'
@@ -214,6 +215,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     ...(capacity.data && { data: offeredData(self.data, capacity.data) }),
     ...(capacity.platform && { platform: offeredPlatform(capacity.platform) }),
     ...largestOf(capacity),
+    units: offeredUnits(capacity),
     ...(capacity.more && {
       abilities: [...capacity.more.abilities, ...siteAbilities],
       nodes_total: capacity.more.nodesTotal,

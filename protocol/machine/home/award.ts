@@ -145,7 +145,8 @@ export function openContractWith(
   const job = view.get('jobs', id)!
   const local = bid.host === self.site
   if (outboxFull(turn, bid.host)) return undefined
-  const own = local && taskCap > 0n ? ownPrice(turn, documentOf(turn, id)) : undefined
+  const own =
+    local && taskCap > 0n ? ownPrice(turn, documentOf(turn, id), bid.allocated) : undefined
   // The local price is not known yet, for example just after startup. The next round retries.
   if (local && taskCap > 0n && !own) return undefined
   let sid: HomeContract['sid'] = ''
@@ -185,6 +186,7 @@ export function openContractWith(
     ...(transfer?.seconds ? { stagedEpochMs: turn.now + transfer.seconds * 1_000 } : {}),
     speedPermille: bid.speed_permille,
     taskCap,
+    ...(bid.allocated && { allocated: bid.allocated }),
     ...(own && { ownPrice: own }),
     ...(prices && { prices }),
     ran: { tasks: 0, ms: 0 },

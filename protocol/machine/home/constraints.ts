@@ -7,6 +7,7 @@ import { constraintFields } from '../../rules/jobs/constraints.ts'
 import { describeStageRefusal } from '../../rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../rules/jobs/output-patterns.ts'
 import type { JobChange } from '../../rules/jobs/request.ts'
+import { perRequestedCore } from '../../rules/market/allocation-unit.ts'
 import { startSeconds, type RankedBid, type Transfer } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
 import {
@@ -171,7 +172,8 @@ export function whyTooExpensive(
   if (!document.at_most) return undefined
   // Price limits do not apply to the home's own bid.
   const prices = contractPrices(turn, document, bid)
-  return prices && tooExpensive(document.at_most, prices)
+  const size = { cores: document.cores, allocated: bid.allocated }
+  return prices && tooExpensive(document.at_most, perRequestedCore(prices, size))
 }
 
 /** Describes the cheapest or earliest bid among those that the job's constraints exclude. */

@@ -280,8 +280,8 @@ function typicalCaps(
         taskCap === 0n
           ? 0n
           : bid.host === turn.self.site
-            ? ownTaskCap(turn, typical)
-            : taskCapOf(typical, tariff, bid.factor_permille),
+            ? ownTaskCap(turn, typical, bid.allocated)
+            : taskCapOf(typical, tariff, bid.factor_permille, bid.allocated),
       ]
     }),
   )

@@ -114,7 +114,8 @@ export function countRun(turn: Turn, task: HomeTask): void {
   // Regardless of the host's report, usage cannot exceed the task's cores times its walltime.
   const document = documentOf(turn, job.id)
   const { cores, walltime_seconds: walltime } = document
-  const core_s = Math.min(task.report?.core_s ?? 0, cores * walltime)
+  const allocated = turn.view.get('homeContracts', task.contract)?.allocated
+  const core_s = Math.min(task.report?.core_s ?? 0, (allocated?.cores ?? cores) * walltime)
   noteUsed(turn, document, core_s)
   if (task.report) countOwnTask(turn, task, { ...task.report, core_s })
 }

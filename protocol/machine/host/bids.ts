@@ -10,6 +10,7 @@ import { formatCredits, formatPermille } from '../../base/units.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { freeOf, policyOf } from '../../rules/ledger/tables.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
+import { perRequestedCore } from '../../rules/market/allocation-unit.ts'
 import { calledTask, readAnnouncement, type Announcement } from '../../rules/market/announce.ts'
 import {
   considerAnnouncement,
@@ -50,7 +51,9 @@ import { stateWithPreemption } from './preemptible.ts'
 import {
   isDedicated,
   loadFactor,
+  needsOwnTariff,
   noPrices,
+  priceForCall,
   priceForTask,
   publishOnDemand,
   type TaskPrice,
@@ -125,16 +128,17 @@ function consider(
   if (blocked !== undefined) {
     return refuse({ reason: call.owner ? 'account' : 'credit', detail: blocked })
   }
-  const task = calledTask(call)
-  const price = priceForTask(turn, task, chosen)
-  const { row } = price
+  const price = priceForCall(turn, call, chosen)
+  const { row, allocated } = price
   const startMs = call.start_ms
   // [RENT-4] Today's load does not affect the price of a rental.
   const factorPermille =
     programFactor ??
     (startMs === undefined ? loadFactor(turn, price.rates.factor_permille_max, row.queue) : 1_000)
-  // Tariffs for GPU tasks and for program-selected rows are published with the bid.
-  const mayPost = (task.gpus > 0 || chosen !== undefined) && call.home !== turn.self.site
+  // Tariffs that depend on the size and those of program-selected rows are published with the bid.
+  const mayPost =
+    (needsOwnTariff({ ...calledTask(call), allocated }) || chosen !== undefined) &&
+    call.home !== turn.self.site
   if (price.sid === undefined && !mayPost) return refuse(noPrices)
   const account = accountOf(turn, call.home, call.owner, startMs)
   const known = hostStateFor(turn, call, { price, factorPermille })
@@ -156,7 +160,7 @@ function consider(
     price,
     factorPermille,
     chosen,
-    room: withinRoute(turn, call, { room: capacity.value, queue: row.queue }),
+    room: withinRoute(turn, call, { room: capacity.value, queue: row.queue, allocated }),
     account: account.ok ? account.value : undefined,
   })
 }
@@ -234,7 +238,7 @@ function bid(
   decided: Pick<AnsweredCall, 'by' | 'trouble'>,
 ): void {
   const { self, now } = turn
-  const { rates } = price
+  const { rates, allocated } = price
   const noticeSeconds = call.interruptible === 1 ? price.row.notice_s : undefined
   const tariff =
     price.sid === undefined ? publishOnDemand(turn, calledTask(call), rates) : ok(price.sid)
@@ -254,6 +258,7 @@ function bid(
     ...(room.nextMs !== undefined && { next_ms: room.nextMs }),
     ...(room.limit !== undefined && { limit: clip(room.limit, 500) }),
     ...(noticeSeconds !== undefined && { notice_s: noticeSeconds }),
+    ...(allocated && allocated.rateFactor === undefined && { allocated }),
   }
   const note = sealBidResponse(response, self.signer.statement)
   const expiresEpochMs = now + self.market.bidValidSeconds * 1000
@@ -271,6 +276,7 @@ function bid(
     memoryMib,
     walltimeSeconds,
     ...(call.needs && call.needs.gpus > 0 && { gpus: call.needs.gpus }),
+    ...(allocated && { allocated }),
     ...(account && { account }),
     ...(called && { called }),
     ...(chosen !== undefined && { row: chosen }),
@@ -282,7 +288,12 @@ function bid(
   })
   setTimer(turn, `bid/${key}`, expiresEpochMs)
   count(turn, 'bids_made')
-  const task = capFor(rates, factorPermille, { tasks: 1, cores, memoryMib, walltimeSeconds })
+  const task = capFor(perRequestedCore(rates, { cores, allocated }), factorPermille, {
+    tasks: 1,
+    cores,
+    memoryMib,
+    walltimeSeconds,
+  })
   noteCall(turn, call, {
     ...decided,
     row: price.row.name,
@@ -335,7 +346,9 @@ function hostStateFor(
   const ours = committed(turn, inQueue(queue))
   const free = leftByOthers(turn, queue)
   const { home } = call
-  const cap = capFor(price.rates, factorPermille, { ...calledTask(call), tasks: 1 })
+  const { allocated } = price
+  const rates = perRequestedCore(price.rates, { cores: call.cores, allocated })
+  const cap = capFor(rates, factorPermille, { ...calledTask(call), tasks: 1 })
   const bids = bidsTo(turn, home)
   const frozen = isFrozen(turn.view, home)
     ? `there is proof that ${home} misbehaved; run 'gridnode audit evidence'`
@@ -346,11 +359,12 @@ function hostStateFor(
     call.grant === undefined || home === self.site ? undefined : authorityHeadroom(turn, call.grant)
   const limited = headroom && headroom.left < paid ? headroom : undefined
   const left = (limited?.left ?? paid) - bids.worth
-  const secondsUntilStart = queueSeconds(turn, call, { queue })
+  const secondsUntilStart = queueSeconds(turn, call, { queue, allocated })
   const mayBackfill = secondsUntilStart === 0 && call.tasks > 1 && ours.cores > free.cores
   return {
     coresFree: free.cores,
     coresReserved: ours.cores,
+    allocated,
     memoryMibTotal: capacity.memoryMibTotal,
     memoryMibFree: free.memoryMib,
     memoryMibReserved: ours.memoryMib,
@@ -373,9 +387,11 @@ function hostStateFor(
           `${home} may ${call.grant === undefined ? 'owe' : 'pay'} the host only ` +
             `${formatCredits(left > 0n ? left : 0n)} more`),
     secondsUntilStart,
-    ...(mayBackfill && { tasksBackfilled: Math.max(1, tasksFittingNow(turn, call, { queue })) }),
+    ...(mayBackfill && {
+      tasksBackfilled: Math.max(1, tasksFittingNow(turn, call, { queue, allocated })),
+    }),
     share: queueShareOf(turn, home, queue),
-    tasksBesideBookings: tasksBesideBookings(turn, call, { queue }),
+    tasksBesideBookings: tasksBesideBookings(turn, call, { queue, allocated }),
   }
 }
 
@@ -408,7 +424,12 @@ function bidsTo(turn: Turn, home: SiteName): { readonly count: number; readonly 
     const tasks = bid.slots + bid.queue_slots
     count++
     if (!tariff) continue
-    worth += capFor(tariff, bid.factor_permille, { tasks, cores, memoryMib, walltimeSeconds })
+    worth += capFor(perRequestedCore(tariff, open), bid.factor_permille, {
+      tasks,
+      cores,
+      memoryMib,
+      walltimeSeconds,
+    })
   }
   return { count, worth }
 }

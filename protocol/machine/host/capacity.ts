@@ -4,6 +4,7 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import type { SiteResources } from '../../rules/jobs/needs.ts'
+import { coresFor } from '../../rules/market/allocation-unit.ts'
 import type { HostContract } from '../model/host-records.ts'
 import type { CapacityRecord } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
@@ -60,7 +61,7 @@ function seenRunning({ view }: Pick<Turn, 'view'>, filter: LoadFilter): Load {
   const seen: Load = { cores: 0, memoryMib: 0 }
   for (const contract of view.where('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
-    seen.cores += contract.running * contract.cores
+    seen.cores += coresFor(contract, contract.running)
     seen.memoryMib += contract.running * contract.memoryMib
   }
   return seen
@@ -74,13 +75,13 @@ export function committed(turn: Reader, filter: LoadFilter = inQueue()): Committ
     if (bid.expiresEpochMs <= now) continue
     bids++
     if (!filter(bid) || startsLater(bid, now)) continue
-    cores += bid.slots * bid.cores
+    cores += coresFor(bid, bid.slots)
     memoryMib += bid.slots * bid.memoryMib
   }
   for (const contract of view.where('hostContracts', usesCapacity)) {
     if (!filter(contract)) continue
     const slots = slotsTaken(contract, now)
-    cores += slots * contract.cores
+    cores += coresFor(contract, slots)
     memoryMib += slots * contract.memoryMib
   }
   return { cores, memoryMib, bids }

@@ -7,6 +7,7 @@ import { emptyRanges } from '../../base/ranges.ts'
 import type { Logged } from '../../rules/ledger/ledger.ts'
 import type { ContractOffer, PairStatement, StatementOf } from '../../rules/ledger/statement.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
+import { coresFor, perRequestedCore } from '../../rules/market/allocation-unit.ts'
 import { disagreement, tasksCommittedMax, type OpenBid } from '../../rules/market/contract.ts'
 import { isRetired } from '../ledger/credit-limits.ts'
 import { issue } from '../ledger/delivery.ts'
@@ -59,6 +60,7 @@ export function onContractOffer(
     cores: terms.cores,
     memoryMib: terms.memory_mib,
     walltimeSeconds: terms.walltime_s,
+    ...(mine.allocated && { allocated: mine.allocated }),
     ...(mine.gpus !== undefined && { gpus: mine.gpus }),
     ...(mine.called && { called: mine.called }),
     ...(mine.account && { account: mine.account }),
@@ -161,7 +163,7 @@ function whyDeclined(
   if (isPriceOver(turn, contract)) return 'contract_closed'
   const guest = whyNoHold(turn, contract)
   if (guest !== undefined) return guest
-  const fits = hold.tasks * contract.cores <= coresLeft(turn, contract.queue)
+  const fits = coresFor(contract, hold.tasks) <= coresLeft(turn, contract.queue)
   if (!contract.open && !fits) return 'contract_closed'
   if (isDraining(turn)) return 'draining'
   const limit = tasksCommittedMax(contract)
@@ -174,7 +176,7 @@ function whyDeclined(
   const beyond = slots - (limit - contract.slots + contract.kept)
   const over =
     beyond > 0 &&
-    (beyond * contract.cores > coresLeft(turn, contract.queue) ||
+    (coresFor(contract, beyond) > coresLeft(turn, contract.queue) ||
       beyond * contract.memoryMib > memoryLeft(turn, contract.queue))
   return over ? 'no_room' : undefined
 }
@@ -185,7 +187,12 @@ function capOf(turn: Turn, contract: HostContract, tasks: number): bigint {
   const tariff = terms && view.get('ledgerTariffs', terms.tariff)
   if (!terms || !tariff) return 0n
   const { cores, memoryMib, walltimeSeconds } = contract
-  return capFor(tariff, terms.factor_permille, { tasks, cores, memoryMib, walltimeSeconds })
+  return capFor(perRequestedCore(tariff, contract), terms.factor_permille, {
+    tasks,
+    cores,
+    memoryMib,
+    walltimeSeconds,
+  })
 }
 
 export function decline(turn: Turn, home: SiteName, hold: Sid, reason: string): void {

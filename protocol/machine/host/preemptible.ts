@@ -1,6 +1,7 @@
 // Counts the resources of interruptible tasks as free for the site's own jobs [SPARE-4]. Otherwise
 // local jobs would pay for capacity elsewhere while their site sells its own at a discount.
 
+import { coresFor } from '../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { HostState } from '../../rules/market/bid.ts'
 import type { HostContract } from '../model/host-records.ts'
@@ -40,7 +41,7 @@ function inDefaultQueue(turn: Turn): Load {
 function runningInNamedQueues({ view }: Turn): Load {
   let [cores, memoryMib] = [0, 0]
   for (const contract of view.where('hostContracts', runsInNamedQueue)) {
-    cores += contract.running * contract.cores
+    cores += coresFor(contract, contract.running)
     memoryMib += contract.running * contract.memoryMib
   }
   return { cores, memoryMib }

@@ -6,11 +6,13 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { formatDuration, hourMs } from '../../base/units.ts'
+import { clampMicrocredits, formatDuration, hourMs } from '../../base/units.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
+import { calledTask, type Announcement } from '../../rules/market/announce.ts'
 import type { BidRefusalReason } from '../../rules/market/bid.ts'
+import type { HostAllocated } from '../../rules/market/contract.ts'
 import {
   bytesPerTaskOf,
   defaultRowName,
@@ -35,6 +37,7 @@ import type { HostContract } from '../model/host-records.ts'
 import type { Self } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
+import { allocatedTo } from './routing/units.ts'
 
 export type TariffRates = Omit<TariffFields, 'rounding'>
 
@@ -43,7 +46,11 @@ export interface TaskPrice {
   readonly rates: TariffRates
   /** The tariff in the local ledger with these rates. Absent if there is none yet. */
   readonly sid?: Sid
+  /** [UNIT-1] Absent if the tasks get the cores that they request. */
+  readonly allocated?: HostAllocated
 }
+
+type HostTask = PricedTask & Pick<TaskPrice, 'allocated'>
 
 /**
  * Returns the effective price list. A row with its own queue is limited to what that queue can run,
@@ -85,7 +92,7 @@ export function publicPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): PriceLi
  */
 export function priceForTask(
   turn: Pick<Turn, 'self' | 'view' | 'now'>,
-  task: PricedTask,
+  task: HostTask,
   chosen?: string,
 ): TaskPrice {
   const { self, view, now } = turn
@@ -99,8 +106,31 @@ export function priceForTask(
   if (sid !== undefined) return { row, rates, sid }
   const last = view.get('ownTariff', 'own')
   const before = last === undefined ? undefined : view.get('ledgerTariffs', last)
-  const isPlain = isOwn || (row === otherwise && task.gpus === 0)
+  const isPlain = isOwn || (row === otherwise && !needsOwnTariff(task))
   return before && isPlain ? { row, rates: before, sid: before.sid } : { row, rates }
+}
+
+/** Like `priceForTask`, with what the scheduler allocates in the queue of the matching row. */
+export function priceForCall(
+  turn: Pick<Turn, 'self' | 'view' | 'now'>,
+  call: Announcement,
+  chosen?: string,
+): TaskPrice {
+  const task = calledTask(call)
+  const price = priceForTask(turn, task, chosen)
+  const allocated = allocatedTo(turn, call, price.row.queue)
+  return allocated ? { ...priceForTask(turn, { ...task, allocated }, chosen), allocated } : price
+}
+
+/** [PRICE-3] Returns whether the rates depend on the task's size, and are published on demand. */
+export function needsOwnTariff({
+  gpus,
+  allocated,
+}: {
+  readonly gpus: number
+  readonly allocated?: HostAllocated | undefined
+}): boolean {
+  return gpus > 0 || (allocated?.rateFactor ?? 1) > 1
 }
 
 /** Returns the default row. A local rental also needs the dedicated queue, if there is one. */
@@ -115,9 +145,13 @@ export function isDedicated(row: HostPriceRow): row is HostPriceRow & { readonly
   return row.for === 'rentals' && row.queue !== undefined
 }
 
-function tariffOf({ tariff }: Self, row: PriceRow, task: PricedTask): TariffRates {
+function tariffOf({ tariff }: Self, row: PriceRow, task: HostTask): TariffRates {
+  const { gpus, allocated } = task
+  const core_hour = clampMicrocredits(row.core_hour * BigInt(allocated?.rateFactor ?? 1))
+  // The price of the GPUs is spread over the cores that are metered.
+  const cores = allocated && allocated.rateFactor === undefined ? allocated.cores : task.cores
   return {
-    ...ratesFor(row, task),
+    ...ratesFor({ ...row, core_hour }, { cores, gpus }),
     speed_permille: tariff.speedPermille,
     factor_permille_max: row.factor_permille_max,
   }
@@ -184,7 +218,7 @@ export function contractStartBy(turn: Turn, contract: HostContract): number | un
   return agreedRows.length > 0 && agreedRows.every((row) => row.whole_walltime) ? 0 : undefined
 }
 
-function contractTask(contract: HostContract): PricedTask {
+function contractTask(contract: HostContract): HostTask {
   const { gpus = 0, called } = contract
   const size = called && bytesPerTaskOf(called.inputsBytes + called.dataBytes, called.tasks)
   return { ...contract, gpus, ...size, interruptible: contract.noticeSeconds !== undefined }
@@ -247,7 +281,7 @@ export const tariffsStoredMax = 1_000
 
 type Refusal = { readonly reason: BidRefusalReason; readonly detail: string }
 
-/** [PRICE-3] Publishes the rates for a GPU task size that this site has not priced before. */
+/** [PRICE-3] Publishes the rates for a task size that this site has not priced before. */
 export function publishOnDemand(
   turn: Turn,
   { home, cores, gpus }: PricedTask & { readonly home: SiteName },

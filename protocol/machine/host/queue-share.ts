@@ -1,6 +1,7 @@
 // Measures how much of this host's queue each home uses, so that guests share it [BID-13].
 
 import type { SiteName } from '../../base/ids.ts'
+import { coresFor } from '../../rules/market/allocation-unit.ts'
 import { isOverShare, type HomeLoad } from '../../rules/market/backlog.ts'
 import type { QueueShare } from '../../rules/market/bid.ts'
 import type { Turn } from '../model/turn.ts'
@@ -21,8 +22,8 @@ export function queueShareOf(turn: Turn, home: SiteName, queue: string | undefin
     if (contract.queue !== queue || isRental(contract)) continue
     const { running, waiting } = loads.get(contract.home) ?? noLoad
     loads.set(contract.home, {
-      running: running + contract.running * contract.cores,
-      waiting: waiting + Math.max(0, slotsUsedBy(contract) - contract.running) * contract.cores,
+      running: running + coresFor(contract, contract.running),
+      waiting: waiting + coresFor(contract, Math.max(0, slotsUsedBy(contract) - contract.running)),
     })
   }
   const own = loads.get(home) ?? noLoad

@@ -4,6 +4,7 @@
 
 import { compareBytes } from '../../base/ids.ts'
 import { rangesSize, rangesValues } from '../../base/ranges.ts'
+import type { Allocated } from '../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import {
   profileOf,
@@ -30,12 +31,17 @@ interface QueueScope {
   readonly queue?: string | undefined
   /** If set, consider only guest tasks, which share this many cores. */
   readonly guestCores?: number
+  /** [UNIT-1] What the tasks of the call get, if it is more than they request. */
+  readonly allocated?: Allocated | undefined
 }
 
 /** Returns the maximum number of seconds until a task of the call would start if accepted now. */
 export function queueSeconds(turn: Turn, call: Announcement, scope: QueueScope = {}): number {
-  const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
-  return secondsUntilStart(queueBefore(turn, call, scope), { cores, memoryMib, walltimeSeconds })
+  const need = needOf({ cores: call.cores, memoryMib: call.memory_mib, allocated: scope.allocated })
+  return secondsUntilStart(queueBefore(turn, call, scope), {
+    ...need,
+    walltimeSeconds: call.walltime_seconds,
+  })
 }
 
 /**
@@ -53,9 +59,10 @@ export function tasksBesideBookings(
 
 /** [BID-12] Returns how many tasks of the call can start now without delaying anything. */
 export function tasksFittingNow(turn: Turn, call: Announcement, scope: QueueScope): number {
-  const need = { cores: call.cores, memoryMib: call.memory_mib }
+  const need = needOf({ cores: call.cores, memoryMib: call.memory_mib, allocated: scope.allocated })
   const profile = profileOf(queueBefore(turn, call, scope))
-  return tasksFitting(profile, need, { from: 0, until: call.walltime_seconds })
+  const jobs = tasksFitting(profile, need, { from: 0, until: call.walltime_seconds })
+  return jobs * (scope.allocated?.tasks ?? 1)
 }
 
 function filterOf({ self }: Turn, { queue, guestCores }: QueueScope): LoadFilter {
@@ -91,8 +98,8 @@ export function hostQueue(
     if (!contract || !filter(contract) || isRental(contract)) continue
     inspected += rangesSize(tranche.tasks)
     const runs = inspected > inspectedMax ? [] : runningOf(turn, tranche, contract)
-    running.push(...runs)
-    const count = tranche.open - runs.length
+    running.push(...runs.filter((_, at) => at % (contract.allocated?.tasks ?? 1) === 0))
+    const count = jobsOf(contract, tranche.open - runs.length)
     const { walltimeSeconds } = contract
     const isBefore = !skipsGuests || contract.home === turn.self.site
     if (count > 0 && isBefore) waiting.push({ ...needOf(contract), count, walltimeSeconds })
@@ -142,16 +149,29 @@ function reservedSlots({ view, now }: Turn, filter: LoadFilter): Running[] {
   }
   for (const [, bid] of view.entries('openBids')) {
     if (bid.expiresEpochMs <= now || !filter(bid) || isRental(bid)) continue
-    reserve(bid.slots, needOf(bid), bid.walltimeSeconds)
+    reserve(jobsOf(bid, bid.slots), needOf(bid), bid.walltimeSeconds)
   }
   for (const contract of view.where('hostContracts', usesCapacity)) {
     const idle = contract.open && contract.reservedUntilEpochMs > now
     if (!idle || !filter(contract) || isRental(contract)) continue
-    reserve(contract.kept - contract.outstanding, needOf(contract), contract.walltimeSeconds)
+    reserve(
+      jobsOf(contract, contract.kept - contract.outstanding),
+      needOf(contract),
+      contract.walltimeSeconds,
+    )
   }
   return slots
 }
 
-function needOf({ cores, memoryMib }: TaskNeed): TaskNeed {
-  return { cores, memoryMib }
+/** Returns the size of one scheduler job, which several tasks may share. */
+function needOf({
+  cores,
+  memoryMib,
+  allocated,
+}: TaskNeed & Pick<QueueScope, 'allocated'>): TaskNeed {
+  return { cores: allocated?.cores ?? cores, memoryMib: memoryMib * (allocated?.tasks ?? 1) }
+}
+
+function jobsOf({ allocated }: Pick<QueueScope, 'allocated'>, tasks: number): number {
+  return Math.ceil(tasks / (allocated?.tasks ?? 1))
 }

@@ -5,7 +5,7 @@ import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, subtractRanges, type Ranges } from '../../base/ranges.ts'
 import { reportedMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
-import { isInterrupted, meteredUsage, type TaskReport } from '../../rules/jobs/run.ts'
+import { isInterrupted, type TaskReport } from '../../rules/jobs/run.ts'
 import { overflowText } from '../../rules/jobs/unreturned-text.ts'
 import { gatherLocal } from '../ledger/daily.ts'
 import { countGuestTask } from '../ledger/usage-months.ts'
@@ -14,6 +14,7 @@ import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { claimIfDue } from './claims.ts'
 import { changeTranche, keepsCheckpoints, noteRanHere, releaseSlots } from './records.ts'
+import { usageOfRun } from './routing/units.ts'
 import { requeuedIn } from './task-control.ts'
 
 /** Maximum number of missing outputs listed per task. */
@@ -89,10 +90,7 @@ function observe(turn: Turn, seen: ObservedTask): void {
   // Schedulers report whole seconds, and a task can exhaust its memory in less.
   const ran = endedEpochMs > startedEpochMs || how === 'exited' || how === 'memory'
   const contract = view.get('hostContracts', tranche.contract)
-  const meter =
-    contract && ran
-      ? meteredUsage({ ...contract, startedMs: startedEpochMs, endedMs: endedEpochMs })
-      : { core_s: 0, gib_s: 0 }
+  const meter = contract && ran ? usageOfRun(contract, seen.status) : { core_s: 0, gib_s: 0 }
   const keeps = keepsCheckpoints(tranche, view.get('hostJobs', tranche.contract)?.document)
   // [RUN-14] A scheduler may report no times for a lost task, whose directory still exists.
   const collect = isInterrupted(how)

@@ -170,6 +170,7 @@ function acceptLocal(turn: Turn, message: MessageOf<'documents'>): void {
       slots: home.slots,
       queueSlots: home.queueSlots,
       tasksMax: limits.tasksPerJob,
+      ...(bid?.allocated && { allocated: bid.allocated }),
       ...(job.gpus !== undefined && { gpus: job.gpus }),
       ...(account.value && { account: account.value }),
       ...(bid && rentalTerms(bid, home.slots)),

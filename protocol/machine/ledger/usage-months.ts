@@ -121,7 +121,7 @@ export function countingTransfers<Logged>(
  */
 export function countOwnTask(
   turn: Turn,
-  task: { readonly job: string; readonly host: SiteName },
+  task: { readonly job: string; readonly host: SiteName; readonly contract?: string },
   report: TaskReport,
   failed?: boolean,
 ): void {
@@ -130,12 +130,13 @@ export function countOwnTask(
   const isNew = job !== undefined && job.counted === undefined
   const group = { home, site: task.host, ...ownerOf(turn, task.job) }
   const { cores = 1, gpus = 0 } = documentNow(turn.view, task.job) ?? {}
+  const allocated = turn.view.get('homeContracts', task.contract ?? '')?.allocated
   // Regardless of the host's report, the times must be valid dates and in order.
   const endedEpochMs = Math.min(report.ended_ms, turn.now)
   const startedEpochMs = Math.min(report.started_ms, endedEpochMs)
   const counted = { id: task.job, ran: { startedEpochMs, endedEpochMs, cores } }
   const details = {
-    gpu_s: Math.floor(report.core_s / cores) * gpus,
+    gpu_s: Math.floor(report.core_s / (allocated?.cores ?? cores)) * gpus,
     // The time until the agreed start of a rental is not a wait.
     waited_s: secondsFrom(
       job?.rental?.startEpochMs ?? job?.submittedEpochMs ?? startedEpochMs,

@@ -66,6 +66,8 @@ export interface ObservedTask {
         /** How the task ended. `stopped` means cancelled at the site, directly in the scheduler. */
         readonly how: 'exited' | 'walltime' | 'memory' | 'cancelled' | 'stopped' | 'lost'
         readonly exitCode: number
+        /** [UNIT-3] The task's share of the core time that the scheduler allocated, if known. */
+        readonly coreMs?: number
         readonly startedEpochMs: number
         readonly endedEpochMs: number
         /** The scheduler's message if the command did not exit by itself. */

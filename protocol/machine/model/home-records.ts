@@ -12,6 +12,7 @@ import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { AsOwner } from '../../rules/jobs/users/as-owner.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
+import type { Allocated } from '../../rules/market/allocation-unit.ts'
 import type { IneligibleReason } from '../../rules/market/announce.ts'
 import type { Transfer } from '../../rules/market/award.ts'
 import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
@@ -241,6 +242,8 @@ export interface HomeContract {
   readonly stagedEpochMs?: number
   readonly speedPermille: number
   readonly taskCap: Microcredits
+  /** [UNIT-2] Absent if the tasks get the cores that they request. */
+  readonly allocated?: Allocated
   /** The price that local users pay for work at the home [ALLOW-4]; absent if it is free. */
   readonly ownPrice?: OwnPrice
   /** For display, because the ledger evicts the terms. Absent for free work and in old records. */

@@ -7,7 +7,13 @@ import type { Peer } from '../../rules/jobs/peers.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { AsOwner } from '../../rules/jobs/users/as-owner.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
-import type { CalledSize, ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
+import type {
+  CalledSize,
+  ChosenAccount,
+  HostAllocated,
+  InputTree,
+  Ran,
+} from '../../rules/market/contract.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
 import type { LostWork } from '../../rules/market/lost-work.ts'
 
@@ -18,6 +24,8 @@ export interface HostContract {
   readonly cores: number
   readonly memoryMib: number
   readonly walltimeSeconds: number
+  /** [UNIT-1] Absent if the tasks get the cores that they request. */
+  readonly allocated?: HostAllocated
   /** GPUs per task; absent if none. */
   readonly gpus?: number
   /** The local account that its tasks run under. Defaults to the daemon's account. */

@@ -29,6 +29,7 @@ import {
 } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
 import { checkResourceCombination, checkResources, type SiteResources } from '../jobs/needs.ts'
+import { allocatedShape, tasksIn, type Allocated } from './allocation-unit.ts'
 import type { Announcement } from './announce.ts'
 
 const refusalReasons = [
@@ -77,6 +78,8 @@ export const bidResponseShape = union('kind', {
     limit: optional(text({ bytesMax: 512 })),
     /** [SPARE-2] Only in response to an `interruptible` call: the host may interrupt the tasks. */
     notice_s: optional(integer({ min: 1, max: 86_400 })),
+    /** [UNIT-2] Only to a home whose offer has `units`: tasks get more cores than they request. */
+    allocated: optional(allocatedShape),
   }),
   refusal: record({
     kind: literal('refusal'),
@@ -121,6 +124,8 @@ export function readBidResponse(
 export interface HostState extends SiteResources {
   readonly coresFree: number
   readonly coresReserved: number
+  /** [UNIT-1] Absent if the tasks get the cores that they request. */
+  readonly allocated?: Allocated | undefined
   readonly memoryMibTotal: number
   readonly memoryMibFree: number
   readonly memoryMibReserved: number
@@ -246,7 +251,9 @@ function mayWait(host: HostState, { coresWaiting, homes }: QueueShare): boolean 
 function capacityFor(call: Announcement, host: HostState): BidCapacity {
   const coresLeft = host.coresFree - host.coresReserved
   const memoryLeft = host.memoryMibFree - host.memoryMibReserved
-  const byCores = Math.floor(coresLeft / call.cores)
+  const size = { cores: call.cores, allocated: host.allocated }
+  const perJob = host.allocated?.tasks ?? 1
+  const byCores = tasksIn(size, coresLeft)
   const byMemory = Math.floor(memoryLeft / call.memory_mib)
   // The host reserves no more than the home can pay for.
   const tasks = Math.min(call.tasks, host.tasksAffordable, host.tasksTaken ?? call.tasks)
@@ -254,7 +261,8 @@ function capacityFor(call: Announcement, host: HostState): BidCapacity {
   const byGpus = gpus === 0 ? tasks : Math.floor(host.gpusLeft / gpus)
   const beside = host.tasksBesideBookings ?? tasks
   // [BID-12] A task that delays no waiting task may be backfilled.
-  const backfill = host.secondsUntilStart === 0 && gpus === 0 ? (host.tasksBackfilled ?? 1) : 0
+  const backfill =
+    host.secondsUntilStart === 0 && gpus === 0 ? Math.max(perJob, host.tasksBackfilled ?? 0) : 0
   const slots = Math.max(
     Math.min(backfill, tasks),
     Math.min(byCores, byMemory, byGpus, tasks, beside),
@@ -265,8 +273,8 @@ function capacityFor(call: Announcement, host: HostState): BidCapacity {
     host.queueCores + Math.min(0, coresLeft),
     host.queueCores / share.homes - share.coresWaiting,
   )
-  const first = slots === 0 && mayWait(host, share) ? 1 : 0
-  const queued = share.isExceeded ? 0 : Math.max(first, Math.floor(queueLeft / call.cores))
+  const first = slots === 0 && mayWait(host, share) ? perJob : 0
+  const queued = share.isExceeded ? 0 : Math.max(first, tasksIn(size, queueLeft))
   const inTime = startingInTime(call, host)
   const queueSlots = Math.max(0, Math.min(queued, tasks - slots, inTime))
   return { slots, queueSlots, queueSeconds: host.secondsUntilStart }
@@ -274,9 +282,9 @@ function capacityFor(call: Announcement, host: HostState): BidCapacity {
 
 /** [GUEST-2] Counts the queued tasks that can start in time, if each uses its full walltime. */
 function startingInTime(call: Announcement, host: HostState): number {
-  const { startWithinSeconds = Infinity, secondsUntilStart, coresTotal } = host
+  const { startWithinSeconds = Infinity, secondsUntilStart, coresTotal, allocated } = host
   const left = startWithinSeconds - secondsUntilStart
   if (left < 0) return 0
   const waves = 1 + Math.floor(left / call.walltime_seconds)
-  return waves * Math.max(1, Math.floor(coresTotal / call.cores))
+  return waves * Math.max(1, tasksIn({ cores: call.cores, allocated }, coresTotal))
 }

@@ -20,6 +20,7 @@ import {
 import type { JobDocument } from '../jobs/job.ts'
 import type { Owner } from '../jobs/users/account-map.ts'
 import type { ContractOffer } from '../ledger/statement.ts'
+import type { Allocated } from './allocation-unit.ts'
 import type { Bid } from './bid.ts'
 
 /** A tree hash and the size of the tree's files. */
@@ -116,6 +117,11 @@ export interface CalledSize {
   readonly dataBytes: number
 }
 
+export interface HostAllocated extends Allocated {
+  /** [UNIT-4] The home knows only requested cores, so their rate is multiplied by this instead. */
+  readonly rateFactor?: number
+}
+
 export interface OpenBid {
   readonly auction: string
   readonly home: SiteName
@@ -124,6 +130,8 @@ export interface OpenBid {
   readonly cores: number
   readonly memoryMib: number
   readonly walltimeSeconds: number
+  /** [UNIT-1] Absent if the tasks get the cores that they request. */
+  readonly allocated?: HostAllocated
   /** GPUs per task; absent if none. */
   readonly gpus?: number
   /** The scheduler queue to which the price applies; absent for the default queues. */
@@ -184,6 +192,19 @@ const slotWorkMs = 10_000
 export function tasksPerSlot({ tasks, ms }: Ran, max: number): number {
   if (tasks === 0) return 1
   return Math.max(1, Math.min(max, Math.floor((slotWorkMs * tasks) / Math.max(1, ms))))
+}
+
+/**
+ * [UNIT-5] Rounds `count` down to full scheduler jobs. The last tasks of a job and those for an idle
+ * contract are committed regardless.
+ */
+export function inFullJobs(
+  count: number,
+  waiting: number,
+  { allocated, outstanding }: { readonly allocated?: Allocated; readonly outstanding: number },
+): number {
+  const full = count - (count % (allocated?.tasks ?? 1))
+  return count >= waiting || (full === 0 && outstanding === 0) ? count : full
 }
 
 /**

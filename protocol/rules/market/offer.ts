@@ -39,6 +39,7 @@ import { traitsOf } from '../jobs/platform/scheduler-traits.ts'
 import { offeredPlatformShape } from '../jobs/platform/site-platform.ts'
 import type { Attributes } from '../jobs/requirements.ts'
 import type { Rates } from '../ledger/tariff.ts'
+import { unitLimits, unitShape } from './allocation-unit.ts'
 import {
   defaultRowName,
   listOfOffer,
@@ -147,6 +148,11 @@ export const offerShape = openRecord({
   kept_since_ms: optional(count()),
   /** [PLATFORM-2] Absent before version 0.4.0. */
   platform: optional(offeredPlatformShape),
+  /**
+   * [UNIT-2] The units in which the site's queues allocate. Even if empty, it shows that the site
+   * reads `allocated` in bids and `gpu_model` in calls. Absent up to version 0.4.0.
+   */
+  units: optional(list(unitShape, { max: 4 * unitLimits.units })),
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),

@@ -5,6 +5,7 @@ import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { formatDuration } from '../../base/units.ts'
 import { matchingGpuModel } from '../jobs/gpu-model.ts'
 import { coresText, mib } from '../jobs/needs.ts'
+import type { Allocated, AllocationUnit } from './allocation-unit.ts'
 
 const counted = (unit: string) => (count: number) => `${count} ${unit}${count === 1 ? '' : 's'}`
 
@@ -59,6 +60,8 @@ export interface RouteOption {
   readonly gpusFree: number
   /** Limits on the jobs of one account that run at the same time. */
   readonly running?: RunningLimits
+  /** [UNIT-1] Absent if a job gets exactly the cores that it requests. */
+  readonly unit?: AllocationUnit
 }
 
 export type RunningLimits = Partial<Readonly<Record<'jobs' | 'cores' | 'gpus', number>>>
@@ -144,12 +147,16 @@ function checkNodes(size: TaskSize, option: RouteOption): RouteRefusal | undefin
 export function tasksStartingBy(
   { coresFree, gpusFree, running = {} }: RouteOption,
   { cores, gpus }: TaskSize,
+  allocated?: Allocated,
 ): number {
   const within = (available: number, each: number): number =>
     each === 0 ? Infinity : Math.floor(available / each)
-  return Math.min(
-    within(Math.min(coresFree, running.cores ?? Infinity), cores),
-    within(Math.min(gpusFree, running.gpus ?? Infinity), gpus),
-    running.jobs ?? Infinity,
+  return (
+    (allocated?.tasks ?? 1) *
+    Math.min(
+      within(Math.min(coresFree, running.cores ?? Infinity), allocated?.cores ?? cores),
+      within(Math.min(gpusFree, running.gpus ?? Infinity), gpus),
+      running.jobs ?? Infinity,
+    )
   )
 }

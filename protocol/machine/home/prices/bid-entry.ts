@@ -49,7 +49,9 @@ export function bidEntry(
     kind: 'bid',
     bid,
     note: message.note,
-    taskCap: own ? ownTaskCap(turn, document) : taskCapOf(document, tariff, bid.factor_permille),
+    taskCap: own
+      ? ownTaskCap(turn, document, bid.allocated)
+      : taskCapOf(document, tariff, bid.factor_permille, bid.allocated),
     ...(transfer && { transfer }),
     completionSeconds: completionSeconds(bid, document.walltime_seconds, transfer),
     expiresEpochMs: turn.now + bid.valid_seconds * 1000 - self.market.windowMs,

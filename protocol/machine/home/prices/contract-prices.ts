@@ -21,5 +21,6 @@ export function contractPrices(
   const offer = view.get('offers', bid.host)?.offer
   // Without the site's price list, the entire price is attributed to the cores.
   const row = offer && task.gpus > 0 ? currentPriceOf(offer, task, now).row : undefined
-  return bidPricesOf(rates, own?.factorPermille ?? bid.factor_permille, row, task)
+  const metered = { ...task, cores: bid.allocated?.cores ?? task.cores }
+  return bidPricesOf(rates, own?.factorPermille ?? bid.factor_permille, row, metered)
 }

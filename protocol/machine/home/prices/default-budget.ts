@@ -14,10 +14,16 @@ import {
 } from '../../../base/units.ts'
 import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { needsOf } from '../../../rules/jobs/needs.ts'
 import { platformOf } from '../../../rules/jobs/platform/platform-term.ts'
 import { compileRequirement } from '../../../rules/jobs/requirements.ts'
 import { mayExport } from '../../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
+import {
+  allocatedFor,
+  unitRequestOf,
+  type AllocationUnit,
+} from '../../../rules/market/allocation-unit.ts'
 import { ineligibilityOf, type IneligibleReason } from '../../../rules/market/announce.ts'
 import {
   offerAttributes,
@@ -75,7 +81,7 @@ function capAtHome(reader: Reader, document: JobDocument): bigint {
 /** The site has no offer until its scheduler and its login shell have responded. */
 function capAtOwnPrices(reader: Reader, document: JobDocument, factor?: number): bigint {
   const offer = reader.view.get('offers', reader.self.site)?.offer
-  if (offer) return highestCap(reader, document, pricesOf(offer), factor)
+  if (offer) return highestCap(reader, document, pricesOf(offer), factor, offer.units)
   // The limits of the scheduler's queues are unknown, so the job may or may not fit their rows.
   const all = priceListOf(reader.self)
   const withoutQueues = { ...all, rows: all.rows.filter(({ queue }) => queue === undefined) }
@@ -104,7 +110,9 @@ function capsElsewhere(reader: Reader, document: JobDocument): bigint[] {
   const fit = others.filter(({ reason }) => reason === undefined)
   const priced = fit.length > 0 ? fit : others
   if (priced.length > 0)
-    return priced.map(({ offer }) => highestCap(reader, document, pricesOf(offer)))
+    return priced.map(({ offer }) =>
+      highestCap(reader, document, pricesOf(offer), undefined, offer.units),
+    )
   // Offers are not persisted. Until they arrive after startup, local prices serve as the estimate.
   const isFederated = [...view.entries('members')].some(([site]) => site !== self.site)
   return isFederated ? [capAtOwnPrices(reader, document)] : []
@@ -193,9 +201,21 @@ function highestCap(
   document: JobDocument,
   prices: PriceList,
   factor?: number,
+  units: readonly AllocationUnit[] = [],
 ): Microcredits {
   const task = pricedTask(self.site, document)
+  const request = unitRequestOf(document, {
+    tasks: rangesSize(parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []) || 1,
+    needs: needsOf(document),
+    isRental: task.startEpochMs !== undefined,
+  })
+  const [allocated] = units
+    .flatMap((unit) => allocatedFor(request, unit) ?? [])
+    .sort((a, b) => b.millicores - a.millicores)
+  const metered = { ...task, cores: allocated?.cores ?? task.cores }
   return rowsAtAnyTime(prices, task)
-    .map((row) => taskCapOf(document, ratesFor(row, task), factor ?? row.factor_permille_max))
+    .map((row) =>
+      taskCapOf(document, ratesFor(row, metered), factor ?? row.factor_permille_max, allocated),
+    )
     .reduce((max, cap) => (cap > max ? cap : max))
 }

@@ -2,7 +2,7 @@
 
 import { limits } from '../../../base/limits.ts'
 import { rangesSize } from '../../../base/ranges.ts'
-import { tasksPerSlot, tasksToCommit } from '../../../rules/market/contract.ts'
+import { inFullJobs, tasksPerSlot, tasksToCommit } from '../../../rules/market/contract.ts'
 import type { HomeContract } from '../../model/home-records.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -53,7 +53,8 @@ export function refill(pass: Pass, jobClass: JobClass, rank: Rank): void {
   for (const { contract, share } of sharedOut(turn, job, contracts)) {
     const now = turn.view.get('jobs', job.id)!
     const wanted = capacity(contract, rangesSize(now.waiting))
-    const count = Math.min(wanted, atOnceLeft(turn, now), share, leftInPlan(turn, now, contract))
+    const limit = Math.min(wanted, atOnceLeft(turn, now), share, leftInPlan(turn, now, contract))
+    const count = inFullJobs(limit, rangesSize(now.waiting), contract)
     if (count > 0 && commitTasks(turn, contract.id, count) > 0) turn.toPlace.add(job.id)
   }
 }

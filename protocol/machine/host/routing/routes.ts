@@ -2,6 +2,11 @@
 
 import { clip } from '../../../base/clip.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
+import {
+  commonUnit,
+  type Allocated,
+  type AllocationUnit,
+} from '../../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
 import type { BidCapacity, CallRefusal } from '../../../rules/market/bid.ts'
 import {
@@ -38,20 +43,50 @@ export function routeFor(
   call: Called,
   queue?: string,
 ): Outcome<RouteOption | undefined, CallRefusal> {
-  const capacity = view.get('capacity', 'own')
-  const { routes = [] } =
-    (queue === undefined ? capacity : capacity?.queues?.find(({ name }) => name === queue)) ?? {}
+  const routes = optionsIn({ view }, queue)
   if (routes.length === 0) return ok(undefined)
   const selected = selectRoute(routes, sizeOf(call))
   if (selected.ok) return selected
   return refuse({ ...selected.refusal, detail: clip(selected.refusal.detail, 500) })
 }
 
+function optionsIn(
+  { view }: Pick<Turn, 'view'>,
+  queue: string | undefined,
+): readonly RouteOption[] {
+  const capacity = view.get('capacity', 'own')
+  const own = queue === undefined ? capacity : capacity?.queues?.find(({ name }) => name === queue)
+  return own?.routes ?? []
+}
+
+/** [UNIT-1] Returns what all queues allocate to which the tasks of the call are submitted. */
+export function unitFor(
+  turn: Pick<Turn, 'view'>,
+  call: Called,
+  queue: string | undefined,
+): AllocationUnit | undefined {
+  const options = optionsIn(turn, queue)
+  if (!options.some(({ unit }) => unit)) return undefined
+  const size = sizeOf(call)
+  const accepting = options.filter((one) => selectRoute([one], size).ok)
+  return commonUnit(
+    accepting.filter(({ route }) => route === accepting[0]!.route).map(({ unit }) => unit),
+  )
+}
+
 /** Turns the slots that only other routes have into queue slots. */
 export function withinRoute(
   turn: Pick<Turn, 'view'>,
   call: Announcement,
-  { room, queue }: { readonly room: BidCapacity; readonly queue: string | undefined },
+  {
+    room,
+    queue,
+    allocated,
+  }: {
+    readonly room: BidCapacity
+    readonly queue: string | undefined
+    readonly allocated: Allocated | undefined
+  },
 ): BidCapacity {
   const route = routeFor(turn, call, queue)
   if (!route.ok || !route.value || call.start_ms !== undefined) return room
@@ -61,7 +96,7 @@ export function withinRoute(
   const size = sizeOf(call)
   const starting = [route.value, ...siblings]
     .filter((one) => selectRoute([one], size).ok)
-    .map((one) => tasksStartingBy(one, size))
+    .map((one) => tasksStartingBy(one, size, allocated))
   const slots = Math.min(room.slots, Math.max(...starting))
   if (slots === room.slots) return room
   return {

@@ -6,6 +6,7 @@ import type { JobDetail, WhyResponse, WhyRow } from '../../../../../protocol/api
 import { noRoundYetText } from '../../../../../protocol/api/scheduling-text.ts'
 import { reasonPhrase } from '../../../../../protocol/base/standard-names.ts'
 import { formatDuration } from '../../../../../protocol/base/units.ts'
+import { allocatedText } from '../../../../../protocol/rules/market/allocation-unit.ts'
 import { toMoveText } from '../../../../../protocol/rules/market/locality/transfer-text.ts'
 import { Money, Table, type Column } from '../../shared/components.tsx'
 import { Button } from '../../shared/controls.tsx'
@@ -130,10 +131,15 @@ const toMove: Column<WhyRow> = {
 const reason: Column<WhyRow> = {
   title: 'Reason',
   wide: true,
-  cell: ({ detail, noticeSeconds }) =>
+  cell: ({ detail, noticeSeconds, allocated }) =>
     detail
       ? capitalized(sentence(detail))
-      : noticeSeconds !== undefined && `Interruptible, ${formatDuration(noticeSeconds)} notice`,
+      : [
+          noticeSeconds !== undefined && `Interruptible, ${formatDuration(noticeSeconds)} notice`,
+          allocated && capitalized(allocatedText(allocated)),
+        ]
+          .filter(Boolean)
+          .join('. ') || false,
 }
 
 function RoundOf({ round }: { round: Round }): Rendered {
