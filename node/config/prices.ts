@@ -65,6 +65,12 @@ export const priceSchema = v.strictObject({
     fields.flag(),
     { otherwise: 'both', example: 'true' },
   ),
+  gpu_model: optionalKey(
+    'Restricts this price to tasks that request this GPU model, such as a MIG slice. Such ' +
+      'sections take precedence over all others without job_type.',
+    fields.text('a GPU model', /^[A-Za-z0-9_. -]{1,64}$/),
+    { otherwise: 'any', example: '"a100_1g.10gb"' },
+  ),
   memory_min: optionalKey(
     'Restricts this price to tasks that request at least this much memory.',
     fields.bytes({ min: mebibyte, max: 2 ** 52 }),
@@ -193,7 +199,8 @@ export function buildPrices({ price, tariff, ...zone }: Omit<PricesRead, 'schedu
 
 function groupOf(row: HostPriceRow): number {
   if (row.for !== undefined) return 0
-  return row.bytes_min === undefined ? 2 : 1
+  if (row.gpu_model !== undefined) return 1
+  return row.bytes_min === undefined ? 3 : 2
 }
 
 /** Returns the local scheduler queues that the price rules name. */
@@ -211,6 +218,7 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
     ...(read.whole_walltime && { whole_walltime: {} }),
     ...(read.homes.length > 0 && { homes: read.homes }),
     ...(gpus !== undefined && { gpus: Number(gpus) }),
+    ...(read.gpu_model !== undefined && { gpu_model: read.gpu_model }),
     ...(memory !== undefined && { memory_mib_min: Math.ceil(memory / mebibyte) }),
     ...(cores !== undefined && { cores_min: cores }),
     ...(read.bytes_min !== undefined && { bytes_min: read.bytes_min }),
@@ -243,6 +251,9 @@ export function* priceIssues(read: PricesRead): fields.Issues {
     }
     if (row.job_type === 'interruptible' && !allowsInterruptible) {
       yield [['price', name, 'job_type'], `a ${title} site cannot run interruptible tasks`]
+    }
+    if (row.gpu_model !== undefined && row.job_type !== undefined) {
+      yield [['price', name, 'gpu_model'], 'this key cannot be combined with job_type']
     }
     if (row.queue !== undefined && !hasQueues) {
       yield [['price', name, 'queue'], `${title} has no queues`]

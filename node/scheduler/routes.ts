@@ -58,7 +58,7 @@ function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption {
     ...(nodes.length > 1 && {
       nodes: nodes.map(({ cores, memoryBytes }) => ({ cores, memoryMib: inMib(memoryBytes) })),
     }),
-    ...(models.length > 0 && { gpuModels: models }),
+    ...(route && models.length > 0 && { gpuModels: models }),
     coresFree: queue.coresFree,
     gpusFree,
     ...(running && { running }),

@@ -14,6 +14,7 @@ export interface PriceTerms {
   readonly homes: readonly string[]
   /** Matches only tasks with GPUs, or only tasks without; both if omitted. */
   readonly gpus?: boolean
+  readonly gpuModel?: string
   readonly memoryMibMin?: number
   readonly memoryMibMax?: number
   readonly coresMin?: number
@@ -29,6 +30,7 @@ export function describePriceTerms(row: PriceTerms): string {
   const notice = row.noticeSeconds && `${formatDuration(row.noticeSeconds)} notice`
   const parts = [row.for ?? '', notice || '', row.homes.join(', ')]
   if (row.gpus !== undefined) parts.push(row.gpus ? 'with GPUs' : 'without GPUs')
+  if (row.gpuModel !== undefined) parts.push(`GPU model ${row.gpuModel}`)
   parts.push(rangeText(row.memoryMibMin, row.memoryMibMax, mib))
   parts.push(rangeText(row.coresMin, row.coresMax, coresText))
   if (row.bytesMin !== undefined) parts.push(`inputs from ${formatBytes(row.bytesMin)} per task`)

@@ -30,6 +30,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['data.export_software', 'settings'],
   ['data.no_export', 'config_limits'],
   ['platform', 'settings'],
+  ['price.NAME.gpu_model', 'config_limits'],
   ['project.NAME.end', 'allocations'],
   ['project.NAME.start', 'allocations'],
   ['queue.NAME.urgent_after', 'settings'],

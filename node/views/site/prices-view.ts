@@ -129,6 +129,7 @@ function rowResponse(row: PriceRow): PriceRowResponse {
     hours: row.hours ?? [],
     homes: row.homes ?? [],
     ...(row.gpus !== undefined && { gpus: row.gpus === 1 }),
+    ...(row.gpu_model !== undefined && { gpuModel: row.gpu_model }),
     ...Object.fromEntries(defined),
     ...(row.whole_walltime && { wholeWalltime: true }),
     task: String(row.task),

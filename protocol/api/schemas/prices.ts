@@ -25,6 +25,7 @@ const terms = {
   noticeSeconds: optional(integer('With `interruptible`: the time between SIGTERM and SIGKILL.')),
   homes: list(string(), 'The homes whose tasks the row matches. Empty means all.'),
   gpus: optional(boolean('Matches only tasks with GPUs, or only tasks without; both if absent.')),
+  gpuModel: optional(string('Matches only tasks that request this GPU model.')),
   memoryMibMin: optional(integer()),
   memoryMibMax: optional(integer()),
   coresMin: optional(integer()),

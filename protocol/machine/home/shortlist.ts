@@ -70,30 +70,46 @@ export function callsFor(
 ): Calls {
   const call = callFor(turn, auctionRequest, auction)
   const { interruptible, as_owner: asOwner } = auctionRequest.document
+  const { gpuModel } = pricedTask(turn.self.site, auctionRequest.document)
+  const model = gpuModel !== undefined && { gpu_model: gpuModel }
   return {
     call,
+    ...(model && {
+      modelCall: callFor(turn, auctionRequest, auction, {
+        ...model,
+        ...(interruptible === 1 && { interruptible }),
+      }),
+    }),
     ...(interruptible === 1 && {
       interruptibleCall: callFor(turn, auctionRequest, auction, { interruptible: 1 }),
     }),
     ...(asOwner?.in_place && {
-      ownCall: callFor(turn, { ...auctionRequest, inputsBytes: 0 }, auction, { isOwn: true }),
+      ownCall: callFor(turn, { ...auctionRequest, inputsBytes: 0 }, auction, {
+        ...model,
+        isOwn: true,
+      }),
     }),
   }
 }
 
 /** [SPARE-1] Sites without the ability may reject a call that has the key `interruptible`. */
 export function callTo({ view, self }: Turn, site: SiteName, calls: Calls): string {
-  if (site === self.site) return calls.ownCall ?? calls.call
-  if (calls.interruptibleCall === undefined) return calls.call
-  const isAble = view.get('offers', site)?.offer.abilities?.includes('interruptible')
-  return isAble ? calls.interruptibleCall : calls.call
+  const { call, interruptibleCall, modelCall, ownCall } = calls
+  const isPlain = interruptibleCall === undefined
+  if (site === self.site) return ownCall ?? (isPlain ? modelCall : undefined) ?? call
+  const offer = view.get('offers', site)?.offer
+  if (!isPlain && !offer?.abilities?.includes('interruptible')) return call
+  return (offer?.units && modelCall) ?? interruptibleCall ?? call
 }
 
 export function callFor(
   turn: Turn,
   { document, tasks, inputsBytes }: AuctionRequest,
   auction: Pick<Auction, 'id' | 'entries'>,
-  { isOwn, ...more }: { readonly interruptible?: 1; readonly isOwn?: true } = {},
+  {
+    isOwn,
+    ...more
+  }: { readonly interruptible?: 1; readonly gpu_model?: string; readonly isOwn?: true } = {},
 ): string {
   const grant = grantFor(turn, document)?.sid
   // Inherited sources may add origins beyond the limit of a call. The shortlist has checked all.

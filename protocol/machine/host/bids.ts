@@ -276,6 +276,8 @@ function bid(
     memoryMib,
     walltimeSeconds,
     ...(call.needs && call.needs.gpus > 0 && { gpus: call.needs.gpus }),
+    ...(price.row.gpu_model !== undefined &&
+      call.gpu_model !== undefined && { gpuModel: call.gpu_model }),
     ...(allocated && { allocated }),
     ...(account && { account }),
     ...(called && { called }),

@@ -62,6 +62,7 @@ export function onContractOffer(
     walltimeSeconds: terms.walltime_s,
     ...(mine.allocated && { allocated: mine.allocated }),
     ...(mine.gpus !== undefined && { gpus: mine.gpus }),
+    ...(mine.gpuModel !== undefined && { gpuModel: mine.gpuModel }),
     ...(mine.called && { called: mine.called }),
     ...(mine.account && { account: mine.account }),
     ...(mine.row !== undefined && { row: mine.row }),

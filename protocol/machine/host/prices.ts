@@ -242,7 +242,7 @@ export function publishPrices(turn: Turn): boolean {
   if (whyNoUrgentStatements(turn)) return false
   let isNew = false
   for (const row of priceListOf(self).rows) {
-    if (row.gpus === 1) continue
+    if (row.gpus === 1 || row.gpu_model !== undefined) continue
     const rates = tariffOf(self, row, smallTask)
     const known = view.get('tariffsByRates', keyOf(rates))
     const sid = known ?? publish(turn, rates)

@@ -15,6 +15,7 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../base/ranges.ts'
+import { requiredGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { readJob, type JobDocument } from '../../rules/jobs/job.ts'
 import { unstartedTask, type TaskReport } from '../../rules/jobs/run.ts'
 import { trancheTasks } from '../../rules/market/contract.ts'
@@ -132,6 +133,7 @@ function isAsBid(contract: HostContract, job: JobDocument): boolean {
     contract.cores === job.cores &&
     contract.memoryMib === job.memory_mib &&
     (contract.gpus ?? 0) === (job.gpus ?? 0) &&
+    (contract.gpuModel === undefined || contract.gpuModel === requiredGpuModel(job.requirements)) &&
     isOwners(contract.account, job)
   )
 }

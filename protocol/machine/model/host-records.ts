@@ -28,6 +28,8 @@ export interface HostContract {
   readonly allocated?: HostAllocated
   /** GPUs per task; absent if none. */
   readonly gpus?: number
+  /** [PRICE-10] The GPU model of the call, if the price depends on it. */
+  readonly gpuModel?: string
   /** The local account that its tasks run under. Defaults to the daemon's account. */
   readonly account?: ChosenAccount
   readonly leaseSeconds: number

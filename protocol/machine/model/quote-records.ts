@@ -16,6 +16,8 @@ export interface Calls {
   readonly call: string
   /** [SPARE-1] For an interruptible job: the call to sites that have the ability. */
   readonly interruptibleCall?: string
+  /** [PRICE-10] For a job that requires a GPU model: the call to sites whose offer has `units`. */
+  readonly modelCall?: string
   /** [OWNER-2] For a job that runs in place: the call to the home, which needs no inputs. */
   readonly ownCall?: string
 }

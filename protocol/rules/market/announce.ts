@@ -70,6 +70,8 @@ export const announcementShape = record({
   start_ms: optional(integer({ min: 1, max: startMsMax })),
   /** [SPARE-1] The tasks may be interrupted. Sent only to sites with the ability of this name. */
   interruptible: optional(integer({ min: 1, max: 1 })),
+  /** [PRICE-10] The GPU model that the job requires. Sent only to sites whose offer has `units`. */
+  gpu_model: optional(text({ bytesMax: 64, pattern: /^[A-Za-z0-9_. -]{1,64}$/ })),
   /** How long the home collects bids after sending the call. */
   window_ms: integer({ min: 1, max: 600_000 }),
 })
@@ -84,6 +86,7 @@ export function calledTask(call: Announcement): PricedTask & { readonly home: Si
     memoryMib: call.memory_mib,
     walltimeSeconds: call.walltime_seconds,
     gpus: call.needs?.gpus ?? 0,
+    ...(call.gpu_model !== undefined && { gpuModel: call.gpu_model }),
     ...bytesPerTaskOf(call.inputs_bytes + (call.data_bytes ?? 0), call.tasks),
     ...(call.interruptible === 1 && { interruptible: true }),
     ...(call.start_ms !== undefined && { startEpochMs: call.start_ms }),

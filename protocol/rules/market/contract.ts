@@ -134,6 +134,8 @@ export interface OpenBid {
   readonly allocated?: HostAllocated
   /** GPUs per task; absent if none. */
   readonly gpus?: number
+  /** [PRICE-10] The GPU model of the call, if the price depends on it. */
+  readonly gpuModel?: string
   /** The scheduler queue to which the price applies; absent for the default queues. */
   readonly queue?: string
   /** The price list row that the host's pricing program selected, if any. */

@@ -24,6 +24,7 @@ import {
   mulDivUp,
   type Microcredits,
 } from '../../base/units.ts'
+import { matchingGpuModel, requiredGpuModel } from '../jobs/gpu-model.ts'
 import {
   closesAt,
   longestOpenMs,
@@ -64,6 +65,8 @@ export const rowShape = openRecord({
   homes: optional(list(siteName(), { max: priceLimits.homesPerRow })),
   /** 1: only for tasks with GPUs; 0: only for tasks without. */
   gpus: optional(integer({ min: 0, max: 1 })),
+  /** [PRICE-10] Only for tasks that request this GPU model. */
+  gpu_model: optional(text({ bytesMax: 64 })),
   memory_mib_min: optional(size()),
   memory_mib_max: optional(size()),
   cores_min: optional(size()),
@@ -103,6 +106,8 @@ export const priceListShape = openRecord({
    * because older homes would apply them to every job.
    */
   bytes_rows: optional(list(rowShape, { max: priceLimits.rows })),
+  /** [PRICE-10] In an offer: the rows with `gpu_model`, which precede those, for the same reason. */
+  model_rows: optional(list(rowShape, { max: priceLimits.rows })),
   /** [RENT-4] In an offer: the rows with `for`, which precede all others, for the same reason. */
   for_rows: optional(list(rowShape, { max: priceLimits.rows })),
 })
@@ -128,6 +133,7 @@ export interface PricedTask {
   readonly memoryMib: number
   readonly walltimeSeconds: number
   readonly gpus: number
+  readonly gpuModel?: string
   /** The size of the inputs and sources, divided by the number of tasks. Defaults to 0. */
   readonly bytesPerTask?: number
   /** [RENT-4] The start of a rental. It replaces the current time in a price lookup. */
@@ -148,6 +154,7 @@ export function pricedTask(
     readonly inputs_bytes?: number
     readonly tasks?: string
     readonly interruptible?: number
+    readonly requirements?: string
     readonly rental?: { readonly start_ms: number }
   },
 ) {
@@ -155,6 +162,7 @@ export function pricedTask(
   const bytes = (job.inputs_bytes ?? 0) + (job.data?.source_bytes ?? 0)
   const tasks = bytes > 0 ? parseRanges(job.tasks ?? '0', { last: limits.taskNumberMax }) : []
   const perTask = bytesPerTaskOf(bytes, rangesSize(tasks ?? []))
+  const gpuModel = gpus > 0 ? requiredGpuModel(job.requirements ?? '') : undefined
   const spare = job.interruptible === 1 && { interruptible: true }
   return {
     home,
@@ -162,6 +170,7 @@ export function pricedTask(
     memoryMib,
     walltimeSeconds,
     gpus,
+    ...(gpuModel !== undefined && { gpuModel }),
     ...perTask,
     ...spare,
     ...(job.rental && { startEpochMs: job.rental.start_ms }),
@@ -224,10 +233,12 @@ export function isRowOpen(list: PriceList, name: string, nowMs: number): boolean
 
 /** Checks whether the row matches the home and task size, ignoring its hours. */
 export function rowMatches(row: PriceRow, task: PricedTask): boolean {
-  const { homes, gpus } = row
+  const { homes, gpus, gpu_model: model } = row
   if (!servesPurpose(row, task)) return false
   if (homes && !(homes as readonly string[]).includes(task.home)) return false
   if (gpus !== undefined && gpus !== Math.min(1, task.gpus)) return false
+  if (model !== undefined && !(task.gpuModel && matchingGpuModel(task.gpuModel, [model])))
+    return false
   return (
     task.memoryMib >= (row.memory_mib_min ?? 0) &&
     task.cores >= (row.cores_min ?? 0) &&
@@ -361,7 +372,8 @@ export function offeredList(
     ?.filter(({ at_ms }) => at_ms > nowMs)
     .slice(0, offsetChangesOffered)
   const for_rows = rows.filter((row) => row.for !== undefined)
-  const usual = rows.filter((row) => row.for === undefined)
+  const model_rows = rows.filter((row) => row.gpu_model !== undefined)
+  const usual = rows.filter((row) => row.for === undefined && row.gpu_model === undefined)
   const bytes_rows = usual.filter((row) => row.bytes_min !== undefined)
   return {
     list: {
@@ -370,6 +382,7 @@ export function offeredList(
       ...(offset_changes && { offset_changes }),
       rows: usual.filter((row) => row.bytes_min === undefined),
       ...(bytes_rows.length > 0 && { bytes_rows }),
+      ...(model_rows.length > 0 && { model_rows }),
       ...(for_rows.length > 0 && { for_rows }),
     },
     untilMs,
@@ -377,8 +390,13 @@ export function offeredList(
 }
 
 /** Reverses `offeredList`: joins the rows, and restores their configured walltime limits. */
-export function listOfOffer({ for_rows = [], bytes_rows = [], ...offered }: PriceList): PriceList {
-  const list = { ...offered, rows: [...for_rows, ...bytes_rows, ...offered.rows] }
+export function listOfOffer({
+  for_rows = [],
+  model_rows = [],
+  bytes_rows = [],
+  ...offered
+}: PriceList): PriceList {
+  const list = { ...offered, rows: [...for_rows, ...model_rows, ...bytes_rows, ...offered.rows] }
   if (!list.rows.some((row) => row.whole_walltime)) return list
   const rows = list.rows.map((row): PriceRow => {
     if (!row.whole_walltime) return row

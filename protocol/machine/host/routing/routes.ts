@@ -18,11 +18,14 @@ import {
 } from '../../../rules/market/routes.ts'
 import type { Turn } from '../../model/turn.ts'
 
-type Called = Pick<Announcement, 'cores' | 'memory_mib' | 'walltime_seconds' | 'needs'>
+type Called = Pick<
+  Announcement,
+  'cores' | 'memory_mib' | 'walltime_seconds' | 'needs' | 'gpu_model'
+>
 
 function sizeOf(call: Called): TaskSize {
   const chunks = call.needs?.chunks ?? [{ ...call, nodes: 1, gpus: call.needs?.gpus ?? 0 }]
-  return taskSizeOf(
+  const size = taskSizeOf(
     chunks.map(({ nodes, cores, memory_mib: memoryMib, gpus }) => ({
       nodes,
       cores,
@@ -31,6 +34,7 @@ function sizeOf(call: Called): TaskSize {
     })),
     call.walltime_seconds,
   )
+  return call.gpu_model === undefined ? size : { ...size, gpuModel: call.gpu_model }
 }
 
 /**
