@@ -145,8 +145,13 @@ async function* inspectTranches({ store, name, nowEpochMs }: Site): AsyncIterabl
       yield ['platform', known.job]
     }
   }
-  for await (const [id, { home, open, outstanding }] of resident(store, 'hostContracts')) {
+  for await (const [id, { home, open, outstanding, allocated }] of resident(
+    store,
+    'hostContracts',
+  )) {
     const known = await find(store, 'hostJobs', id)
+    if (known && outstanding > 0 && (allocated?.tasks ?? 1) > 1)
+      yield ['in_progress', `tasks of ${known.job} that share a node`]
     if (!known || home === name || (!open && outstanding === 0)) continue
     // A host evaluates the expressions only when it bids.
     const features = newFeatures({ ...known.document, requirements: '', rank: '' })

@@ -49,6 +49,8 @@ export interface SlurmClusterOptions {
 export interface NodeOptions {
   readonly name: string
   readonly cpus: number
+  /** CPUs per physical core. Default: 1. */
+  readonly threads?: number
   /** The number of GPUs, which are simulated by files. Default: none. */
   readonly gpus?: number
   /** Their `Type` in gres.conf. */
@@ -296,10 +298,11 @@ function configurationText(
     ...(options.configuration ?? []),
     ...(nodes.some(({ gpus }) => gpus) ? ['GresTypes=gpu'] : []),
     ...nodes.map(
-      ({ name, cpus, port, gpus, gpuModel, features, host: own }) =>
+      ({ name, cpus, threads, port, gpus, gpuModel, features, host: own }) =>
         `NodeName=${name} NodeHostname=${own ? name : host}` +
         ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}` +
         ` RealMemory=${cpus * 1024} State=UNKNOWN` +
+        (threads ? ` Sockets=1 CoresPerSocket=${cpus / threads} ThreadsPerCore=${threads}` : '') +
         (features ? ` Features=${features}` : '') +
         (gpus ? ` Gres=gpu:${gpuModel ? `${gpuModel}:` : ''}${gpus}` : ''),
     ),

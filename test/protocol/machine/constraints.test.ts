@@ -152,3 +152,16 @@ t("[AWARD-8] a job runs at no more sites at a time than its owner's limit", () =
   pass(world, 120_000)
   assert.equal(hosts().length, 2)
 })
+
+t('[UNIT-2] a limit on the price of a core-hour applies to the requested cores', () => {
+  const [world, home, host] = federation(2)
+  const unit = { cores: 2 }
+  const routes = [
+    { queue: 'main', conditions: [], limits: [], nodeLimits: [], coresFree: 8, gpusFree: 0, unit },
+  ]
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ routes }) })
+  pass(world, 60_000)
+  const job = away({ cores: 1 })
+  submit(world, home!, job, { at_most: { core_hour: microcredits(4_000_000n) } })
+  assert.match(view(home!).get('jobs', job.id)!.note, 'charges 7.20 per core-hour')
+})
