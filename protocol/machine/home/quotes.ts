@@ -274,7 +274,7 @@ function typicalCaps(
       const tariff = turn.view.get('ledgerTariffs', bid.tariff)!
       const walltime = Math.min(ran, document.walltime_seconds)
       const typical = { ...document, walltime_seconds: walltime }
-      if (atBegin) return [bid.host, capAtBegin(atBegin, typical, bid.host) ?? taskCap]
+      if (atBegin) return [bid.host, capAtBegin(atBegin, typical, bid) ?? taskCap]
       return [
         bid.host,
         taskCap === 0n

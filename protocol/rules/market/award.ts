@@ -104,6 +104,28 @@ export function allot(
   budgetLeft: Microcredits,
   policy: Policy,
 ): Allotment[] {
+  const total = (shares: readonly Allotment[]): number =>
+    shares.reduce((sum, one) => sum + one.tasks, 0)
+  let [bids, shares] = [ranked, fill(ranked, tasks, budgetLeft, policy)]
+  // [UNIT-5] Tasks that would leave half of a whole node idle go to another bidder, if one has capacity.
+  for (const entry of ranked) {
+    const { host, allocated } = entry.bid
+    const share = shares.find((one) => one.host === host)?.tasks ?? 0
+    const rest = share % (allocated?.tasks ?? 1)
+    if (!allocated || share === tasks || rest === 0 || 2 * rest > allocated.tasks) continue
+    const limited = bids.map((one) => (one === entry ? { ...one, affordable: share - rest } : one))
+    const others = fill(limited, tasks, budgetLeft, policy)
+    if (total(others) >= total(shares)) [bids, shares] = [limited, others]
+  }
+  return shares
+}
+
+function fill(
+  ranked: readonly RankedBid[],
+  tasks: number,
+  budgetLeft: Microcredits,
+  policy: Policy,
+): Allotment[] {
   const allotted = new Map<SiteName, number>()
   let left = tasks
   let budget: bigint = budgetLeft

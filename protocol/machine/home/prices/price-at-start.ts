@@ -3,7 +3,9 @@
 
 import type { SiteName } from '../../../base/ids.ts'
 import type { Microcredits } from '../../../base/units.ts'
+import { perRequestedCore } from '../../../rules/market/allocation-unit.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
+import type { Bid } from '../../../rules/market/bid.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
 import { bidPricesOf, tooExpensive } from '../../../rules/market/price-limits.ts'
 import { pricedTask, ratesFor, rowFor, type PriceRow } from '../../../rules/market/prices.ts'
@@ -32,11 +34,17 @@ export function entryAtBegin(
   const detail =
     row &&
     document.at_most &&
-    tooExpensive(document.at_most, bidPricesOf(ratesFor(row, task), 1_000, row, task))
+    tooExpensive(
+      document.at_most,
+      perRequestedCore(bidPricesOf(ratesFor(row, task), 1_000, row, task), {
+        cores: task.cores,
+        allocated: bid.allocated,
+      }),
+    )
   return {
     ...entry,
     bid,
-    taskCap: capAtBegin(atBegin, document, bid.host) ?? entry.taskCap,
+    taskCap: capAtBegin(atBegin, document, bid) ?? entry.taskCap,
     completionSeconds: completionSeconds(bid, document.walltime_seconds, entry.transfer),
     ...(detail !== undefined && { leftOut: { reason: 'too_dear', detail } }),
   }
@@ -48,12 +56,13 @@ export function entryAtBegin(
 export function capAtBegin(
   atBegin: Turn,
   document: ConstrainedJob,
-  site: SiteName,
+  { host: site, allocated }: Bid,
 ): Microcredits | undefined {
-  if (site === atBegin.self.site) return ownTaskCap(atBegin, document)
+  if (site === atBegin.self.site) return ownTaskCap(atBegin, document, allocated)
   const row = rowAt(atBegin, document, site)
   const task = pricedTask(atBegin.self.site, document)
-  return row && taskCapOf(document, ratesFor(row, task), row.factor_permille_max)
+  const metered = { ...task, cores: allocated?.cores ?? task.cores }
+  return row && taskCapOf(document, ratesFor(row, metered), row.factor_permille_max, allocated)
 }
 
 function rowAt(

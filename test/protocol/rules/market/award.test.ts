@@ -304,3 +304,22 @@ t('[AWARD-4] the tasks of an unresponsive winner go to the next best bid', () =>
   const rounds = [...view(home!).entries('auctions')].length
   assert.equal(rounds, 1, 'no other round was needed')
 })
+
+t('[UNIT-5] a few tasks get a whole node only if no other bidder can take them', () => {
+  const plain = entry('b', { cap: 2, slots: 8 })
+  const whole = {
+    ...plain,
+    bid: { ...plain.bid, allocated: { cores: 4, tasks: 4, millicores: 1_000 } },
+  }
+  const shares = (tasks: number, queue: number): number[] =>
+    allot(
+      [entry('a', { cap: 1, slots: 10, queue }), whole],
+      tasks,
+      microcredits(999n),
+      'balanced',
+    ).map((one) => one.tasks)
+  assert.equal(
+    [shares(11, 5), shares(15, 5), shares(13, 5), shares(11, 0)],
+    [[11], [11, 4], [10, 3], [10, 1]],
+  )
+})
