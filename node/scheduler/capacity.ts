@@ -34,6 +34,8 @@ export interface QueueCapacity {
   /** The scheduler's policy for one job. The sizes above do not exceed it. */
   readonly limits?: readonly TaskLimit[]
   readonly running?: RunningLimits
+  /** The queue's own part of these totals, if they cover other nodes too. */
+  readonly part?: Pick<Capacity, 'nodesTotal' | 'gpusTotal' | 'gpusFree' | 'gpuModels'>
   /** The scheduler does not know the memory of the nodes, and rejects a request for any. */
   readonly lacksMemory?: true
   /** [UNIT-1] Omitted if a job gets exactly the cores that it requests. */

@@ -25,15 +25,21 @@ export function sizeOf(resources: Resources): TaskSize {
 export function routeOptions(capacity: Capacity): RouteOption[] {
   const { routes, queues } = capacity
   const isLimited = queues.some(
-    ({ limits = [], running, unit }) => limits.length > 0 || running || unit,
+    ({ limits = [], running, unit, part }) => limits.length > 0 || running || unit || part,
   )
   return (routes ?? (isLimited ? [capacity] : [])).flatMap((own) =>
     own.queues.map((queue) => optionOf(queue, own)),
   )
 }
 
-function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption {
-  const { route, nodesTotal = 1, gpusTotal = 0, gpusFree = 0, gpuModels = [] } = capacity
+export function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption {
+  const {
+    route,
+    nodesTotal = 1,
+    gpusTotal = 0,
+    gpusFree = 0,
+    gpuModels = [],
+  } = { ...capacity, ...queue.part }
   const { name, limits = [], running, nodes = [], unit } = queue
   const source = `queue ${name}`
   const atMost = (quantity: TaskLimit['quantity'], max: number): TaskLimit => ({
@@ -58,7 +64,7 @@ function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption {
     ...(nodes.length > 1 && {
       nodes: nodes.map(({ cores, memoryBytes }) => ({ cores, memoryMib: inMib(memoryBytes) })),
     }),
-    ...(route && models.length > 0 && { gpuModels: models }),
+    ...((route ?? queue.part) && models.length > 0 && { gpuModels: models }),
     coresFree: queue.coresFree,
     gpusFree,
     ...(running && { running }),

@@ -1,11 +1,11 @@
 // Selects the queues that are eligible for a submission, and detects submissions that no node can
 // run. Some schedulers accept such a job and leave it pending indefinitely. Pure.
 
-import { checkLimits, selectRoute } from '../../../protocol/rules/market/routes.ts'
 import { isGpuSlice, matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
+import { checkLimits, selectRoute } from '../../../protocol/rules/market/routes.ts'
 import type { Capacity, QueueCapacity } from '../capacity.ts'
 import type { Submission, SubmitRefusal } from '../driver.ts'
-import { routeOptions, sizeOf } from '../routes.ts'
+import { optionOf, routeOptions, sizeOf } from '../routes.ts'
 import type { JobRequest } from './dialect.ts'
 
 /**
@@ -39,19 +39,13 @@ export function defaultQueue(
  */
 export function eligibleQueues(
   submission: Submission,
-  capacity: Pick<Capacity, 'queues' | 'route'>,
+  capacity: Capacity,
   byDefault?: string,
 ): readonly QueueCapacity[] | undefined {
   if (!(submission.queue ?? capacity.route?.queue ?? byDefault)?.includes(',')) return undefined
-  const { coresPerTask, memoryBytesPerTask, walltimeSeconds, chunks } = submission.resources
-  const cores = Math.max(...(chunks?.map((chunk) => chunk.coresPerNode) ?? [coresPerTask]))
-  const memory = Math.max(...(chunks?.map((one) => one.memoryBytesPerNode) ?? [memoryBytesPerTask]))
+  const size = sizeOf(submission.resources)
   const fitting = queuesOf(submission, capacity, byDefault).filter(
-    (queue) =>
-      queue.walltimeSecondsMax >= walltimeSeconds &&
-      queue.coresPerNodeMax >= cores &&
-      queue.memoryBytesPerNodeMax >= memory &&
-      !checkLimits(sizeOf(submission.resources), queue.limits),
+    (queue) => selectRoute([optionOf(queue, capacity)], size).ok,
   )
   return fitting.length > 0 ? fitting : undefined
 }

@@ -7,7 +7,7 @@ import type { BatchRow, SchedulerDialect } from '../batch/dialect.ts'
 import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
-import type { Route } from '../capacity.ts'
+import type { QueueCapacity, Route } from '../capacity.ts'
 import { SchedulerFailure, type Abilities } from '../driver.ts'
 import { querySlurmAccounting } from './accounting.ts'
 import { withUnit } from './allocation.ts'
@@ -208,9 +208,19 @@ export function slurmDialect(
       if (!nodes) throw unreadable('sinfo', text)
       const { queued, running } = parseCounts(counts)
       const policy = await settings.read(shell, signal)
+      const withPart = (queue: QueueCapacity): QueueCapacity => {
+        if (queue.coresTotal === nodes.coresTotal) return queue
+        const { nodesTotal, gpusTotal, gpusFree, gpuModels } = parseNodes(
+          text,
+          queue.name,
+          route?.constraint,
+        )!
+        return { ...queue, part: { nodesTotal, gpusTotal, gpusFree, gpuModels } }
+      }
       return {
         ...nodes,
         queues: nodes.queues
+          .map(withPart)
           .map((queue) => withPolicy(queue, policy, selection))
           .map((queue) => withUnit(queue, policy, { nodes: text, args: extraArguments, route })),
         tasksQueued: queued,

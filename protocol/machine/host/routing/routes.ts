@@ -94,14 +94,17 @@ export function withinRoute(
 ): BidCapacity {
   const route = routeFor(turn, call, queue)
   if (!route.ok || !route.value || call.start_ms !== undefined) return room
-  const own = turn.view.get('capacity', 'own')?.routes ?? []
   // A task is submitted to all queues of its route that accept it.
-  const siblings = queue === undefined ? own.filter((one) => one.route === route.value!.route) : []
+  const siblings = optionsIn(turn, queue).filter((one) => one.route === route.value!.route)
   const size = sizeOf(call)
-  const starting = [route.value, ...siblings]
+  const starting = siblings
     .filter((one) => selectRoute([one], size).ok)
     .map((one) => tasksStartingBy(one, size, allocated))
-  const slots = Math.min(room.slots, Math.max(...starting))
+  // Queues may share nodes, which the site's own slots count once, and limits on running jobs.
+  const total = route.value.running
+    ? Math.max(...starting)
+    : starting.reduce((sum, one) => sum + one, 0)
+  const slots = Math.min(room.slots, total)
   if (slots === room.slots) return room
   return {
     ...room,
