@@ -2,12 +2,16 @@
 
 import { parseConfig } from '../../../../node/config/config.ts'
 import { configText } from '../../../../node/config/text.ts'
+import type { BatchConfig } from '../../../../node/scheduler/batch/driver.ts'
 import type { Route } from '../../../../node/scheduler/capacity.ts'
+import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { gridEngineDialect } from '../../../../node/scheduler/grid-engine/driver.ts'
 import { submitFile } from '../../../../node/scheduler/htcondor/driver.ts'
 import { lsfDialect, lsfDriver } from '../../../../node/scheduler/lsf/driver.ts'
 import { pbsDialect, pbsDriver } from '../../../../node/scheduler/pbs/driver.ts'
 import { torqueDialect, torqueDriver } from '../../../../node/scheduler/pbs/torque.ts'
+import type { SchedulerKind } from '../../../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { FakeMachine } from '../../../fakes/batch-commands/machine.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
 import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
@@ -18,14 +22,14 @@ const t = suite('routes of batch drivers')
 const never = new AbortController().signal
 const machine = { cores: 4, memoryBytes: 2 ** 32 }
 
-function textWith(scheduler, routes: string): string {
+function textWith(scheduler: SchedulerKind, routes: string): string {
   const set = { 'scheduler.routes': routes }
   return configText({ site: 'b.example', listen: [], scheduler, set }, machine)
 }
 
-function routesOf(kind: string, routes: string): readonly Route[] {
+function routesOf(kind: SchedulerKind, routes: string): readonly Route[] {
   const { scheduler } = parseConfig(textWith(kind, routes), 'gridnode.toml', machine)
-  return (scheduler.driver ?? scheduler).routes
+  return (('driver' in scheduler ? scheduler.driver : scheduler) as BatchConfig).routes!
 }
 
 const submissionOf = (walltimeSeconds: number, coresPerTask = 1) => ({
@@ -40,14 +44,14 @@ const submissionOf = (walltimeSeconds: number, coresPerTask = 1) => ({
 const kinds = [
   [
     'pbs',
-    (one) => openPbs(one, { history: false, operator: false }),
+    (one: FakeMachine) => openPbs(one, { history: false, operator: false }),
     pbsDialect,
     pbsDriver,
     /:fast .* -A big/,
   ],
   [
     'torque',
-    (one) => torque(one, { operator: false }),
+    (one: FakeMachine) => torque(one, { operator: false }),
     torqueDialect,
     torqueDriver,
     /:fast .* -A big/,
@@ -80,8 +84,8 @@ for (const [kind, dialect, schedulerDialect, driverOf, options] of kinds) {
       return driver
     }
     const driver = await open()
-    const commandOf = async (submission) =>
-      (await driver.submitCommand(submission, never))?.join(' ')
+    const commandOf = async (submission: Submission) =>
+      (await driver.submitCommand(submission, never))!.join(' ')
     assert.match(await commandOf(submissionOf(60)), /mem=1.* -q short/)
     const long = await commandOf(submissionOf(7_200))
     for (const part of [/ -q long/, / -z/, options]) assert.match(long, part)
@@ -96,17 +100,17 @@ for (const [kind, dialect, schedulerDialect, driverOf, options] of kinds) {
       },
     })
 
-    driver.trackQueues(['long'])
+    driver.trackQueues!(['long'])
     assert.equal((await driver.capacity(never)).coresTotal, 4, 'shared nodes are counted once')
     assert.match(await commandOf({ ...submissionOf(60), queue: 'long' }), options)
 
     const { routes: used, reasons } = await (await open({ queue: 'short' })).capacity(never)
     assert.equal(
-      used.map(({ route }) => route.position),
+      used!.map(({ route }) => route!.position),
       [1],
     )
     assert.match(
-      reasons[0],
+      reasons![0]!,
       /^route 1 is not used, because \[scheduler\] restricts the site to short/,
     )
   })
@@ -115,7 +119,7 @@ for (const [kind, dialect, schedulerDialect, driverOf, options] of kinds) {
 t('Grid Engine and HTCondor receive the constraint of a route', () => {
   const [route] = routesOf('htcondor', '[{ constraint = "arch=lx-amd64" }]')
   const [request, script] = [
-    { ...submissionOf(60), route },
+    { ...submissionOf(60), route: route! },
     { text: '', path: '/s' },
   ]
   const config = { stateDirectory: '/' }

@@ -9,10 +9,10 @@ const t = suite('slurm: limits of a job')
 const node = (name: string, memory: number, features = '(null)'): string =>
   `${name}|main*|idle|0/8/0/8|${memory}|0|1-00:00:00|(null)|(null)|up|UNLIMITED|${features}|\n`
 const record = (text: string) =>
-  new Map(text.split(' ').map((pair) => pair.split(/=(.*)/s).slice(0, 2)))
+  new Map(text.split(' ').map((pair) => pair.split(/=(.*)/s).slice(0, 2) as [string, string]))
 
 function queueWith(
-  { config = '', partition = '', qos = [], associations = [] },
+  { config = '', partition = '', qos = [] as string[], associations = [] as string[] },
   selection: Selection = {},
 ) {
   const settings = {

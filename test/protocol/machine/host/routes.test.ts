@@ -1,12 +1,14 @@
 // Tests how routes restrict the bids of a host.
 
+import type { Bid } from '../../../../protocol/rules/market/bid.ts'
+import type { RouteOption } from '../../../../protocol/rules/market/routes.ts'
 import { assert, suite } from '../../../harness.ts'
 import { capacity, dispatch, federation } from '../pair.ts'
 import { ask, bidFor } from './calls.ts'
 
 const t = suite('routes of a host')
 const route = { conditions: [], limits: [], nodeLimits: [], coresFree: 8, gpusFree: 0 }
-const routes = [
+const routes: RouteOption[] = [
   {
     ...route,
     route: 0,
@@ -37,7 +39,7 @@ t('[ROUTE-1] a call that no route accepts is refused with the limit', () => {
 t('[ROUTE-1] [ROUTE-3] a bid has only the slots that its route can start', () => {
   const sites = routed()
   const calls = [{}, { cores: 2 }, { walltime_seconds: 61 }]
-  const bids = calls.map((call) => bidFor(...sites, { tasks: 4, ...call }))
+  const bids = calls.map((call) => bidFor(...sites, { tasks: 4, ...call }) as Bid)
   assert.equal(
     bids.map(({ slots }) => slots),
     [1, 0, 2],
