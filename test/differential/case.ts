@@ -94,9 +94,12 @@ export function submittedScript(job: Job, isLiteral: boolean, pause?: string): s
   return [`all=$(echo ${encoded} | base64 -d)`, ...assignments, body].join('\n')
 }
 
-/** Returns the ids of the operations whose failure a job's output shows. */
+/**
+ * Returns the ids of the operations whose failure a job's output shows. An id is negated if the
+ * operation has created its directory before it failed.
+ */
 export function failedOperations(output: string): number[] {
-  return [...output.matchAll(/^failed (\d+)$/gm)].map(([, id]) => Number(id))
+  return [...output.matchAll(/^failed (-?\d+)$/gm)].map(([, id]) => Number(id))
 }
 
 export function editScript({ kind, path }: Edit): string {
@@ -129,10 +132,16 @@ export function caseText(one: Case): string {
 
 function markedScript({ operations, exitCode }: Job, last: readonly string[] = []): string {
   const lines = operations.map(({ id, command, task, obstacle }) => {
-    const line = obstacle === 'outside' ? `${command} || echo failed ${id}` : command
+    const line = obstacle === 'outside' ? reportingFailure(command, id) : command
     return task === undefined ? line : `if [ $SLURM_ARRAY_TASK_ID = ${task} ]; then ${line}; fi`
   })
   return [...lines, ...last, `exit ${exitCode}`].join('\n')
+}
+
+function reportingFailure(command: string, id: number): string {
+  const [first, write] = command.split(' && ')
+  const steps = write === undefined ? first : `${first} && { ${write} || echo failed -${id}; }`
+  return `${steps} || echo failed ${id}`
 }
 
 function literal(text: string): string {

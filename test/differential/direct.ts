@@ -63,7 +63,11 @@ export async function openOracle(
     return tree
   }
   const jobs = one.jobs.map((job) => {
-    const operations = job.operations.filter(({ id }) => !omitted.includes(id))
+    const operations = job.operations
+      .filter(({ id }) => !omitted.includes(id))
+      .map((it) =>
+        omitted.includes(-it.id) ? { ...it, command: it.command.split(' && ')[0]! } : it,
+      )
     const script = literalScript({ ...job, operations })
     return Array.from({ length: job.tasks }, (_, at) => `SLURM_ARRAY_TASK_ID=${at + 1}\n${script}`)
   })
