@@ -96,7 +96,7 @@ async function optionsAt(
     .join(' ')
 }
 
-t('[ROUTE-1] each job takes the first route that its limits allow', async () => {
+t('[SELECT-1] each job takes the first route that its limits allow', async () => {
   const cases = [
     [300, { cores: 2 }, 'grid normal main MinMemoryCPU=32M'],
     [3 * 3_600, {}, 'slow long main MinMemoryNode=64M old'],
@@ -111,7 +111,7 @@ t('[ROUTE-1] each job takes the first route that its limits allow', async () => 
 })
 
 t(
-  '[ROUTE-3] the offer has the limits of the association, and a job beyond its QOS gets no bid',
+  '[SELECT-3] the offer has the limits of the association, and a job beyond its QOS gets no bid',
   async () => {
     const site = federation.site('r.example')
     const offers = await site.client.get<OfferRow[]>('/v1/offers')
@@ -128,7 +128,7 @@ t(
 )
 
 t(
-  '[ROUTE-3] without routes, an array at the limit of its QOS avoids partitions with a minimum size',
+  '[SELECT-3] without routes, an array at the limit of its QOS avoids partitions with a minimum size',
   async () => {
     const [site, work] = [
       federation.site('p.example'),

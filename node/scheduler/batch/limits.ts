@@ -115,7 +115,7 @@ export function checkNodeLimits(
 }
 
 /**
- * [ROUTE-1] Returns the capacity of the submission's route, within its queue if that is tracked.
+ * [SELECT-1] Returns the capacity of the submission's route, within its queue if that is tracked.
  * The result still has `routes` if none applies.
  */
 export function capacityFor({ queue, resources }: Submission, seen: Capacity): Capacity {

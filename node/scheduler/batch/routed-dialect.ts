@@ -1,4 +1,4 @@
-// [ROUTE-1] Combines one dialect for each route of a site into the site's dialect.
+// [SELECT-1] Combines one dialect for each route of a site into the site's dialect.
 
 import type { Capacity, Route } from '../capacity.ts'
 import { cappedBy } from '../routes.ts'
@@ -18,7 +18,7 @@ export function routedDriver(
   make: MakeDialect,
 ): BatchDriver {
   const { routes = [] } = config
-  // [ROUTE-2] The queue of a price row keeps the options of the routes that lead to it.
+  // [SELECT-2] The queue of a price row keeps the options of the routes that lead to it.
   const forQueue = (name: string): SchedulerDialect => {
     const own = routes.filter((route) => route.queue?.split(',').includes(name) ?? true)
     const narrowed = own.map((route) => ({ ...route, queue: name }))

@@ -1,4 +1,4 @@
-// [ROUTE-3] Derives the limits on a job from its partition, QOS and association. Pure.
+// [SELECT-3] Derives the limits on a job from its partition, QOS and association. Pure.
 //
 // Invariant: where the QOS or association of a job is not known in advance, the most permissive
 // candidate applies, so that no job is refused on a guess.

@@ -218,7 +218,7 @@ export interface CapacityRecord {
   readonly platform?: OwnPlatform
   /** Capacity of the queues named in the price list. The values above exclude them. */
   readonly queues?: readonly QueueCapacityRecord[]
-  /** [ROUTE-1] Undefined if the values above describe all limits. */
+  /** [SELECT-1] Undefined if the values above describe all limits. */
   readonly routes?: readonly RouteOption[]
   /** [RENT-7] Set if the driver can reserve only whole nodes, for all rentals or those with GPUs. */
   readonly reservesWholeNodes?: 'always' | 'gpus'

@@ -1,4 +1,4 @@
-// [ROUTE-1] Selects the route by which a task reaches a batch scheduler. The host applies the same
+// [SELECT-1] Selects the route by which a task reaches a batch scheduler. The host applies the same
 // rule when it bids and when it submits. Pure.
 
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'

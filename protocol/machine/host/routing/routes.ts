@@ -1,4 +1,4 @@
-// [ROUTE-1] [ROUTE-3] Restricts a bid to what the route of its tasks allows.
+// [SELECT-1] [SELECT-3] Restricts a bid to what the route of its tasks allows.
 
 import { clip } from '../../../base/clip.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'

@@ -60,7 +60,7 @@ const kinds = [
 ] as const
 
 for (const [kind, dialect, schedulerDialect, driverOf, options] of kinds) {
-  t(`[ROUTE-1] [ROUTE-2] ${kind}: a task takes the first route that allows it`, async (ctx) => {
+  t(`[SELECT-1] [SELECT-2] ${kind}: a task takes the first route that allows it`, async (ctx) => {
     const queues = [
       { name: 'short', walltimeSecondsMax: 3_600 },
       { name: 'long', walltimeSecondsMax: 86_400 },

@@ -27,7 +27,7 @@ function queueWith(
 const hoursOf = (...given: Parameters<typeof queueWith>): number =>
   queueWith(...given).walltimeSecondsMax / 3_600
 
-t('[ROUTE-3] the first level that defines a limit determines it', () => {
+t('[SELECT-3] the first level that defines a limit determines it', () => {
   const qos = [
     'Name=part MaxWall=03:00:00',
     'Name=normal MaxWall=02:00:00',
@@ -41,12 +41,12 @@ t('[ROUTE-3] the first level that defines a limit determines it', () => {
   assert.equal(hoursOf({ qos, associations }, { qos: 'none' }), 1)
 })
 
-t('[ROUTE-3] a QOS exceeds the time limit of its partition only with the flag', () => {
+t('[SELECT-3] a QOS exceeds the time limit of its partition only with the flag', () => {
   const qos = ['Name=a MaxWall=7-00:00:00', 'Name=b MaxWall=7-00:00:00 Flags=PartitionTimeLimit']
   assert.equal([hoursOf({ qos }, { qos: 'a' }), hoursOf({ qos }, { qos: 'b' })], [24, 168])
 })
 
-t('[ROUTE-3] the most permissive limit applies if the QOS or the association is not known', () => {
+t('[SELECT-3] the most permissive limit applies if the QOS or the association is not known', () => {
   const qos = ['Name=normal MaxWall=02:00:00 MinTRES=cpu=2', 'Name=long MaxWall=09:00:00']
   const filtered = { qos, associations: ['QOS=normal,long'], config: 'JobSubmitPlugins = lua' }
   assert.equal(queueWith(filtered).limits, [
@@ -57,7 +57,7 @@ t('[ROUTE-3] the most permissive limit applies if the QOS or the association is 
   assert.equal(hoursOf({ qos }), 24)
 })
 
-t('[ROUTE-3] limits on resources reduce the offered sizes, and totals the slots', () => {
+t('[SELECT-3] limits on resources reduce the offered sizes, and totals the slots', () => {
   const qos = ['Name=normal MaxTRES=cpu=4,mem=1.50G MaxTRESPU=gres/gpu=2 MaxJobsPU=3']
   const queue = queueWith({ qos, associations: ['QOS=normal', 'User= GrpTRES=cpu=6'] })
   assert.equal([queue.coresPerNodeMax, queue.memoryBytesPerNodeMax], [4, 1_536 * 2 ** 20])

@@ -31,12 +31,12 @@ function routed() {
   return [world, [home!, host!]] as const
 }
 
-t('[ROUTE-1] a call that no route accepts is refused with the limit', () => {
+t('[SELECT-1] a call that no route accepts is refused with the limit', () => {
   const refusal = ask(...routed(), { cores: 3, walltime_seconds: 61 }, 0)
   assert.equal(refusal, 'cores: a task requests 3 cores, but QOS long allows at most 2 cores')
 })
 
-t('[ROUTE-1] [ROUTE-3] a bid has only the slots that its route can start', () => {
+t('[SELECT-1] [SELECT-3] a bid has only the slots that its route can start', () => {
   const sites = routed()
   const calls = [{}, { cores: 2 }, { walltime_seconds: 61 }]
   const bids = calls.map((call) => bidFor(...sites, { tasks: 4, ...call }) as Bid)
