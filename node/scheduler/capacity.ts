@@ -17,6 +17,8 @@ export interface Route {
   readonly account: string | undefined
   /** In the scheduler's syntax. */
   readonly constraint: string | undefined
+  /** A node's cores are raised to this number for each of its GPUs. */
+  readonly coresPerGpu: number | undefined
   /** The unit for which memory is requested. */
   readonly memory: 'node' | 'core' | 'gpu' | 'none'
   readonly arguments: readonly string[]

@@ -65,6 +65,7 @@ export function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption 
       nodes: nodes.map(({ cores, memoryBytes }) => ({ cores, memoryMib: inMib(memoryBytes) })),
     }),
     ...((route ?? queue.part) && models.length > 0 && { gpuModels: models }),
+    ...(route?.coresPerGpu && { coresPerGpu: route.coresPerGpu }),
     coresFree: queue.coresFree,
     gpusFree,
     ...(running && { running }),

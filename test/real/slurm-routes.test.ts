@@ -14,7 +14,7 @@ let federation: Federation
 let cluster: SlurmCluster
 
 const routes = [
-  '{ gpus_min = 1, queue = "gpu", memory = "gpu" }',
+  '{ gpus_min = 1, queue = "gpu", memory = "gpu", cores_per_gpu = 2 }',
   '{ queue = "mpi", memory = "none" }',
   '{ queue = "main", qos = "normal", memory = "core" }',
   '{ queue = "main", qos = "long", account = "slow", constraint = "old" }',
@@ -40,7 +40,7 @@ t.before(async (ctx) => {
   for (const line of [
     'modify qos normal set MaxWall=2:00:00 Flags=DenyOnLimit',
     'add qos long MaxTRES=cpu=2',
-    'add qos gpu MinTRES=gres/gpu=1 Flags=DenyOnLimit',
+    'add qos gpu MinTRES=gres/gpu=1,cpu=2 Flags=DenyOnLimit',
     'add account slow MaxWall=12:00:00 QOS=long DefaultQOS=long',
     `add user ${username} account=slow`,
     'add account grid',

@@ -30,6 +30,7 @@ const routeSchema = v.strictObject({
     fields.text('a name, or a list such as "short,long"', new RegExp(`^${name}(,${name}){0,15}$`)),
   ),
   omit_queue: v.optional(fields.flag()),
+  cores_per_gpu: v.optional(fields.integer({ min: 1, max: 1_024 })),
   qos: named('a QOS name'),
   account: named('an account name'),
   constraint: v.optional(fields.text('an expression on one line', /^[^\u0000\n]{1,1000}$/)),
@@ -44,7 +45,7 @@ export const routesKey = fields.key(
     'whose nodes and limits allow the task; without one, the site does not bid. Conditions, all ' +
     'inclusive: walltime_min, walltime_max, cores_min, cores_max, nodes_min, nodes_max, gpus_min, ' +
     'gpus_max, memory_min and memory_max (per node), and gpu_model. Options: queue (the ' +
-    'partition), qos, account, constraint (in the syntax of the scheduler), arguments, memory ' +
+    'partition), qos, account, constraint (in the syntax of the scheduler), arguments, cores_per_gpu (the least to request), memory ' +
     '(request it per "node", "core" or "gpu", or "none"), and omit_queue = true if a submit ' +
     "filter selects the queue. If the section also sets a partition or queue, only routes to it apply. 'gridnode init' drafts the routes of Slurm.",
   v.pipe(
@@ -89,6 +90,7 @@ function routeOf(read: RouteRead, position: number): Route {
     gpuModel: read.gpu_model,
     queue: read.queue,
     omitsQueue: read.omit_queue ?? false,
+    coresPerGpu: read.cores_per_gpu,
     qos: read.qos,
     account: read.account,
     constraint: read.constraint,

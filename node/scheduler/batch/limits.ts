@@ -2,7 +2,7 @@
 // run. Some schedulers accept such a job and leave it pending indefinitely. Pure.
 
 import { isGpuSlice, matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
-import { checkLimits, selectRoute } from '../../../protocol/rules/market/routes.ts'
+import { checkLimits, selectRoute, withCoresPerGpu } from '../../../protocol/rules/market/routes.ts'
 import type { Capacity, QueueCapacity } from '../capacity.ts'
 import type { Submission, SubmitRefusal } from '../driver.ts'
 import { optionOf, routeOptions, sizeOf } from '../routes.ts'
@@ -150,7 +150,9 @@ export function checkPolicy(
     return { reason: 'queueUnknown', words: capacity.reasons?.[0] ?? 'no route has a queue' }
   }
   const candidates = queuesOf(submission, capacity, defaultQueue)
-  const refusals = candidates.map(({ limits }) => checkLimits(size, limits))
+  const refusals = candidates.map(({ limits }) =>
+    checkLimits(withCoresPerGpu(size, capacity.route?.coresPerGpu), limits),
+  )
   if (refusals[0] && refusals.every(Boolean))
     return { reason: 'tooLarge', words: refusals[0].detail }
   const limit = Math.max(0, ...candidates.map((queue) => queue.walltimeSecondsMax))
@@ -158,6 +160,21 @@ export function checkPolicy(
   if (candidates.length === 0 || walltime <= limit) return undefined
   const words = `walltime of ${walltime} seconds exceeds the limit of ${limit}; request less`
   return { reason: 'tooLarge', words }
+}
+
+export function withCoresForGpus(
+  resources: Submission['resources'],
+  coresPerGpu = 0,
+): Submission['resources'] {
+  const { coresPerTask, gpusPerTask = 0 } = resources
+  if (gpusPerTask * coresPerGpu === 0) return resources
+  const chunks = resources.chunks?.map((chunk) => ({
+    ...chunk,
+    coresPerNode: Math.max(chunk.coresPerNode, chunk.gpusPerNode * coresPerGpu),
+  }))
+  const inChunks = chunks?.reduce((sum, chunk) => sum + chunk.nodes * chunk.coresPerNode, 0) ?? 0
+  const cores = Math.max(coresPerTask, gpusPerTask * coresPerGpu, inChunks)
+  return { ...resources, coresPerTask: cores, ...(chunks && { chunks }) }
 }
 
 export function withoutMemory(resources: Submission['resources']): Submission['resources'] {

@@ -19,6 +19,7 @@ import {
   eligibleQueues,
   queuesOf,
   schedulerGpuModel,
+  withCoresForGpus,
   withoutMemory,
 } from './limits.ts'
 import { packedRequest, tasksPerJobOf } from './packing/request.ts'
@@ -176,7 +177,8 @@ function inSchedulerTerms(
   const omitsMemory =
     route?.memory === 'none' ||
     (queues ?? queuesOf(submission, capacity, byDefault)).some((one) => one.lacksMemory)
-  const resources = omitsMemory ? withoutMemory(submission.resources) : submission.resources
+  const raised = withCoresForGpus(submission.resources, route?.coresPerGpu)
+  const resources = omitsMemory ? withoutMemory(raised) : raised
   const { gpuModel, features: required = [], ...others } = resources
   const model = schedulerGpuModel(gpuModel ?? route?.gpuModel, capacity.gpuModels)
   const { nodeFeatures = [] } = capacity

@@ -49,9 +49,10 @@ export function withUnit(
   const unit: AllocationUnit = {
     cores: cpusTogether(consumablesOf(config, partition), topology, queue.name),
     ...(perCore > 0 && { memory_mib_per_core: perCore }),
+    ...(route?.coresPerGpu && { cores_per_gpu: route.coresPerGpu }),
     ...(sizes.length > 0 && { nodes: nodeSizes(sizes) }),
   }
-  return unit.cores === 1 && perCore === 0 && sizes.length === 0 ? queue : { ...queue, unit }
+  return unit.cores === 1 && Object.keys(unit).length === 1 ? queue : { ...queue, unit }
 }
 
 /** Returns 0 if there is no limit. A partition's limit of either kind replaces the cluster's. */

@@ -101,7 +101,13 @@ function candidatesOf(
     const all = listOf(association, 'QOS').filter((name) => admits(partition, 'Qos', name))
     return hasFilter && all.length > 0 ? all : [defaultQosOf(association)]
   }
-  return (own.length > 0 ? own : [undefined]).flatMap((association) =>
+  const admitted = own.filter(
+    (one) =>
+      admits(partition, 'Accounts', one.get('Account')!) &&
+      namesOf(one).some((name) => admits(partition, 'Qos', name!)),
+  )
+  const possible = [admitted, own].find(({ length }) => length > 0) ?? [undefined]
+  return possible.flatMap((association) =>
     namesOf(association).map((name) => ({ association, qos: qosNamed(settings, name) })),
   )
 }

@@ -16,6 +16,8 @@ export const unitShape = openRecord({
   cores: size(),
   /** A task that requests more memory per core gets further cores. */
   memory_mib_per_core: optional(size()),
+  /** A task that requests fewer cores for each GPU gets this number. */
+  cores_per_gpu: optional(size()),
   /** Present if jobs get whole nodes: their sizes, the smallest first. */
   nodes: optional(
     list(openRecord({ cores: size(), memory_mib: size() }), { min: 1, max: unitLimits.nodes }),
@@ -37,6 +39,7 @@ export interface UnitRequest {
   readonly tasks: number
   readonly cores: number
   readonly memoryMib: number
+  readonly gpus?: number
   readonly chunks?: Needs['chunks']
   /** The task has GPUs or licenses, is interruptible or is a rented machine. */
   readonly needsOwnJob: boolean
@@ -48,7 +51,8 @@ export function allocatedFor(
   unit: AllocationUnit | undefined,
 ): Allocated | undefined {
   if (!unit) return undefined
-  const { chunks = [{ nodes: 1, cores: request.cores, memory_mib: request.memoryMib }] } = request
+  const { gpus = 0, memoryMib } = request
+  const { chunks = [{ nodes: 1, cores: request.cores, memory_mib: memoryMib, gpus }] } = request
   const parts = chunks.map((chunk) => ({ nodes: chunk.nodes, ...onOneNode(chunk, unit) }))
   const cores = parts.reduce((sum, part) => sum + part.nodes * part.cores, 0)
   if (cores <= request.cores) return undefined
@@ -61,11 +65,12 @@ export function allocatedFor(
 
 /** Assumes the smallest node that fits. */
 function onOneNode(
-  task: { readonly cores: number; readonly memory_mib: number },
+  task: { readonly cores: number; readonly memory_mib: number; readonly gpus: number },
   unit: AllocationUnit,
 ): Pick<Allocated, 'cores' | 'tasks'> {
   const forMemory = Math.ceil(task.memory_mib / (unit.memory_mib_per_core ?? Infinity))
-  const cores = Math.ceil(Math.max(task.cores, forMemory) / unit.cores) * unit.cores
+  const forGpus = task.gpus * (unit.cores_per_gpu ?? 0)
+  const cores = Math.ceil(Math.max(task.cores, forMemory, forGpus) / unit.cores) * unit.cores
   const node = unit.nodes?.find((one) => one.cores >= cores && one.memory_mib >= task.memory_mib)
   if (!node) return { cores, tasks: 1 }
   const tasks = Math.min(node.cores / cores, node.memory_mib / task.memory_mib)
@@ -78,10 +83,12 @@ export function commonUnit(
 ): AllocationUnit | undefined {
   if (units.length === 0 || !units.every((unit) => unit !== undefined)) return undefined
   const perCore = Math.max(...units.map((unit) => unit.memory_mib_per_core ?? Infinity))
+  const perGpu = Math.min(...units.map((unit) => unit.cores_per_gpu ?? 0))
   const isWhole = units.every(({ nodes }) => nodes !== undefined)
   return {
     cores: Math.min(...units.map(({ cores }) => cores)),
     ...(perCore < Infinity && { memory_mib_per_core: perCore }),
+    ...(perGpu > 0 && { cores_per_gpu: perGpu }),
     ...(isWhole && { nodes: nodeSizes(units.flatMap(({ nodes = [] }) => nodes)) }),
   }
 }
@@ -142,6 +149,7 @@ export function unitRequestOf(
     tasks,
     cores: job.cores,
     memoryMib: job.memory_mib,
+    gpus: needs?.gpus ?? 0,
     chunks: needs?.chunks,
     needsOwnJob: hasDevices || isRental || job.interruptible === 1,
   }

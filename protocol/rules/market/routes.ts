@@ -56,6 +56,7 @@ export interface RouteOption {
   readonly nodes?: readonly Pick<NodeSize, 'cores' | 'memoryMib'>[]
   /** Absent if any model may be requested. */
   readonly gpuModels?: readonly string[]
+  readonly coresPerGpu?: number
   readonly coresFree: number
   readonly gpusFree: number
   /** Limits on the jobs of one account that run at the same time. */
@@ -118,7 +119,8 @@ export function selectRoute(
   const [unmet, exceeded]: [RouteRefusal[], RouteRefusal[]] = [[], []]
   for (const option of options) {
     const condition = checkLimits(size, option.conditions)
-    const limit = checkLimits(size, option.limits) ?? checkNodes(size, option)
+    const requested = withCoresPerGpu(size, option.coresPerGpu)
+    const limit = checkLimits(requested, option.limits) ?? checkNodes(requested, option)
     if (condition) unmet.push(condition)
     else if (limit) exceeded.push(limit)
     else return ok(option)
@@ -126,6 +128,13 @@ export function selectRoute(
   const refusals = exceeded.length > 0 ? exceeded : unmet
   const details = [...new Set(refusals.map(({ detail }) => detail))].slice(-detailsMax)
   return refuse({ reason: refusals.at(-1)!.reason, detail: details.join('; ') })
+}
+
+export function withCoresPerGpu(size: TaskSize, coresPerGpu = 0): TaskSize {
+  const nodeCores = Math.max(size.nodeCores, size.nodeGpus * coresPerGpu)
+  if (nodeCores === size.nodeCores) return size
+  const cores = Math.max(size.cores, size.gpus * coresPerGpu)
+  return { ...size, cores, nodeCores, coreMemory: Math.ceil(size.nodeMemory / nodeCores) }
 }
 
 function checkNodes(size: TaskSize, option: RouteOption): RouteRefusal | undefined {

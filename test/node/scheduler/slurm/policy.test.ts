@@ -55,6 +55,8 @@ t('[SELECT-3] the most permissive limit applies if the QOS or the association is
   const associations = ['MaxWall=01:00:00', 'Account=other']
   assert.equal([hoursOf({ associations }), hoursOf({ associations }, { account: 'grid' })], [24, 1])
   assert.equal(hoursOf({ qos }), 24)
+  const two = ['QOS=normal', 'Account=other QOS=long']
+  assert.equal(hoursOf({ qos, associations: two, partition: 'AllowQos=normal' }), 2)
 })
 
 t('[SELECT-3] limits on resources reduce the offered sizes, and totals the slots', () => {
