@@ -40,7 +40,13 @@ export interface SlurmClusterOptions {
   readonly minJobAgeSeconds?: number
   /** Uses slurmdbd and MariaDB instead of the job completion log. */
   readonly accounting?: boolean
-  /** Additional lines of slurm.conf. */
+  /** With `accounting`: the QOS that must exist at startup, because partitions name them. */
+  readonly qosNames?: readonly string[]
+  /** The text of job_submit.lua. */
+  readonly submitFilter?: string
+  /** Omits the partition `main`. Every node must then be in one of `partitions`. */
+  readonly omitsMain?: boolean
+  /** Additional lines of slurm.conf. They replace the default lines that have the same key. */
   readonly configuration?: readonly string[]
   /** Additional partition definitions. `main` contains all nodes and is the default. */
   readonly partitions?: readonly string[]
@@ -49,8 +55,10 @@ export interface SlurmClusterOptions {
 export interface NodeOptions {
   readonly name: string
   readonly cpus: number
-  /** CPUs per physical core. Default: 1. */
+  /** How many of the CPUs form a core. Default: 1. */
   readonly threads?: number
+  /** Default: 1024 for each CPU. */
+  readonly memoryMib?: number
   /** The number of GPUs, which are simulated by files. Default: none. */
   readonly gpus?: number
   /** Their `Type` in gres.conf. */
@@ -184,6 +192,10 @@ export async function startSlurmCluster(
       : undefined
     const text = configurationText(directory, controllerPort, placed, options, database)
     writeFileSync(confPath, text)
+    if (options.submitFilter) writeFileSync(join(directory, 'job_submit.lua'), options.submitFilter)
+    if (options.qosNames?.length) {
+      await command(['sacctmgr', '-i', 'add', 'qos', options.qosNames.join()])
+    }
     const startController = async (): Promise<Daemon> =>
       await daemon(['slurmctld', '-f', confPath], join(directory, 'run/slurmctld.pid'))
     let controller = await startController()
@@ -194,10 +206,9 @@ export async function startSlurmCluster(
       daemonOf.set(name, await daemon(argv, pidFile))
     }
     const ready = async (): Promise<boolean> => {
-      const text = await command(['sinfo', '-h', '-N', '-p', 'main', '-o', '%t'])
-      const states = text.trim().split('\n')
-      const up = states.every((state) => /^(idle|mix|alloc)$/.test(state))
-      return up && states.length === nodes.length
+      const text = await command(['sinfo', '--all', '-h', '-N', '-o', '%N %t'])
+      const up = text.match(/^\S+(?= (idle|mix|alloc)$)/gm)
+      return nodes.every(({ name }) => up?.includes(name))
     }
     await eventually(ready, { unless })
     return {
@@ -252,7 +263,7 @@ function configurationText(
   const tuned =
     'sched_min_interval=0,sched_interval=1,bf_interval=1,bf_resolution=1,' +
     'batch_sched_delay=0,default_queue_depth=2000,partition_job_depth=0'
-  const lines = [
+  const defaults = [
     `ClusterName=${options.clusterName ?? 'gn'}`,
     `SlurmctldHost=${host}(127.0.0.1)`,
     `SlurmctldPort=${controllerPort}`,
@@ -295,19 +306,25 @@ function configurationText(
     'MaxJobCount=200000',
     `MinJobAge=${options.minJobAgeSeconds ?? 300}`,
     ...(options.scheduling === 'default' ? [] : [`SchedulerParameters=${tuned}`]),
-    ...(options.configuration ?? []),
+    ...(options.submitFilter ? ['JobSubmitPlugins=lua'] : []),
+  ]
+  const { configuration = [] } = options
+  const replaced = new Set(configuration.map((line) => line.split('=')[0]))
+  const main = `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES`
+  const lines = [
+    ...defaults.filter((line) => !replaced.has(line.split('=')[0])),
+    ...configuration,
     ...(nodes.some(({ gpus }) => gpus) ? ['GresTypes=gpu'] : []),
     ...nodes.map(
-      ({ name, cpus, threads, port, gpus, gpuModel, features, host: own }) =>
+      ({ name, cpus, threads, memoryMib, port, gpus, gpuModel, features, host: own }) =>
         `NodeName=${name} NodeHostname=${own ? name : host}` +
         ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}` +
-        ` RealMemory=${cpus * 1024} State=UNKNOWN` +
         (threads ? ` Sockets=1 CoresPerSocket=${cpus / threads} ThreadsPerCore=${threads}` : '') +
+        ` RealMemory=${memoryMib ?? cpus * 1024} State=UNKNOWN` +
         (features ? ` Features=${features}` : '') +
         (gpus ? ` Gres=gpu:${gpuModel ? `${gpuModel}:` : ''}${gpus}` : ''),
     ),
-    `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES` +
-      ' MaxTime=1-00:00:00 State=UP',
+    ...(options.omitsMain ? [] : [`${main} MaxTime=1-00:00:00 State=UP`]),
     ...(options.partitions ?? []),
   ]
   return `${lines.join('\n')}\n`
