@@ -1,0 +1,173 @@
+// Tests that a host at each center of profiles.ts wins exactly the guest jobs that plain sbatch can
+// run there, completes them, and bills the core time that Slurm records.
+// time limit: 3600 s
+
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import type { SlurmCluster } from '../../real/slurm-cluster.ts'
+import { jobOf, openFederation, settled, whyOf, type Federation } from '../federation.ts'
+import { submit } from '../jobs.ts'
+import type { Site } from '../site.ts'
+import { mixedJobs, startCenter, type Job, type Profile } from './center.ts'
+import { profiles } from './profiles.ts'
+import { allocationsOf, isStarved, plainFailures, type Allocation } from './slurm-runs.ts'
+
+const t = suite('centers')
+const routeLinesMax = 15
+const billingErrorMax = 0.05
+/** sacct counts whole seconds, and includes the start and end of a job script. */
+const sleepSeconds = 60
+const microcreditsPerCoreSecond = 1_000
+
+for (const profile of profiles) {
+  t(profile.name, async (ctx) => {
+    assert.ok(profile.routes.length <= routeLinesMax)
+    const cluster = await startCenter(ctx, profile)
+    const failures = await plainFailures(cluster, profile)
+    const allowed = profile.forbidden.filter((options) => !failures.has(options))
+    assert.equal(allowed, [], 'the rules of the profile are in force')
+    assert.ok(!failures.has('brief'), `plain sbatch runs no job: ${failures.get('brief')}`)
+
+    const federation = await openSites(ctx, cluster, profile)
+    const outcomes = await runAsGuest(federation, failures)
+    const allocations = await eventually(async () => {
+      const all = await allocationsOf(cluster, 'gridnode')
+      return all.every(({ state }) => state !== 'RUNNING') ? all : undefined
+    })
+    const billed = sum(outcomes.map(({ detail }) => billedSeconds(detail)))
+    const used = sum(allocations.map(({ coreSeconds }) => coreSeconds))
+    const totals = `billed ${billed} core-seconds, and sacct has ${used}`
+    const rows = outcomes.map((one) => rowOf(one, failures, allocations))
+    console.log([`\n${profile.name}: ${totals}`, ...rows].join('\n  '))
+    const faults = [
+      ...outcomes.flatMap((one) => faultOf(one, failures, allocations) ?? []),
+      ...(Math.abs(billed - used) > billingErrorMax * used ? [totals] : []),
+    ]
+    assert.equal(faults, [])
+  })
+}
+
+function openSites(ctx: Context, cluster: SlurmCluster, profile: Profile): Promise<Federation> {
+  return openFederation(ctx, {
+    set: { 'credit.default_limit': '"1000000 cr"', 'tariff.core_hour': '"3.6 cr"' },
+    sites: [
+      { name: 'home.example' },
+      {
+        name: 'center.example',
+        scheduler: 'slurm',
+        set: {
+          'scheduler.conf': JSON.stringify(cluster.confPath),
+          'scheduler.routes': `[${profile.routes.join(', ')}]`,
+        },
+      },
+    ],
+  })
+}
+
+interface Outcome {
+  readonly job: Job
+  readonly detail: JobDetail
+  /** The center's response in the last auction. */
+  readonly response: string
+}
+
+/**
+ * Submits all jobs at once. Those that plain sbatch cannot run are submitted again to the idle
+ * cluster, so that a refusal cannot be due to load.
+ */
+async function runAsGuest(
+  federation: Federation,
+  failures: ReadonlyMap<string, string>,
+): Promise<Outcome[]> {
+  const home = federation.site('home.example')
+  const first = await submitAll(home, mixedJobs)
+  for (const { job, id } of first) {
+    if (failures.has(job.name)) continue
+    // A wait that expires is reported with the other faults.
+    await eventually(async () => (await jobOf(home, id)).endedEpochMs).catch(() => {})
+  }
+  const second = await submitAll(
+    home,
+    mixedJobs.filter(({ name }) => failures.has(name)),
+  )
+  for (const { id } of second) await eventually(() => responseTo(home, id)).catch(() => {})
+  const outcomes = async (): Promise<Outcome[]> =>
+    await Promise.all(
+      [...first, ...second].map(async ({ job, id }) => ({
+        job,
+        detail: await jobOf(home, id),
+        response: (await responseTo(home, id)) ?? '',
+      })),
+    )
+  const isOpen = ({ detail }: Outcome): boolean => isWon(detail) && !detail.endedEpochMs
+  if (!(await outcomes()).some(isOpen)) await settled(federation)
+  return await outcomes()
+}
+
+async function submitAll(home: Site, jobs: readonly Job[]): Promise<{ job: Job; id: string }[]> {
+  const submitted = []
+  for (const job of jobs) {
+    const { name, minutes, nodes, cores, memoryMib, gpus, tasks } = job
+    const id = await submit(home, {
+      script: `#!/bin/sh\nsleep ${sleepSeconds}\n`,
+      cores,
+      memoryMib,
+      walltimeSeconds: minutes * 60,
+      budgetCredits: 100_000,
+      ...(tasks > 1 && { tasks: `1-${tasks}` }),
+      options: { name, place: 'remote', ...(nodes > 1 && { nodes }), ...(gpus > 0 && { gpus }) },
+    })
+    submitted.push({ job, id })
+  }
+  return submitted
+}
+
+/** Undefined until the center has bid or refused, or its offer has excluded the job. */
+async function responseTo(home: Site, id: string): Promise<string | undefined> {
+  const { rounds, wait } = await whyOf(home, id)
+  const row = rounds
+    .filter(({ closedEpochMs }) => closedEpochMs !== undefined)
+    .flatMap(({ rows }) => rows)
+    .findLast(({ site, verdict }) => site === 'center.example' && /bid|refused|unfit/.test(verdict))
+  if (row) return [row.verdict, row.reason, row.detail].filter(Boolean).join(': ')
+  return wait?.obstacle && `not offered: ${wait.obstacle.detail}`
+}
+
+function faultOf(
+  { job, detail, response }: Outcome,
+  failures: ReadonlyMap<string, string>,
+  allocations: readonly Allocation[],
+): string | undefined {
+  if (failures.has(job.name)) {
+    if (response === '') return `${job.name} got no response: ${detail.note}`
+    const hasBid = isWon(detail) || response.startsWith('bid')
+    return hasBid ? `${job.name} was won, but with sbatch: ${failures.get(job.name)}` : undefined
+  }
+  if (detail.tasks.done < job.tasks) return `${job.name} is ${detail.state}: ${detail.note}`
+  if (!allocations.some(({ name }) => name === job.name)) return `${job.name} is not in sacct`
+  return isStarved(job, allocations) ? `${job.name} got less than it requested` : undefined
+}
+
+function rowOf(
+  { job, detail, response }: Outcome,
+  failures: ReadonlyMap<string, string>,
+  allocations: readonly Allocation[],
+): string {
+  const used = sum(allocations.map((one) => (one.name === job.name ? one.coreSeconds : 0)))
+  const result = isWon(detail)
+    ? `${detail.state}, billed ${billedSeconds(detail)} of ${used}`
+    : response
+  return `${job.name.padEnd(16)} sbatch: ${failures.get(job.name) ?? 'runs'} | gridnode: ${result}`
+}
+
+function isWon({ contracts }: JobDetail): boolean {
+  return contracts.length > 0
+}
+
+function billedSeconds({ spent }: JobDetail): number {
+  return Math.round(Number(spent) / microcreditsPerCoreSecond)
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
+}
