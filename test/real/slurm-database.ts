@@ -47,7 +47,12 @@ export async function startSlurmDatabase(
   const inDatabase = (name: string): string => join(directory, 'database', name)
   const { username } = userInfo()
   mkdirSync(inDatabase(''), { mode: 0o700 })
-  const small = ['--innodb-log-file-size=8M', '--innodb-buffer-pool-size=32M']
+  const common = [
+    '--innodb-log-file-size=8M',
+    '--innodb-buffer-pool-size=32M',
+    // At startup, MariaDB deletes the temporary tables there, also those of other servers.
+    `--tmpdir=${inDatabase('')}`,
+  ]
   await command([
     'mariadb-install-db',
     '--no-defaults',
@@ -55,7 +60,7 @@ export async function startSlurmDatabase(
     `--user=${username}`,
     '--auth-root-authentication-method=normal',
     '--skip-test-db',
-    ...small,
+    ...common,
   ])
   const socket = inDatabase('socket')
   const mariadbd = await daemon(
@@ -74,7 +79,7 @@ export async function startSlurmDatabase(
       `--pid-file=${inDatabase('pid')}`,
       `--log-error=${inDatabase('log')}`,
       '--innodb-flush-log-at-trx-commit=0',
-      ...small,
+      ...common,
     ],
     inDatabase('pid'),
   )
