@@ -19,7 +19,7 @@ export function checkDisks({
   if (jobsFault === undefined) return undefined
   return {
     text: `the site accepts no work: ${jobsFault}`,
-    todo: 'check its free space, quota, mount and export; the site then resumes by itself',
+    todo: 'check its free space, inodes, quota, mount and export; the site then resumes by itself',
   }
 }
 

@@ -1,6 +1,7 @@
 // Checks whether `staging.jobs` can hold new tasks. It is often on another file system than the data
 // directory, which may be full, read-only or unresponsive.
 
+import type { StatsFs } from 'node:fs'
 import { rm, statfs, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
@@ -31,6 +32,8 @@ export type AccessCheck = (isForced: boolean) => Promise<string | undefined>
 const timeoutSeconds = 20
 /** Larger than what file systems store in the inode. */
 const probeBytes = 64 * 1024
+/** Enough for the directories and records of a few tasks. */
+const freeInodesMin = 256
 
 export function openJobsSpace(
   directory: string,
@@ -53,6 +56,9 @@ export function openJobsSpace(
     const reserveBytes = freeBytesMin ?? diskBudgetOf(disk).reserveBytes
     const bytesFree = disk.bavail * disk.bsize - reserveBytes
     if (bytesFree <= 0) return faulty(`has less than ${formatBytes(reserveBytes)} of free space`)
+    if (await lacksInodes(disk, probe)) {
+      return faulty(`has fewer than ${freeInodesMin} free inodes; delete files on its file system`)
+    }
     const denial = await checkAccess?.(isWriteDue)
     if (denial !== undefined) return faulty(denial)
     if (isWriteDue) {
@@ -78,6 +84,16 @@ export function openJobsSpace(
       return await check()
     },
   }
+}
+
+/** A file system without a limit reports no inodes at all, or none as free. */
+async function lacksInodes({ files, ffree }: StatsFs, probe: string): Promise<boolean> {
+  if (files <= 0 || ffree < 0 || ffree >= freeInodesMin) return false
+  if (ffree > 0) return true
+  return await writeProbe(probe).then(
+    () => false,
+    () => true,
+  )
 }
 
 async function writeProbe(path: string): Promise<void> {

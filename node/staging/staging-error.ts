@@ -48,7 +48,7 @@ export function spoolFull(where: string, need: { sizeBytes: number; limit: strin
 export function writeError(error: unknown, where: string, sizeBytes: number): unknown {
   const code = codeOf(error)
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return error
-  const full = spoolFull(where, { sizeBytes, limit: `the free disk space (${code})` })
+  const full = spoolFull(where, { sizeBytes, limit: `the free disk space or inodes (${code})` })
   full.cause = error
   return full
 }
