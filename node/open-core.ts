@@ -86,6 +86,7 @@ const cleanupLanes = 2
 const removalLanes = 32
 const remoteLanes = 16
 const rentalLanes = 4
+const testLanes = 8
 const attachedLanes = 256
 const ticketTimeoutMs = 90_000
 
@@ -248,6 +249,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     remote: lanes(remoteLanes),
     attached: lanes(attachedLanes),
     renting: lanes(rentalLanes),
+    testing: lanes(testLanes),
     peerFiles: openPeerFiles({
       ...shared,
       driver,

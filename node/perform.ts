@@ -24,6 +24,7 @@ import {
 import type { Removals } from './host/removals.ts'
 import type { PeerFiles } from './host/rentals/peer-files.ts'
 import { readCalendar } from './host/rentals/read-calendar.ts'
+import { testRequest } from './host/test-request.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
 import { deniedHead, headMessage } from './ledger/head-message.ts'
 import type { LiveLog } from './ledger/live-log.ts'
@@ -57,6 +58,8 @@ export interface PerformParts {
   readonly attached: Lanes
   /** Lanes for the lists of rented machines and the calendar, for which tasks or calls may be waiting. */
   readonly renting: Lanes
+  /** Lanes for tests of requests, for which calls wait. */
+  readonly testing: Lanes
   readonly removals: Removals
   readonly peerFiles: PeerFiles
   readonly log: LiveLog
@@ -231,6 +234,11 @@ export function perform(parts: PerformParts, effect: Effect): void {
     }
     case 'readCalendar':
       return parts.renting.run('calendar', (signal) => readCalendar(host, signal))
+    case 'testRequest': {
+      const { key, home: caller, startedEpochMs } = effect.test
+      const name = `test ${key} ${startedEpochMs}`
+      return parts.testing.run(name, (signal) => testRequest(host, effect, signal), caller)
+    }
     case 'syncPeers': {
       const { contract } = effect
       return parts.renting.run(`peers ${contract}`, () => parts.peerFiles.sync(contract))

@@ -16,7 +16,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   nodes: 'the site has too few nodes',
   gpus: 'the site has too few GPUs',
   licences: 'the site has too few licenses',
-  ability: 'the site lacks a feature that the job requires',
+  ability: 'the site lacks a feature, or its scheduler rejects the job',
   budget: 'the remaining budget or allocation does not cover one task',
   credit: 'credit limit reached; contact your administrator',
   account: 'your jobs are not allowed there; contact your administrator',

@@ -61,7 +61,9 @@ export async function convertRecords(store: Store, times: Times): Promise<void> 
     omitFields(store, 'jobUsage', ['summed']),
     omitFields(store, 'homeContracts', ['prices', 'charged']),
     omitFields(store, 'jobs', ['resultsWait']),
-    deleteWhere(store, 'timers', (key) => /^(archive|calendar|dispatch|ledger)\//.test(key)),
+    deleteWhere(store, 'timers', (key) =>
+      /^(archive|calendar|dispatch|ledger|request)\//.test(key),
+    ),
     deleteWhere(store, 'used', (key) => key.startsWith('project/')),
     deleteWhere(store, 'notices', (_, { kind }) => kind === 'lost'),
     deleteWhere(store, 'invites', (_, invite) => dependsOnKey(invite)),

@@ -1,5 +1,6 @@
 // Limits the tasks of other sites to `guests.cores`, on any scheduler. A tranche that exceeds the
-// limit is submitted in parts as cores become free [GUEST-3]. Callers see a single submission.
+// limit is submitted in parts as cores become free [GUEST-3]. So is any tranche that exceeds the
+// scheduler's limit on arrays [RUN-19]. Callers see a single submission.
 //
 // Invariants: a part is persisted before it is submitted, under a tag that depends only on its
 // tranche and number, so a crash never starts a task twice. Its cores count as used until its tasks
@@ -46,6 +47,8 @@ interface TrancheState {
   held: readonly number[]
   /** Tasks that ended without reaching the scheduler. */
   readonly ended: { readonly taskIndex: number; readonly status: EndedTask }[]
+  /** The size of a part, after the scheduler has rejected a larger array. */
+  tasksMax?: number
 }
 
 interface LimitedTranche {
@@ -54,12 +57,15 @@ interface LimitedTranche {
   readonly note: TrancheState
   /** Submitted tasks that were observed to have finished since the daemon started. */
   readonly over: Set<number>
+  /** The scheduler's queue was full when `over` had this size. */
+  fullAt?: number
 }
 
 type TaskSelection = readonly number[] | 'all'
 
 const feedTimeoutMs = 120_000
 const waitingMessage = 'waiting for guest cores'
+const nextPartMessage = 'waiting to be submitted in a smaller array'
 
 /**
  * Wraps `inner` with the limit. Other members are inherited, so `inner` must have no private
@@ -143,20 +149,26 @@ class GuestCores {
     const { tag } = submission
     const isLimited =
       this.#tranches.has(tag) ||
-      (submission.guest &&
-        // The bid for a rental has already counted its cores against the limit.
-        submission.startsEpochMs === undefined &&
-        this.#options.coresMax() > 0 &&
+      (this.#coresMax(submission) < Infinity &&
         // The tranche may have been submitted in one piece before the limit was set.
         (await this.#inner.find(tag, signal)) === undefined)
-    if (!isLimited) return await this.#inner.submit(submission, signal)
+    const whole = isLimited ? undefined : await this.#inner.submit(submission, signal)
+    // The machines of a rental share one reservation.
+    const maySplit = submission.startsEpochMs === undefined
+    if (whole && (whole.ok || !whole.refusal.isArrayLimit || !maySplit)) return whole
     return await this.#change(async () => {
       const waiting = submission.tasks.map(({ taskIndex }) => taskIndex)
       const tranche = this.#tranches.get(tag) ?? {
         sequence: ++this.#sequence,
         submission,
         over: new Set(),
-        note: { parts: [], waiting, held: [], ended: [] },
+        note: {
+          parts: [],
+          waiting,
+          held: [],
+          ended: [],
+          ...(whole && { tasksMax: half(waiting) }),
+        },
       }
       this.#tranches.set(tag, tranche)
       this.#save(tranche)
@@ -168,12 +180,18 @@ class GuestCores {
     })
   }
 
+  #coresMax({ guest, startsEpochMs }: Submission): number {
+    // The bid for a rental has already counted its cores against the limit.
+    return (guest && startsEpochMs === undefined && this.#options.coresMax()) || Infinity
+  }
+
   async query(signal: AbortSignal): Promise<readonly Observation[]> {
     const seen = await this.#inner.query(signal)
     if (this.#tranches.size === 0) return seen
     const byTag = Map.groupBy(seen, ({ tag }) => tag)
     const observations: Observation[] = []
-    for (const [tag, { note, over }] of this.#tranches) {
+    for (const [tag, { submission, note, over }] of this.#tranches) {
+      const words = this.#coresMax(submission) < Infinity ? waitingMessage : nextPartMessage
       for (const part of note.parts) {
         for (const one of byTag.get(part.tag) ?? []) {
           if (one.status.kind === 'ended') over.add(one.taskIndex)
@@ -186,7 +204,7 @@ class GuestCores {
         observations.push({
           tag,
           taskIndex,
-          status: { kind: 'queued', words: waitingMessage, ...held },
+          status: { kind: 'queued', words, ...held },
         })
       }
       observations.push(...note.ended.map((one) => ({ tag, ...one })))
@@ -199,8 +217,12 @@ class GuestCores {
     const tranche = this.#tranches.get(tag)
     if (!tranche) return await this.#inner.cancel(tag, tasks, signal)
     await this.#change(async () => {
-      this.#endUnsubmitted(tranche, among(tranche.note.waiting, tasks), { how: 'cancelled' })
+      const endWaiting = (): void =>
+        this.#endUnsubmitted(tranche, among(tranche.note.waiting, tasks), { how: 'cancelled' })
+      endWaiting()
       await this.#submitParts(tranche, signal)
+      // Tasks of a part that was too large are waiting again.
+      endWaiting()
       for (const part of tranche.note.parts) {
         const selected = among(part.tasks, tasks)
         if (selected.length > 0) await this.#inner.cancel(part.tag, selected, signal)
@@ -244,10 +266,8 @@ class GuestCores {
     { kind }: ControlAction,
   ): Outcome<undefined, ControlRefusal> {
     if (kind !== 'hold' && kind !== 'release') {
-      return refuse({
-        reason: 'state',
-        words: `expected a running task, but it is ${waitingMessage}`,
-      })
+      const words = this.#coresMax(tranche.submission) < Infinity ? waitingMessage : nextPartMessage
+      return refuse({ reason: 'state', words: `expected a running task, but it is ${words}` })
     }
     const { note } = tranche
     note.held = [...without(note.held, tasks), ...(kind === 'hold' ? tasks : [])]
@@ -288,8 +308,8 @@ class GuestCores {
    */
   async #feed(signal: AbortSignal): Promise<ReadonlyMap<string, SubmitRefusal>> {
     const refusals = new Map<string, SubmitRefusal>()
-    const limit = this.#options.coresMax() || Infinity
     for (const [tag, tranche] of this.#tranches) {
+      const limit = this.#coresMax(tranche.submission)
       const {
         note,
         submission: {
@@ -300,18 +320,26 @@ class GuestCores {
         const words = `the site now limits guest jobs to ${limit} cores`
         this.#endUnsubmitted(tranche, note.waiting, { how: 'stopped', words })
       }
-      const ready = without(note.waiting, note.held)
-      const fitting = ready.length && Math.floor((limit - this.#coresUsed()) / coresPerTask)
-      if (fitting > 0) {
-        const tasks = ready.slice(0, fitting)
-        note.parts.push({ tag: partTag(tag, note.parts.length), tasks })
-        note.waiting = without(note.waiting, tasks)
-        this.#save(tranche)
-      }
-      const refusal = await this.#submitParts(tranche, signal)
+      let refusal = await this.#submitParts(tranche, signal)
+      while (this.#addPart(tranche)) refusal = await this.#submitParts(tranche, signal)
       if (refusal) refusals.set(tag, refusal)
     }
     return refusals
+  }
+
+  /** Returns false if no further task can be submitted now. */
+  #addPart(tranche: LimitedTranche): boolean {
+    const { submission, note, over, fullAt } = tranche
+    const ready = without(note.waiting, note.held)
+    if (ready.length === 0 || fullAt === over.size) return false
+    const cores = this.#coresMax(submission) - this.#coresUsed()
+    const fitting = Math.floor(cores / submission.resources.coresPerTask)
+    if (fitting <= 0) return false
+    const tasks = ready.slice(0, Math.min(fitting, note.tasksMax ?? Infinity))
+    note.parts.push({ tag: partTag(submission.tag, note.parts.length), tasks })
+    note.waiting = without(note.waiting, tasks)
+    this.#save(tranche)
+    return true
   }
 
   #coresUsed(): number {
@@ -320,37 +348,60 @@ class GuestCores {
       if (!this.#tranches.has(tag)) used += cores
     }
     for (const { submission, note, over } of this.#tranches.values()) {
-      const open = note.parts.flatMap(({ tasks }) => tasks).filter((task) => !over.has(task))
-      used += open.length * submission.resources.coresPerTask
+      if (submission.guest) used += openTasks({ note, over }) * submission.resources.coresPerTask
     }
     return used
   }
 
   /**
-   * Submits the parts that have no response yet. After a refusal, the remaining tasks are returned
-   * to the home.
+   * Submits the parts that have no response yet. After a refusal that neither a smaller array nor
+   * the end of an earlier part can remedy, the remaining tasks are returned to the home.
    */
   async #submitParts(
     tranche: LimitedTranche,
     signal: AbortSignal,
   ): Promise<SubmitRefusal | undefined> {
-    const { submission, note } = tranche
+    const { note, over } = tranche
     let refusal: SubmitRefusal | undefined
     for (const part of note.parts.filter(({ localId }) => localId === undefined)) {
-      const tasks = submission.tasks.filter(({ taskIndex }) => part.tasks.includes(taskIndex))
-      const response = await this.#inner.submit({ ...submission, tag: part.tag, tasks }, signal)
+      const response = await this.#submitPart(tranche, part, signal)
       part.localId = response.ok ? response.value.localId : ''
       if (response.ok) {
         this.#save(tranche)
         continue
       }
-      refusal = response.refusal
       const rest = [...part.tasks, ...note.waiting]
       part.tasks = []
+      const { reason, isFinal } = response.refusal
+      if (reason === 'full' && !isFinal && note.tasksMax && openTasks(tranche) > 0) {
+        note.waiting = rest
+        tranche.fullAt = over.size
+        this.#save(tranche)
+        continue
+      }
+      refusal = response.refusal
       const words = `rejected by the scheduler: ${refusal.words}`
       this.#endUnsubmitted(tranche, rest, { how: 'stopped', words })
     }
     return refusal
+  }
+
+  /** Halves the part until the scheduler accepts an array of its size. */
+  async #submitPart(
+    tranche: LimitedTranche,
+    part: Part,
+    signal: AbortSignal,
+  ): ReturnType<Driver['submit']> {
+    const { submission, note } = tranche
+    for (;;) {
+      const tasks = submission.tasks.filter(({ taskIndex }) => part.tasks.includes(taskIndex))
+      const response = await this.#inner.submit({ ...submission, tag: part.tag, tasks }, signal)
+      if (response.ok || !response.refusal.isArrayLimit || tasks.length === 1) return response
+      note.tasksMax = half(part.tasks)
+      note.waiting = [...part.tasks.slice(note.tasksMax), ...note.waiting]
+      part.tasks = part.tasks.slice(0, note.tasksMax)
+      this.#save(tranche)
+    }
   }
 
   #endUnsubmitted(
@@ -397,6 +448,15 @@ class GuestCores {
 /** The first part uses the tranche's tag, which administrators see in `gridnode admin guests`. */
 function partTag(tag: string, number: number): string {
   return number === 0 ? tag : sha256Hex('gridnode/v1/part\n', `${tag} ${number}`).slice(0, 16)
+}
+
+function half(tasks: readonly number[]): number {
+  return Math.ceil(tasks.length / 2)
+}
+
+/** Counts the tasks of all parts that were not observed to have finished. */
+function openTasks({ note, over }: Pick<LimitedTranche, 'note' | 'over'>): number {
+  return note.parts.flatMap(({ tasks }) => tasks).filter((task) => !over.has(task)).length
 }
 
 function among(tasks: readonly number[], selected: TaskSelection): readonly number[] {

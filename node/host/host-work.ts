@@ -39,7 +39,7 @@ import { stageInputs, type StagedInputs } from './data/stage-inputs.ts'
 import { SourcesFailed, type Staging } from './data/staging.ts'
 import { openTransferTotals } from './data/transfer-totals.ts'
 import { refuseSubmissions } from './foreign-scripts/own-job.ts'
-import { processesOf } from './foreign-scripts/processes.ts'
+import { processesOf, type ProcessFields } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts'
@@ -344,7 +344,9 @@ function selectedNodes({ place, requirements }: JobDocument): Partial<Resources>
 }
 
 /** Returns the optional resources of a job: processes, GPUs, node chunks and licenses. */
-export function optionalResources(document: JobDocument): Partial<Resources> {
+export function optionalResources(
+  document: Pick<JobDocument, 'gpus' | 'licences' | 'requirements'> & ProcessFields,
+): Partial<Resources> {
   const { gpus, chunks, licences, requirements } = document
   const processes = processesOf(document)
   const gpuModel = gpus === undefined ? undefined : requiredGpuModel(requirements)

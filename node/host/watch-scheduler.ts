@@ -356,6 +356,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       ...(reservesWholeNodes && { reservesWholeNodes }),
       ...(routes.length > 0 && { routes }),
       ...(driver.calendar && { hasCalendar: true }),
+      ...(driver.test && { testsRequests: true }),
       ...(capacities.length > 0 && { queues: capacities }),
       ...extendedCapacity(options, capacity),
       ...(reasons.length > 0 && {

@@ -12,18 +12,28 @@ import { refusedWork } from '../views/site/admission-status.ts'
 import type { HealthFacts } from './health-facts.ts'
 
 const lossShownMs = 24 * hourMs
+const errorTodo = 'fix the error that the scheduler reports, then run: gridnode admin reload'
 const nodesTodo = 'return the nodes to service, or correct the partition or queue in the config'
 
 export function checkSubmissions({ tables, self, now }: HealthFacts): Found | undefined {
   const found = refusedWork(tables, now)
-  if (!found) return undefined
+  if (!found) return checkRejections(tables)
   const lacksNodes = isBatch(self) && !whyAutoDrained({ view: viewOf(tables), now })
   return {
     text: `the site accepts no work: ${found.reason}`,
-    todo: lacksNodes
-      ? nodesTodo
-      : 'fix the error that the scheduler reports, then run: gridnode admin reload',
+    todo: lacksNodes ? nodesTodo : errorTodo,
     sinceEpochMs: found.sinceEpochMs,
+  }
+}
+
+function checkRejections(tables: HealthFacts['tables']): Found | undefined {
+  const fault = get(tables, 'requestTesting', 'own')?.fault
+  if (!fault) return undefined
+  const { words, sinceEpochMs } = fault
+  return {
+    text: `the scheduler has rejected every request: ${words}`,
+    todo: errorTodo,
+    sinceEpochMs,
   }
 }
 

@@ -7,6 +7,7 @@
 
 import type { Finding, HealthCheck } from '../../protocol/api/health.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
+import type { RequestVerdict } from '../../protocol/machine/model/request-records.ts'
 import type { LiveMetrics, TaskMetrics } from '../../protocol/rules/jobs/metrics/task-metrics.ts'
 import type { NodeSelector } from '../../protocol/rules/jobs/platform/node-selectors.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
@@ -268,13 +269,36 @@ export type ControlRefusal =
 
 /**
  * Reasons for rejecting a submission, in order of precedence. `words` is the error message, from
- * the scheduler or the driver.
+ * the scheduler or the driver. `rejected`: a test has shown that the scheduler rejects this request
+ * and accepts another.
  */
 export type SubmitRefusal =
-  | { readonly reason: 'queueUnknown'; readonly words: string }
-  | { readonly reason: 'tooLarge'; readonly words: string }
-  | { readonly reason: 'full'; readonly words: string }
-  | { readonly reason: 'refused'; readonly words: string }
+  | RefusalFor<'queueUnknown'>
+  | RefusalFor<'tooLarge'>
+  | RefusalFor<'full'>
+  | RefusalFor<'rejected'>
+  | RefusalFor<'refused'>
+
+interface RefusalFor<Reason> {
+  readonly reason: Reason
+  readonly words: string
+  /** The scheduler may accept the tasks in smaller arrays. */
+  readonly isArrayLimit?: true
+  /** No other form of the submission can run these tasks. */
+  readonly isFinal?: true
+}
+
+/** What a submit command requests for one task. */
+export type TaskRequest = Pick<
+  Submission,
+  'resources' | 'queue' | 'chargeAccount' | 'account' | 'guest' | 'owner'
+>
+
+export interface TestedRequest {
+  readonly verdict: RequestVerdict
+  /** The number of scheduler commands that the test took. */
+  readonly commands: number
+}
 
 /**
  * After any of these failures, the outcome of the call is unknown.
@@ -373,6 +397,8 @@ export interface Driver {
   findings?(site: SiteFacts): Promise<DriverFindings>
   /** [SPARE-5] Checks the scheduler's settings. Absent if the driver cannot read them. */
   checkPreemption?(terms: PreemptionTerms, signal: AbortSignal): Promise<DriverFinding | undefined>
+  /** [BID-15] Submits nothing. Absent if the scheduler has no such test. */
+  test?(request: TaskRequest, signal: AbortSignal): Promise<TestedRequest>
   /** Idempotent by tag. `localId` is the job ID that the scheduler's own commands use. */
   submit(
     submission: Submission,

@@ -40,7 +40,7 @@ export function measuredDriver(
       throw error
     }
   }
-  const { calendar, checkPreemption, enter, findings, metrics, trackQueues } = driver
+  const { calendar, checkPreemption, enter, findings, metrics, test, trackQueues } = driver
   return {
     kind: driver.kind,
     accountJobs: driver.accountJobs,
@@ -63,6 +63,7 @@ export function measuredDriver(
     ...(enter && { enter: enter.bind(driver) }),
     ...(findings && { findings: findings.bind(driver) }),
     ...(metrics && { metrics: metrics.bind(driver) }),
+    ...(test && { test: test.bind(driver) }),
     ...(trackQueues && { trackQueues: trackQueues.bind(driver) }),
     forget: (tag) => driver.forget(tag),
     onHint: (listener) => driver.onHint(listener),

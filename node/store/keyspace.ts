@@ -42,6 +42,8 @@ type Volatile =
   | 'tariffsAsked'
   | 'stagings'
   | 'calendar'
+  | 'requestTests'
+  | 'requestTesting'
   | (typeof volatileQueueTables)[number]
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 

@@ -28,6 +28,7 @@ import { resumeChecks } from './host/allocations.ts'
 import { reviseGuests } from './host/guest-hours.ts'
 import { announceDowntime } from './host/heartbeat.ts'
 import { findTariffs, publishPrices } from './host/prices.ts'
+import { forgetRefusals } from './host/refusals.ts'
 import { bookingsOf } from './host/rentals/bookings.ts'
 import { resumeTranche, returnAfterTakeover } from './host/tranches.ts'
 import { onStarted as startDays } from './ledger/daily.ts'
@@ -89,6 +90,7 @@ export function onConfigured(turn: Turn): void {
   for (const site of new Set([...links, ...turn.self.credit.limits.keys()])) grantCredit(turn, site)
   countQueues(turn)
   reviseGuests(turn)
+  forgetRefusals(turn)
   adoptAccounts(turn)
   recordConfigured(turn)
   countSpending(turn)

@@ -57,6 +57,7 @@ import {
   onAuctionClosed,
   onBidderResponse,
   resumeRentalCalls,
+  resumeTestedCalls,
 } from './host/bids.ts'
 import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
 import { noteTimes } from './host/clause.ts'
@@ -66,6 +67,7 @@ import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
 import { storeCalendar } from './host/rentals/calendar-reads.ts'
 import { onMachineLocated, onPeers } from './host/rentals/peers.ts'
 import { reportMarked } from './host/reports.ts'
+import { onRequestTested } from './host/requests/tests.ts'
 import { onSourcesFailed } from './host/source-failures.ts'
 import { onStagingProgressed } from './host/staging-progress.ts'
 import { onCommandDone, onCommandFailed, onControl } from './host/task-control.ts'
@@ -174,6 +176,9 @@ function route(turn: Turn, event: Event): void {
     case 'calendarRead':
       storeCalendar(turn, event)
       return resumeRentalCalls(turn)
+    case 'requestTested':
+      onRequestTested(turn, event)
+      return resumeTestedCalls(turn)
     case 'bidderAnswered':
       if (event.question !== offerQueryKey) return onBidderResponse(turn, event)
       onOfferPriced(turn, event.answer)

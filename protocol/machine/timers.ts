@@ -21,7 +21,7 @@ import { onKeyEnded } from './home/users/users.ts'
 import { onWaitDue } from './home/waiting.ts'
 import { checkWalltime } from './home/walltime-notices.ts'
 import { onCheckDue } from './host/allocations.ts'
-import { onBidderLate, onBidExpiry, resumeRentalCalls } from './host/bids.ts'
+import { onBidderLate, onBidExpiry, resumeRentalCalls, resumeTestedCalls } from './host/bids.ts'
 import { claimIfDue, onRetentionEnded } from './host/claims.ts'
 import { onIdle } from './host/contracts.ts'
 import { onExclusionEnded } from './host/excluded-jobs.ts'
@@ -122,6 +122,8 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
       return onBookingDue(turn, name as TrancheId)
     case 'calendar':
       return resumeRentalCalls(turn)
+    case 'request':
+      return resumeTestedCalls(turn)
     case 'idle':
       return onIdle(turn, name as ContractId)
     case 'peers':

@@ -16,6 +16,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest, secretHashOf } from '../../protocol/rules/ledger/membership.ts'
 import {
+  capacity,
   federation,
   dispatch,
   selfOf,
@@ -117,6 +118,7 @@ const unreturned = {
 
 function begin({ sites, happens }: Doings): void {
   const [founder, grantee] = sites as [Site, Site]
+  happens(sites.at(-1)!, { kind: 'capacityObserved', capacity: capacity({ testsRequests: true }) })
   happens(founder, {
     kind: 'policyRequested',
     request: 'p',
@@ -361,6 +363,16 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
       return publish(doings, site, 'offers', effect.note)
     case 'publishCall':
       return publish(doings, site, 'announcements', effect.note)
+    case 'testRequest': {
+      const { test, shape } = effect
+      // The scheduler rejects the shortest wide tasks, and never responds for the longest.
+      if (shape.cores > 1 && shape.walltimeSeconds === 600) return undefined
+      const verdict =
+        shape.cores > 1 && shape.walltimeSeconds === 20
+          ? ({ kind: 'rejected', words: 'too short' } as const)
+          : ({ kind: 'accepted' } as const)
+      return void happens(site, { kind: 'requestTested', test, verdict, commands: 2 })
+    }
     case 'stageTranche':
       for (const [account, one] of Array.from(view(site).entries('poolAccounts'))) {
         const { isClean, assignedEpochMs } = one

@@ -4,14 +4,17 @@
 import { spawnSync } from 'node:child_process'
 import { chownSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { withGuestCores } from '../../node/host/guest-cores.ts'
 import type { Driver, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import {
   gridEngineDialect,
   gridEngineDriver,
   type GridEngineConfig,
 } from '../../node/scheduler/grid-engine/driver.ts'
+import { measuredDriver } from '../../node/scheduler/measured-driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
 import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
+import { openMeasurements } from '../../node/system/measurements.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import type { DriverRig } from '../suites/driver-rig.ts'
 import { driverSuite } from '../suites/driver.ts'
@@ -374,3 +377,41 @@ t(
     assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['exited', 0])
   },
 )
+
+t('[RUN-19] an array above max_aj_tasks runs in parts', async (ctx) => {
+  const rig = await prepare(ctx, own)
+  const path = join(ctx.tmp(), 'global')
+  const before = await rig.cluster.command(['qconf', '-sconf'])
+  const configure = async (text: string): Promise<void> => {
+    writeFileSync(path, text)
+    await rig.cluster.command(['qconf', '-Mconf', path])
+  }
+  await configure(before.replace(/^max_aj_tasks .*/m, 'max_aj_tasks 5'))
+  ctx.after(() => configure(before))
+  const measures = openMeasurements()
+  ctx.after(() => measures.stop())
+  const driver = withGuestCores(measuredDriver(await open(ctx, rig), measures.scheduler), {
+    stateDirectory: ctx.tmp(),
+    logger: { warn() {} },
+    coresMax: () => 0,
+    submittedCores: () => [],
+  })
+  await driver.start()
+  const tasks = Array.from({ length: 12 }, (_, taskIndex) => ({
+    taskIndex,
+    directory: rig.taskDirectory(),
+  }))
+  const submission = { ...submissionOf(rig, '00000000000009aa', 'exit 0'), tasks }
+  assert.accepted(await driver.submit(submission, never))
+  assert.equal(
+    rig.bench.asked('qsub'),
+    6,
+    'arrays of 12 and 6 are rejected, and four of 3 accepted',
+  )
+  await eventually(async () => {
+    const seen = await driver.query(never)
+    return (
+      seen.filter(({ status }) => status.kind === 'ended' && status.exitCode === 0).length === 12
+    )
+  })
+})

@@ -56,6 +56,11 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     offerReceived: { kept: pair.view(peer).get('offers', site) },
     callReceived: { from: site, note: call },
     calendarRead: { queues: [] },
+    requestTested: {
+      test: { key: 'k', home: site, startedEpochMs: at },
+      verdict: { kind: 'accepted' },
+      commands: 1,
+    },
     capacityObserved: { capacity: pair.capacity() },
     noticeDelivered: { key: job, epochMs: at, taken: true },
     bidderAnswered: { question: 'q', answer: { kind: 'price' } },

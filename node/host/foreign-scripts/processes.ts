@@ -6,6 +6,8 @@
 
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 
+export type ProcessFields = Pick<JobDocument, 'dialect' | 'environment' | 'chunks' | 'cores'>
+
 export interface Processes {
   readonly count: number
   readonly coresEach: number
@@ -20,7 +22,7 @@ export function processesOf({
   environment,
   chunks = [],
   cores,
-}: Pick<JobDocument, 'dialect' | 'environment' | 'chunks' | 'cores'>): Processes | undefined {
+}: ProcessFields): Processes | undefined {
   if (dialect !== 'slurm') return undefined
   const numberOf = (name: string): number | undefined => {
     const value = environment.find((variable) => variable.name === name)?.value ?? ''

@@ -7,6 +7,7 @@
 // as finished.
 
 import type { Outcome } from '../../../protocol/base/outcome.ts'
+import type { RequestVerdict } from '../../../protocol/machine/model/request-records.ts'
 import type { CalendarNode, NodeUse } from '../../../protocol/rules/market/calendar.ts'
 import type { Capacity, Route } from '../capacity.ts'
 import type {
@@ -311,6 +312,11 @@ export interface SchedulerDialect {
    * job was submitted; the engine then looks the job up by name (submit.ts).
    */
   readSubmitted(result: RunResult): Outcome<{ readonly jobId: string }, SubmitRefusal>
+  /** [BID-15] Turns a submit command into a test. Absent unless that can never create a job. */
+  readonly test?: {
+    command(submit: BatchCommand): BatchCommand
+    read(result: RunResult): RequestVerdict
+  }
   /**
    * For submit commands that keep retrying for minutes instead of failing: extracts the rejection
    * reason from the output printed before the timeout.

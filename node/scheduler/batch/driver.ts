@@ -49,6 +49,7 @@ import { outageAtStart } from './outage.ts'
 import { controlPacked } from './packing/control.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
+import { submitOrExplain, testRequest } from './rejections.ts'
 import {
   mayHaveReservation,
   needsReservation,
@@ -58,7 +59,7 @@ import {
 } from './rentals/reservations.ts'
 import { indexRows } from './rows.ts'
 import { batchShell, type ShellConfig } from './shell.ts'
-import { submitCommandOf, submitTranche, type SubmitConfig } from './submit-tranche.ts'
+import { submitCommandOf, type SubmitConfig } from './submit-tranche.ts'
 import { awaitScriptsStarted, isAlive, liveMetricsOf, type BatchTask } from './task-state.ts'
 import {
   cancelJobs,
@@ -99,6 +100,7 @@ export class BatchDriver implements Driver {
   /** Dialects for the queues passed to `trackQueues`. */
   #named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[] = []
   readonly calendar?: NonNullable<Driver['calendar']>
+  readonly test?: NonNullable<Driver['test']>
   readonly trackQueues?: (queues: readonly string[]) => void
 
   /**
@@ -137,6 +139,12 @@ export class BatchDriver implements Driver {
       dialect.reservations && openReservations(this.#scheduler, dialect.reservations, rentals)
     const reservations = this.#reservations
     if (reservations) this.calendar = (signal) => reservations.calendar(this.#named, signal)
+    if (dialect.test) {
+      this.test = async (request, signal) => {
+        const parts = { scheduler: this.#scheduler, session: this.#ready(signal) }
+        return testRequest({ ...parts, readCapacity: () => this.capacity(signal) }, request, signal)
+      }
+    }
   }
 
   async findings(): Promise<DriverFindings> {
@@ -220,7 +228,7 @@ export class BatchDriver implements Driver {
       readCapacity: () => this.capacity(signal),
       discard: () => this.#discard(session, tag, signal),
     }
-    const submitted = submitTranche(parts, submission, signal).finally(() =>
+    const submitted = submitOrExplain(parts, submission, signal).finally(() =>
       session.submitting.delete(tag),
     )
     session.submitting.set(tag, submitted)

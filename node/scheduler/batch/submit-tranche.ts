@@ -70,7 +70,7 @@ export async function submitTranche(
   const { dialect } = scheduler
   const problem =
     checkSubmission(submission) ?? checkView(parts, submission) ?? checkRental(parts, submission)
-  if (problem) return refuse({ reason: 'refused', words: problem })
+  if (problem) return refuse({ reason: 'refused', words: problem, isFinal: true })
   const known = session.tranches.get(submission.tag)
   if (known) {
     const localId = await find()
@@ -148,7 +148,12 @@ function checkRental(
 }
 
 /** Multi-node tasks, interruptible tasks and the machines of a rental each have their own job. */
-function sharesJobs({ tasks, resources, startsEpochMs, noticeSeconds }: Submission): boolean {
+export function sharesJobs({
+  tasks,
+  resources,
+  startsEpochMs,
+  noticeSeconds,
+}: Submission): boolean {
   // A job that was selected for preemption must not start another task.
   if (noticeSeconds !== undefined) return false
   return tasks.length > 1 && (resources.chunks ?? []).length === 0 && startsEpochMs === undefined
@@ -224,6 +229,20 @@ export function submitCommandOf(
   if (refusalOf(dialect, submission, capacity)) return undefined
   const request = inSchedulerTerms(submission, capacity, dialect.queue)
   return dialect.submit(request, { text: '', path: '' }).argv
+}
+
+/** Returns the command that `submitTranche` would run for a single task, with an empty script. */
+export function commandToTest(
+  scheduler: Scheduler,
+  submission: Submission,
+  seen: Capacity,
+): Outcome<BatchCommand, SubmitRefusal> {
+  const { dialect } = scheduler
+  const capacity = capacityFor(submission, seen)
+  const rejected = refusalOf(dialect, submission, capacity)
+  if (rejected) return refuse(rejected)
+  const request = inSchedulerTerms(submission, capacity, dialect.queue)
+  return ok(commandOf(scheduler, request, { text: '#!/bin/sh\n', path: '' }))
 }
 
 function withLongerLimit(submission: JobRequest, seconds: number): JobRequest {

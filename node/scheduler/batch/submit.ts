@@ -17,6 +17,8 @@ import type { BatchTask } from './task-state.ts'
 import type { Scheduler } from './tranches.ts'
 
 const triesMax = 2
+/** Matches the output of Slurm, Grid Engine, PBS and LSF for an array above their limit. */
+const arrayLimit = /\barrays?\b|more than \d+ tasks/i
 
 interface SubmitRequest {
   readonly command: BatchCommand
@@ -38,7 +40,7 @@ export async function submitJob(
   signal: AbortSignal,
 ): Promise<SubmitOutcome> {
   for (let tries = 1; ; tries++) {
-    const { outcome, message, waits } = await tryOnce(scheduler, command, signal)
+    const { outcome, message, waits } = await tryOnce(scheduler, { command, tasks }, signal)
     if (outcome) return outcome
     const jobId = await find()
     if (jobId !== undefined) return ok({ jobId })
@@ -46,14 +48,14 @@ export async function submitJob(
     // A slow scheduler may still accept the job, which must then run no task.
     const { account } = command
     await lockTasks(scheduler.shell, { tasks, state: 'cancelled', account }, signal)
-    return refuse(waits ?? { reason: 'refused', words: message })
+    return refuse({ ...(waits ?? { reason: 'refused', words: message }), isFinal: true })
   }
 }
 
 /** Omits `outcome` if the output is ambiguous. `message` then contains the command's output. */
 async function tryOnce(
   { dialect, shell }: Scheduler,
-  command: BatchCommand,
+  { command, tasks }: Omit<SubmitRequest, 'find'>,
   signal: AbortSignal,
 ): Promise<{
   readonly outcome?: SubmitOutcome
@@ -71,7 +73,11 @@ async function tryOnce(
     throw cause
   }
   try {
-    return { outcome: dialect.readSubmitted(result), message: '' }
+    const outcome = dialect.readSubmitted(result)
+    if (outcome.ok || outcome.refusal.reason === 'full') return { outcome, message: '' }
+    const isArrayLimit = tasks.length > 1 && arrayLimit.test(result.stderr || result.stdout)
+    const refusal = { ...outcome.refusal, ...(isArrayLimit && { isArrayLimit }) }
+    return { outcome: refuse(refusal), message: '' }
   } catch (cause) {
     if (cause instanceof SchedulerFailure) return { message: cause.message }
     throw cause

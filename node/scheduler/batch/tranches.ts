@@ -4,7 +4,7 @@
 import type { FSWatcher } from 'node:fs'
 import type { Outcome } from '../../../protocol/base/outcome.ts'
 import type { Capacity } from '../capacity.ts'
-import type { Submission, SubmitRefusal } from '../driver.ts'
+import type { Submission, SubmitRefusal, TaskRequest } from '../driver.ts'
 import { usesSudo } from '../processes/switch-account.ts'
 import type { StoredTranche, TrancheStore } from '../tranche-store.ts'
 import type { BatchRow, BatchShell, KnownJob, SchedulerDialect, Target } from './dialect.ts'
@@ -57,6 +57,8 @@ export interface Session {
   sequence: number
   /** Most recently queried capacity. */
   capacity: Capacity | undefined
+  /** The last request that the scheduler has accepted, in a submission or a test. */
+  knownGood?: TaskRequest
   hints: FSWatcher | undefined
   /** Aborted when the driver stops. */
   readonly stopping: AbortController

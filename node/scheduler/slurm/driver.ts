@@ -30,6 +30,7 @@ import { withPolicy } from './policy.ts'
 import { preemptionFault } from './preemption.ts'
 import { reservesWholeNodes, slurmReservations } from './reservations.ts'
 import { openSettings, type SettingsReader } from './settings.ts'
+import { testOnly } from './test-only.ts'
 
 export interface SlurmConfig extends BatchConfig {
   /** Path of slurm.conf. If omitted, Slurm uses its own default. */
@@ -102,6 +103,7 @@ export function slurmDialect(
       argv: ['sbatch', ...submitArguments(submission, { partition, extraArguments })],
       input: script.text,
     }),
+    test: testOnly,
     readSubmitted(result) {
       if (result.code !== 0) {
         const refusal = refusalOf(result.stderr)

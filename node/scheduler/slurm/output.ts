@@ -250,7 +250,7 @@ const noAccount =
  * start of a line, because a site's custom rejection message may contain any text.
  */
 const unreachableText = new RegExp(
-  `^(Batch job submission failed: )?(${[
+  `^(Batch job submission failed: |allocation failure: )?(${[
     'Unable to contact slurm controller',
     'Socket timed out',
     'Zero Bytes were transmitted',
@@ -298,12 +298,14 @@ const refusals: readonly (readonly [reason: SubmitRefusal['reason'], pattern: Re
       'i',
     ),
   ],
-  // Job size limits. The first pattern matches limit names such as QOSMaxWallDurationPerJobLimit.
+  // Job size limits. The first patterns match limit names such as QOSMinNode.
   [
     'tooLarge',
     new RegExp(
       [
         '\\b(Assoc|QOS)\\w+Limit\\b',
+        '\\b(Assoc|QOS)(Max|Min|Grp)\\w+',
+        '\\bMax\\w+PerAccount',
         'configuration (is )?not available',
         'More processors',
         'time limit is invalid',

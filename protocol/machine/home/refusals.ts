@@ -4,11 +4,12 @@
 import { clip } from '../../base/clip.ts'
 import type { SiteName } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
-import { refusalMeaning } from '../../rules/jobs/run.ts'
-import type { HomeTranche, Job } from '../model/home-records.ts'
+import { isRejection, refusalMeaning } from '../../rules/jobs/run.ts'
+import type { Auction, HomeTranche, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { backOff } from './queue/classes.ts'
+import { isLastingReason } from './queue/parking.ts'
 import { changeJob, closeContract, openContracts, placeAgain } from './records.ts'
 
 const excludedMs = 10 * 60_000
@@ -67,8 +68,28 @@ export function placeRefused(
     // A job with no alternative site retries with backoff.
     if (isAttempt) changeJob(turn, id, { idleRounds: attempts })
   }
-  placeAgain(turn, id, tasks, `${host} did not start the task: ${detail}`, { isAttempt })
+  const isFinal = isRejection(detail) && isOnlySite(turn, tranche)
+  placeAgain(turn, id, tasks, `${host} did not start the task: ${detail}`, {
+    isAttempt,
+    ...(isFinal && { failure: 'attempts_exhausted' }),
+  })
   backOff(turn, id)
+}
+
+/** Returns whether the auction that the host won has ruled out every other site permanently. */
+function isOnlySite(turn: Turn, tranche: HomeTranche): boolean {
+  const auction = auctionOf(turn, tranche)
+  if (!auction || auction.passedOver || auction.hasMoreSites) return false
+  const reasons = Object.entries(auction.entries).flatMap(([site, entry]) =>
+    site === tranche.host ? [] : 'reason' in entry ? entry.reason : entry.kind,
+  )
+  return [...reasons, ...Object.keys(auction.unnamed ?? {})].every(isLastingReason)
+}
+
+function auctionOf({ view }: Turn, { contract }: HomeTranche): Auction | undefined {
+  const named = view.get('homeContracts', contract)?.auction
+  const key = named === undefined ? undefined : view.get('auctionKeys', named)
+  return key === undefined ? undefined : view.get('auctions', key)
 }
 
 /** [ANNOUNCE-18] Records that a host returned tasks of the job, and why. */
@@ -79,11 +100,8 @@ export function noteReturnedTasks(turn: Turn, job: Job, host: SiteName, reason: 
 }
 
 /** Returns the other sites that bid in the auction that the tranche's host won. */
-export function otherBidders(turn: Turn, { contract: id, host }: HomeTranche): readonly SiteName[] {
-  const named = turn.view.get('homeContracts', id)?.auction
-  const key = named === undefined ? undefined : turn.view.get('auctionKeys', named)
-  const entries = key === undefined ? {} : (turn.view.get('auctions', key)?.entries ?? {})
-  return Object.entries(entries).flatMap(([site, { kind }]) =>
-    kind === 'bid' && site !== host ? [site as SiteName] : [],
+export function otherBidders(turn: Turn, tranche: HomeTranche): readonly SiteName[] {
+  return Object.entries(auctionOf(turn, tranche)?.entries ?? {}).flatMap(([site, { kind }]) =>
+    kind === 'bid' && site !== tranche.host ? [site as SiteName] : [],
   )
 }

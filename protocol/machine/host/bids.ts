@@ -65,6 +65,8 @@ import { tasksLeft } from './refusals.ts'
 import { considerRental } from './rentals/availability.ts'
 import { awaitCalendar, takeWaitingCalls } from './rentals/calendar-reads.ts'
 import { needsCalendar } from './rentals/reservable.ts'
+import { shapeOf } from './requests/shapes.ts'
+import { awaitTest, canTest, takeTestedCalls, whyRejected } from './requests/tests.ts'
 import { routeFor, withinRoute } from './routing/routes.ts'
 
 export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'announce'>): void {
@@ -85,7 +87,14 @@ export function resumeRentalCalls(turn: Turn): void {
   for (const call of takeWaitingCalls(turn)) if (isUp(turn, call.home)) respond(turn, call)
 }
 
-function respond(turn: Turn, call: Announcement): void {
+/** [BID-15] Responds to the calls that waited for a test, even if it has not completed. */
+export function resumeTestedCalls(turn: Turn): void {
+  for (const call of takeTestedCalls(turn)) {
+    if (isUp(turn, call.home)) respond(turn, call, { mayWait: false })
+  }
+}
+
+function respond(turn: Turn, call: Announcement, { mayWait } = { mayWait: true }): void {
   const from = call.home
   // Homes choose their own auction ids, so two homes may choose the same one.
   const key = openBidKey(from, call.auction)
@@ -96,6 +105,13 @@ function respond(turn: Turn, call: Announcement): void {
   if (turn.view.get('openQuestions', key)) return undefined
   const considered = consider(turn, call)
   if (!considered.ok) return refuseCall(turn, call, considered.refusal, { by: 'rules' })
+  const { price, account } = considered.value
+  // A rental is submitted into a reservation, which has limits of its own.
+  const isTested = canTest(turn) && call.start_ms === undefined
+  const shape = isTested && shapeOf(turn, call, { queue: price.row.queue, account })
+  if (shape && mayWait && awaitTest(turn, call, shape)) return undefined
+  const rejection = shape && whyRejected(turn, shape)
+  if (rejection) return refuseCall(turn, call, rejection, { by: 'rules' })
   const { bidderFails } = turn.self.market
   if (bidderFails === undefined || from === turn.self.site) {
     return bid(turn, call, considered.value, { by: byDefault(call) })

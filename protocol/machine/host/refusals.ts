@@ -1,17 +1,31 @@
 // Adapts bidding to submissions that the local scheduler refuses. Kinds of refusal:
 //
-// - never: the tranche is too large for the site; other work is not affected
+// - never: the site does not accept this request; other work is not affected
 // - later: a temporary limit, such as jobs per queue; the site bids for fewer tasks
-// - site: the site is misconfigured; after three in a row it accepts no work for a while
+// - site: the site may be misconfigured; after three in a row for requests that the scheduler has
+//   accepted before, it accepts no work for a while
 
 import { clip } from '../../base/clip.ts'
 import { limits } from '../../base/limits.ts'
+import { rangesSize } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
 import { refusalMeaning } from '../../rules/jobs/run.ts'
-import type { SubmitRefusals } from '../model/host-records.ts'
+import type { HostTranche, SubmitRefusals } from '../model/host-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
 import { usesCapacity } from './records.ts'
+import { rentedTime } from './rentals/bookings.ts'
+import { keyOf, requestOf } from './requests/shapes.ts'
+import {
+  canTest,
+  changeTesting,
+  clearFault,
+  forgetTests,
+  noteFault,
+  noteVerdict,
+  testAgain,
+  testingOf,
+} from './requests/tests.ts'
 
 const timesMax = 3
 const pauseMsMin = 5 * 60_000
@@ -19,6 +33,7 @@ const pauseMsMax = 60 * 60_000
 const throttleMs = 10 * 60_000
 /** Duration of the task limit if the scheduler accepts no task at all. */
 const noneMs = 60_000
+const acceptedMax = 64
 
 const none: SubmitRefusals = {
   times: 0,
@@ -29,13 +44,21 @@ const none: SubmitRefusals = {
   fewUntilEpochMs: 0,
 }
 
-/** @param tasks the size of the refused tranche, whose tasks no longer count as submitted */
-export function noteRefused(turn: Turn, message: string, tasks: number): void {
+/** @param tranche its tasks no longer count as submitted */
+export function noteRefused(turn: Turn, message: string, tranche: HostTranche): void {
   const { view, now } = turn
   const known = view.get('submitRefusals', 'own') ?? none
   const meaning = refusalMeaning(message) ?? 'site'
   count(turn, `submissions_refused_${meaning}`)
+  const request = requestOf(turn, tranche)
+  if (request && meaning !== 'later') testAgain(turn, tranche.home, request.shape)
   if (meaning === 'site') {
+    const { accepted } = testingOf(turn)
+    if (!request || !accepted.includes(request.digest)) {
+      // The job may be at fault. Where there is a test, it tells the two cases apart.
+      if (accepted.length === 0 && !canTest(turn)) noteFault(turn, clip(message, 300))
+      return
+    }
     const times = known.times + 1
     const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** Math.min(10, times - timesMax))
     const restUntilEpochMs = times < timesMax ? 0 : now + pauseMs
@@ -49,15 +72,35 @@ export function noteRefused(turn: Turn, message: string, tasks: number): void {
     })
   } else if (meaning === 'later') {
     const others = tasksHere(turn)
-    const attempted = Math.min(tasks, Math.max(1, tasksLeft(turn)))
+    const attempted = Math.min(rangesSize(tranche.tasks), Math.max(1, tasksLeft(turn)))
     const tasksMax = others + Math.floor(attempted / 2)
     const fewUntilEpochMs = now + (tasksMax === 0 ? noneMs : throttleMs)
     view.put('submitRefusals', 'own', { ...known, tasksMax, fewUntilEpochMs })
   }
 }
 
-/** Resets the refusal count after the scheduler accepts a tranche. The task limit remains. */
-export function noteAccepted({ view }: Turn): void {
+export function noteAccepted(turn: Turn, tranche: HostTranche): void {
+  resetCount(turn)
+  clearFault(turn)
+  const request = requestOf(turn, tranche)
+  if (!request) return
+  const { accepted } = testingOf(turn)
+  if (!accepted.includes(request.digest)) {
+    changeTesting(turn, { accepted: [...accepted.slice(1 - acceptedMax), request.digest] })
+  }
+  if (canTest(turn) && !rentedTime(turn, tranche)) {
+    noteVerdict(turn, keyOf(request.shape), { kind: 'accepted' })
+  }
+}
+
+/** After a reload, the site tries every request again. */
+export function forgetRefusals(turn: Turn): void {
+  resetCount(turn)
+  forgetTests(turn)
+}
+
+/** The task limit remains. */
+function resetCount({ view }: Turn): void {
   const known = view.get('submitRefusals', 'own')
   if (!known || known.times === 0) return
   const { tasksMax, fewUntilEpochMs } = known

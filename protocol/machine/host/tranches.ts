@@ -50,6 +50,7 @@ import { expireCalendar, noteRefusedBooking } from './rentals/calendar-reads.ts'
 import { endangersBooking } from './rentals/firmness.ts'
 import { awaitsConfirmation, rentalLease, watchBooking } from './rentals/leases.ts'
 import { openPeers } from './rentals/peers.ts'
+import { showStagingFault } from './staging-progress.ts'
 import { heldBack, resumeCommands, runCommands } from './task-control.ts'
 import { checkEnd } from './tasks.ts'
 
@@ -341,6 +342,7 @@ export function returnHeldTranche(turn: Turn, from: SiteName, id: TrancheId): vo
 export function onStaged(turn: Turn, event: EventOf<'trancheStaged'>): void {
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase !== 'staging') return
+  if (tranche.tries > 0) showStagingFault(turn, tranche, '')
   const late = whyTooLate(turn, tranche)
   if (late !== undefined) return finishUnstarted(turn, tranche, late, 'stopped')
   if (endangersBooking(turn, tranche)) {
@@ -362,6 +364,7 @@ export function onStagingFailed(turn: Turn, event: EventOf<'trancheStagingFailed
     return finishUnstarted(turn, tranche, clip(detail, 500))
   }
   retryLater(turn, tranche, detail)
+  showStagingFault(turn, tranche, `staging failed and will be retried: ${detail}`)
 }
 
 function retryLater(turn: Turn, tranche: HostTranche, detail: string): void {
@@ -383,7 +386,7 @@ export function onSubmitted(turn: Turn, event: EventOf<'trancheSubmitted'>): voi
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase !== 'submitting') return
   changeTranche(turn, tranche.id, { phase: 'running', tries: 0, detail: event.localId })
-  noteAccepted(turn)
+  noteAccepted(turn, tranche)
   if (rentedTime(turn, tranche)) expireCalendar(turn)
   startMeter(turn, tranche)
   runCommands(turn, tranche.id)
@@ -398,7 +401,7 @@ export function onSubmitRefused(turn: Turn, event: EventOf<'trancheSubmitRefused
   noteRefusedBooking(turn, tranche, message)
   finishUnstarted(turn, tranche, message)
   // [RENT-7] A refused reservation does not indicate a misconfigured site.
-  if (!rentedTime(turn, tranche)) noteRefused(turn, message, rangesSize(tranche.tasks))
+  if (!rentedTime(turn, tranche)) noteRefused(turn, message, tranche)
 }
 
 /**

@@ -11,6 +11,7 @@ import type { ReceiptNumber } from './log-records.ts'
 import type { Message } from './messages.ts'
 import type { OperatorResponse } from './operator-requests.ts'
 import type { Estimated, Quoted } from './quote-records.ts'
+import type { RequestShape, TestName } from './request-records.ts'
 
 /** Identifies an entry of the local log by its index or by its statement number. */
 export type EntryName = { readonly index: number } | { readonly number: string }
@@ -159,6 +160,8 @@ export type Effect =
   | { readonly kind: 'deliverNotices' }
   /** [RENT-16] List the scheduler's jobs and reservations; `calendarRead` follows. */
   | { readonly kind: 'readCalendar' }
+  /** [BID-15] Ask the scheduler whether it would accept a request; `requestTested` follows. */
+  | { readonly kind: 'testRequest'; readonly test: TestName; readonly shape: RequestShape }
   /** Query the pricing program for the price of a call; `bidderAnswered` follows. */
   | { readonly kind: 'askBidder'; readonly question: string; readonly about: BidderQuery }
   /** Fetch a tranche's inputs from its home and create its task directories. */

@@ -26,6 +26,7 @@ import type { Message } from './messages.ts'
 import type { NativeJob } from './native-records.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
+import type { RequestVerdict, TestName } from './request-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
 import type {
   CachedProject,
@@ -134,6 +135,13 @@ export type Event = { readonly at: number } & (
     }
   /** The result of `readCalendar`. `queues` is absent after a failure. */
   | { readonly kind: 'calendarRead'; readonly queues?: readonly QueueCalendar[] }
+  /** The result of `testRequest`, and the number of scheduler commands that it took. */
+  | {
+      readonly kind: 'requestTested'
+      readonly test: TestName
+      readonly verdict: RequestVerdict
+      readonly commands: number
+    }
   /** The result of `askBidder`. */
   | {
       readonly kind: 'bidderAnswered'

@@ -50,6 +50,7 @@ import { coldLogTables, volatileLogTables, type LogTables } from './log-records.
 import type { NoticeTables } from './notice-records.ts'
 import { volatileQueueTables, type QueueTables } from './queue-records.ts'
 import type { Quote } from './quote-records.ts'
+import type { RequestTables } from './request-records.ts'
 import { spoolTables, type SpoolTables } from './spool-records.ts'
 import { volatileTrustTables, type TrustTables } from './trust-records.ts'
 import type { UsersTables } from './user-records.ts'
@@ -224,6 +225,8 @@ export interface CapacityRecord {
   readonly reservesWholeNodes?: 'always' | 'gpus'
   /** [RENT-16] The driver performs `readCalendar`. */
   readonly hasCalendar?: true
+  /** [BID-15] The driver performs `testRequest`. */
+  readonly testsRequests?: true
   /** Messages for the operator that explain why less capacity than configured is available. */
   readonly reasons?: readonly string[]
 }
@@ -239,6 +242,7 @@ export interface CoreTables
     NoticeTables,
     ControlTables,
     QueueTables,
+    RequestTables,
     UsersTables,
     TrustTables,
     LocalityTables {
@@ -438,6 +442,8 @@ export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'moduleLists',
   'capacity',
   'calendar',
+  'requestTests',
+  'requestTesting',
   'offerState',
   'addresses',
   'counters',

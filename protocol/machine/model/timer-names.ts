@@ -41,6 +41,7 @@ const timerKinds = [
   'recover',
   'rental',
   'report',
+  'request',
   'result',
   'retry',
   'speak',

@@ -103,13 +103,14 @@ export const nothingRan = 'nothing was run'
 /** A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
 const refusalCodes = {
   tooLarge: 'never',
+  rejected: 'never',
   full: 'later',
   queueUnknown: 'site',
   refused: 'site',
 } as const
 
 /**
- * [RUN-9] Classifies a scheduler's refusal. `never`: the tasks are too large; `later`: a temporary
+ * [RUN-9] Classifies a scheduler's refusal. `never`: this request is at fault; `later`: a temporary
  * limit; `site`: the site is misconfigured. Returns undefined for any other text.
  */
 export function refusalMeaning(detail: string): 'never' | 'later' | 'site' | undefined {
@@ -117,6 +118,14 @@ export function refusalMeaning(detail: string): 'never' | 'later' | 'site' | und
   return Object.hasOwn(refusalCodes, code)
     ? refusalCodes[code as keyof typeof refusalCodes]
     : undefined
+}
+
+/**
+ * [RUN-9] Returns whether the scheduler rejects this very request. That says nothing about larger
+ * ones, because a site may also have minimums.
+ */
+export function isRejection(detail: string): boolean {
+  return detail.split(':', 1)[0] === 'rejected'
 }
 
 export const unstartedTask: Omit<TaskReport, 'task'> = {

@@ -183,6 +183,11 @@ export interface CallRefusal {
   readonly nextMs?: number
 }
 
+/** [BID-15] Released homes accept no new reason or field, so a prefix marks this refusal. */
+export function rejectionRefusal(words: string): CallRefusal {
+  return { reason: 'ability', detail: `rejected: ${words}` }
+}
+
 /** Returns how many tasks the host bids for, or the first reason to refuse. */
 export function considerAnnouncement(
   call: Announcement,

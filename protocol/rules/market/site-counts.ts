@@ -9,6 +9,7 @@ const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = 
   nodes: both('has', 'have', 'too few nodes'),
   licences: both('has', 'have', 'too few licenses'),
   ability: both('lacks', 'lack', 'a required feature'),
+  rejected: both('rejects', 'reject', 'the request'),
   walltime: both('allows', 'allow', 'less walltime'),
   requirements: both('does', 'do', 'not meet the requirement'),
   budget: both('costs', 'cost', 'more than the remaining budget'),

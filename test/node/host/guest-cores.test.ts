@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { withGuestCores } from '../../../node/host/guest-cores.ts'
 import type { Driver, Submission } from '../../../node/scheduler/driver.ts'
 import { measuredDriver } from '../../../node/scheduler/measured-driver.ts'
+import { refuse } from '../../../protocol/base/outcome.ts'
 import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { seed } from '../../seed.ts'
@@ -14,17 +15,30 @@ import { driverSuite } from '../../suites/driver.ts'
 
 const unmeasured = new Proxy({}, { get: () => ({ begin: () => () => {} }) }) as never
 
-function site(ctx: Context, cores = 16) {
+/** A scheduler with a limit on the size of arrays. */
+class ArrayLimited extends FakeDriver {
+  tasksMax = Infinity
+
+  override async submit(submission: Submission, signal: AbortSignal): ReturnType<Driver['submit']> {
+    return submission.tasks.length > this.tasksMax
+      ? refuse({ reason: 'tooLarge', words: 'array too large', isArrayLimit: true })
+      : await super.submit(submission, signal)
+  }
+}
+
+function site(ctx: Context, cores = 16, { arrayMax = Infinity, tasksQueuedMax = 100_000 } = {}) {
   const state = { now: 1_700_000_000_000, limit: 4, others: [] as [string, number][] }
   const cluster = new FakeCluster({
     clock: { now: () => state.now },
     cores,
     memoryBytes: 2 ** 30,
     walltimeSecondsMax: 86_400,
+    tasksQueuedMax,
   })
   const stateDirectory = ctx.tmp()
   const open = async (): Promise<Driver> => {
-    const measured = measuredDriver(new FakeDriver(cluster), unmeasured)
+    const limited = Object.assign(new ArrayLimited(cluster), { tasksMax: arrayMax })
+    const measured = measuredDriver(limited, unmeasured)
     const driver = withGuestCores(measured, {
       stateDirectory,
       logger: { warn() {} },
@@ -184,3 +198,27 @@ t(
     assert.equal(cluster.starts.length, total)
   },
 )
+
+t(
+  '[RUN-19] an array above the limit runs in parts, which use no guest cores if local',
+  async (ctx) => {
+    const { open, pass } = site(ctx, 16, { arrayMax: 5 })
+    const driver = await open()
+    const [{ guest: _, ...local }, foreign] = [guest(12, 10), guest(4, 10)]
+    for (const one of [local, foreign]) assert.accepted(await driver.submit(one, never))
+    const restarted = await open()
+    await pass(restarted, 2)
+    assert.equal(await shown(restarted, local), 'running '.repeat(12).trim())
+    assert.equal(await shown(restarted, foreign), 'running '.repeat(4).trim())
+  },
+)
+
+t('[RUN-19] a part waits for earlier ones while the queue is full', async (ctx) => {
+  const { open, pass } = site(ctx, 1, { arrayMax: 2, tasksQueuedMax: 3 })
+  const driver = await open()
+  const { guest: _, ...local } = guest(12, 2)
+  assert.accepted(await driver.submit(local, never))
+  await driver.cancel(local.tag, [11], never)
+  await pass(driver, 60)
+  assert.equal(await shown(driver, local), `${'exited '.repeat(11)}cancelled`)
+})

@@ -115,6 +115,19 @@ export function readCalendar(machine: Machine, process: Process): void {
   )
 }
 
+/** Some tests take longer than a call waits. The scheduler refuses at random, so none predicts that. */
+export function testRequest(
+  machine: Machine,
+  process: Process,
+  { test }: EffectOf<'testRequest'>,
+): void {
+  const { time } = machine.world
+  const verdict = { kind: machine.scheduler.reachable ? 'accepted' : 'unknown' } as const
+  time.after(time.now() % 8 === 0 ? 2_000 : 20, () =>
+    result(machine, process, { kind: 'requestTested', test, verdict, commands: 1 }),
+  )
+}
+
 /** No simulated user alters a job's dependencies. */
 function mustInherit({ inherits, after = [] }: JobDocument): boolean {
   return inherits === 1 && after.length > 0

@@ -19,7 +19,7 @@ import { readNow } from '../checks/read-now.ts'
 import type { Endpoint } from '../network.ts'
 import { summaryOf } from '../transcript.ts'
 import { performKept } from './archive.ts'
-import { askBidder, performWork, readCalendar } from './effects.ts'
+import { askBidder, performWork, readCalendar, testRequest } from './effects.ts'
 import { crash, pass, selfOf, type Machine, type Process } from './machine.ts'
 import { locateMachines } from './peers.ts'
 import { raiseMark, repairIfNeeded } from './restoring.ts'
@@ -188,6 +188,8 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
       return askBidder(machine, process, effect)
     case 'readCalendar':
       return readCalendar(machine, process)
+    case 'testRequest':
+      return testRequest(machine, process, effect)
     case 'syncPeers':
       return locateMachines(machine, process, effect.contract)
     case 'connectMembers':

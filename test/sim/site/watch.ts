@@ -52,7 +52,7 @@ export function startWatch(machine: Machine, process: Process): () => void {
       pushCapacity({
         ...capacity,
         ...(world.profile.sources && { data: dataCapacity }),
-        ...(machine.profile.isEmbedded === false && { hasCalendar: true }),
+        ...(machine.profile.isEmbedded === false && { hasCalendar: true, testsRequests: true }),
         ...(platform && { platform }),
       })
     } else if (!scheduler.reachable && last?.reachable) pushCapacity({ ...last, reachable: false })

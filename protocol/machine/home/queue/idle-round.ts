@@ -1,5 +1,7 @@
 // Explains an auction round that placed no tasks, with a job note and a reason code.
 
+import { clip } from '../../../base/clip.ts'
+import { isRejection } from '../../../rules/jobs/run.ts'
 import type { Obstacle, Wait, WaitReason } from '../../../rules/jobs/wait-reason.ts'
 import { siteCountsText } from '../../../rules/market/site-counts.ts'
 import type { Auction, AuctionEntry, Job } from '../../model/home-records.ts'
@@ -37,6 +39,7 @@ const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
     'site_unavailable',
     ['draining', 'unreachable', 'scheduler_unknown', 'silent', 'late', 'frozen'],
   ],
+  ['ability', ['rejected']],
   ...(
     [
       'requirements',
@@ -75,7 +78,7 @@ export function whyIdle(
   if (counts.size === 0) {
     return { note: 'no sites are visible; waiting for offers', wait: { reason } }
   }
-  const nearest = closestExcludedBid(auction.entries)
+  const nearest = closestExcludedBid(auction.entries) ?? firstRejection(auction)
   const note = `no site can run the job now: ${siteCountsText(counts)}${nearest ? ` (${nearest})` : ''}`
   return { note: isLast ? note : `${note}; will retry`, wait: { reason } }
 }
@@ -85,7 +88,17 @@ export function obstacleWait(obstacle: Obstacle): { readonly note: string; reado
   return { note, wait: { reason: obstacle.reason, obstacle } }
 }
 
+function firstRejection({ entries }: Auction): string | undefined {
+  for (const [site, entry] of Object.entries(entries)) {
+    if (entry.kind === 'refused' && isRejection(entry.detail)) {
+      return `${site} ${clip(entry.detail, 300)}`
+    }
+  }
+  return undefined
+}
+
 function reasonOf(turn: Turn, job: Job, entry: AuctionEntry): string {
+  if (entry.kind === 'refused' && isRejection(entry.detail)) return 'rejected'
   if (entry.kind === 'unfit' || entry.kind === 'refused') return entry.reason
   if (entry.kind !== 'bid') return entry.kind
   const {

@@ -2,6 +2,7 @@
 // the job's class and for the sites that it called.
 
 import type { SiteName } from '../../../base/ids.ts'
+import { isRejection } from '../../../rules/jobs/run.ts'
 import type { Bid } from '../../../rules/market/bid.ts'
 import type { Auction, AuctionEntry, Job } from '../../model/home-records.ts'
 import type { JobClass, OpenRound } from '../../model/queue-records.ts'
@@ -108,6 +109,10 @@ function rememberDeclines(
       if (isUnusable) excluded.set(site, entry.kind)
     } else if (entry.kind === 'unfit') {
       if (!isNotShortlisted(entry)) excluded.set(site, entry.reason)
+    } else if (entry.kind === 'refused' && isRejection(entry.detail)) {
+      // [BID-15] The site may accept larger tasks.
+      excluded.set(site, entry.reason)
+      refusers.push(site)
     } else if (entry.kind !== 'refused' || entry.reason !== 'busy') {
       const isLasting = entry.kind === 'refused' && isLastingReason(entry.reason)
       rememberRefusal(turn, site, { scope: jobClass.family, version }, { ...jobClass, isLasting })

@@ -8,6 +8,7 @@ import { schedulerGpuModel } from '../../../../node/scheduler/batch/limits.ts'
 import { indexRows } from '../../../../node/scheduler/batch/rows.ts'
 import { batchShell, failureOf } from '../../../../node/scheduler/batch/shell.ts'
 import { largestTasks } from '../../../../node/scheduler/largest.ts'
+import type { RunResult } from '../../../../node/scheduler/processes/exec.ts'
 import {
   parseAccounting,
   querySlurmAccounting,
@@ -25,6 +26,7 @@ import {
   phaseOf,
   refusalOf,
 } from '../../../../node/scheduler/slurm/output.ts'
+import { testOnly } from '../../../../node/scheduler/slurm/test-only.ts'
 import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -465,6 +467,28 @@ t('distinguishes a rejection from an unreachable scheduler', () => {
     ],
     ['full', 'full', 'full', 'full', 'full', 'tooLarge', 'tooLarge', 'refused'],
   )
+  for (const name of [
+    'QOSMinNode',
+    'QOSMinMemory',
+    'QOSMinCpuNotSatisfied',
+    'QOSMaxMemoryPerJob',
+  ]) {
+    assert.equal([name, why(name, policy)], [name, 'tooLarge'])
+  }
+  const tested = (stderr: string): string =>
+    testOnly.read({ code: 1, stdout: '', stderr } as RunResult).kind
+  assert.equal(
+    tested('sbatch: error: too short\nallocation failure: Unspecified error'),
+    'rejected',
+  )
+  for (const stderr of [
+    'allocation failure: Unable to contact slurm controller (connect failure)',
+    'allocation failure: Requested node configuration is not available',
+    `sbatch: error: QOSMaxSubmitJobPerUserLimit\nallocation failure: Job violates accounting/QOS policy`,
+    'sudo: a password is required',
+  ]) {
+    assert.equal([stderr, tested(stderr)], [stderr, 'unknown'])
+  }
   const own = refusalOf('sbatch: error: submission failed: ask the helpdesk to resolve this')
   assert.equal(own, {
     reason: 'refused',

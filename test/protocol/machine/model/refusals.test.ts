@@ -3,7 +3,7 @@
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
-import { noteRefused, whyAutoDrained } from '../../../../protocol/machine/host/refusals.ts'
+import { whyAutoDrained } from '../../../../protocol/machine/host/refusals.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
@@ -130,26 +130,73 @@ t('tasks refused for a temporary limit are resubmitted in smaller tranches', () 
   assert.equal([ended.done, ended.failed], [12, 0], JSON.stringify(sizes))
 })
 
-t(
-  '[RUN-10] a host suspends bidding after three consecutive refusals that are not caused by job size',
-  () => {
-    const [world, , host] = federation(2)
-    const refuse = (words: string): void =>
-      within(world, host!, (turn) => noteRefused(turn, words, 1))
-    const rests = (): string | undefined => within(world, host!, whyAutoDrained)?.reason
-    refuse('refused: expired account')
-    refuse('refused: expired account')
-    refuse('tooLarge: memory')
-    assert.equal(rests(), undefined)
-    refuse('refused: expired account')
-    assert.equal(
-      rests(),
-      'its scheduler rejected 3 consecutive submissions: refused: expired account',
-    )
-    pass(world, 60_000)
-    assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 0)
-    pass(world, 5 * 60_000)
-    assert.equal(rests(), undefined)
-    assert.equal(view(host!).get('offers', host!.name)!.offer.cores_per_task_max, 8)
-  },
-)
+t('[RUN-9] a rejected job is not repeated at its only site, but may run at another', () => {
+  const rejected = 'rejected: ask for 15 minutes'
+  const [world, home] = federation(2)
+  const job = away()
+  submitJob(world, home!, job)
+  let submissions = 0
+  const ended = run(world, home!, job.id, () => (submissions++, rejected))
+  assert.equal([ended.failed, submissions], [4, 1])
+  assert.match(view(home!).get('homeTasks', taskKey(job.id, 1))!.detail, rejected)
+
+  const [wider, first, strict] = federation(3, [{}, { tariff: cheap }])
+  submitJob(wider, first!, job)
+  const scheduler: Scheduler = (_, host) => (host === strict ? rejected : undefined)
+  assert.equal(run(wider, first!, job.id, scheduler).done, 4)
+})
+
+let nonce = 0
+
+function runOne(world: World, home: Site, walltime: number, refusal?: string): Job {
+  const job = away({ walltime_seconds: walltime, nonce: String(++nonce).padStart(32, '0') })
+  submitJob(world, home, job)
+  return run(world, home, job.id, () => refusal)
+}
+
+t('[RUN-10] refusals of a request that was never accepted do not close the site', () => {
+  const [world, home, host] = federation(2)
+  const fault = (): string | undefined => view(host!).get('requestTesting', 'own')?.fault?.words
+  for (const known of ['refused: too short', undefined]) {
+    assert.equal(runOne(world, home!, 300, 'refused: too short').failed, 4)
+    assert.equal([within(world, host!, whyAutoDrained), fault()], [undefined, known])
+    assert.equal(runOne(world, home!, 900).done, 4)
+  }
+})
+
+t('[RUN-10] a host suspends bidding after three refusals of a known good request', () => {
+  const [world, home, host] = federation(2)
+  const rests = (): string | undefined => within(world, host!, whyAutoDrained)?.reason
+  const offered = (): number => view(host!).get('offers', host!.name)!.offer.cores_per_task_max
+  runOne(world, home!, 600)
+  runOne(world, home!, 600, 'tooLarge: memory')
+  assert.equal(rests(), undefined)
+  runOne(world, home!, 600, 'refused: expired account')
+  assert.equal(
+    [rests(), offered()],
+    ['its scheduler rejected 3 consecutive submissions: refused: expired account', 0],
+  )
+  pass(world, 60_000)
+  assert.equal([rests(), offered()], [undefined, 8])
+  runOne(world, home!, 600, 'refused: expired account')
+  assert.ok(rests())
+  dispatch(world, host!, { kind: 'configured' })
+  assert.equal(rests(), undefined)
+})
+
+t('[RUN-16] the owner sees why staging is retried, until it succeeds', () => {
+  const [world, home, host] = federation(2)
+  const job = away()
+  submitJob(world, home!, job)
+  pass(world, 1_000)
+  const tranche = hostTranches(host!)[0]!.id
+  const shown = (): string | undefined => {
+    pass(world, 1_000)
+    return view(home!).get('homeTasks', taskKey(job.id, 4))!.report?.detail
+  }
+  const detail = 'cannot place "a"'
+  dispatch(world, host!, { kind: 'trancheStagingFailed', tranche, permanent: false, detail })
+  assert.equal(shown(), 'staging failed and will be retried: cannot place "a"')
+  dispatch(world, host!, { kind: 'trancheStaged', tranche })
+  assert.equal(shown(), '')
+})

@@ -1,0 +1,28 @@
+// Tests a request with `sbatch --test-only`, which runs the site's filters and submits nothing.
+
+import type { SchedulerDialect } from '../batch/dialect.ts'
+import { refusalOf } from './output.ts'
+
+/** Slurm has judged the request. sudo or a site's wrapper may fail for other reasons. */
+const judged = /allocation failure: |cli_filter plugin terminated|are mutually exclusive/
+
+/**
+ * The test also predicts a start, and fails if there is none: while nodes are down, drained or
+ * reserved, or a partition is down. Slurm would queue such a job.
+ */
+const noStart =
+  /allocation failure: .*(not available|unavailable|busy|Requested reservation|Immediate)/i
+
+export const testOnly: NonNullable<SchedulerDialect['test']> = {
+  command: ({ argv: [program = '', ...args], ...command }) => ({
+    ...command,
+    argv: [program, '--test-only', ...args],
+  }),
+  read({ code, stderr }) {
+    if (code === 0) return { kind: 'accepted' }
+    const refusal = judged.test(stderr) && !noStart.test(stderr) ? refusalOf(stderr) : undefined
+    return refusal && refusal.reason !== 'full'
+      ? { kind: 'rejected', words: refusal.words }
+      : { kind: 'unknown' }
+  },
+}
