@@ -1,6 +1,8 @@
 // Compares the core time in the ledger with Slurm's accounting, where Slurm allocates whole nodes,
 // all threads of a core, and CPUs for memory. Also tests GPU slices.
 
+import { readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { withGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
@@ -152,3 +154,34 @@ t('[PRICE-10] a slice is requested by name, and has its own price', async () => 
   assert.equal(perSecond, [11_000_000n, 11_000_000n, 3_000_000n])
   assert.equal((await sacct('gpu', 'NodeList', 3)).flat(), ['g2', 'g2', 'g1'])
 })
+
+t(
+  'the steps of Slurm scripts that share a node run concurrently, and exec reaches its task',
+  async (ctx) => {
+    const [folder, marks] = [federation.directory, ctx.tmp()]
+    const script = join(folder, 'steps.sh')
+    const step = `touch ${marks}/$SLURM_ARRAY_TASK_ID.$SLURM_PROCID; until [ -e ${marks}/go ]; do sleep 1; done`
+    const directives = '#SBATCH --array=0-1 --ntasks=2 --nodes=1 --time=5 --mem=100'
+    writeFileSync(script, `#!/bin/sh\n${directives}\nsrun sh -c '${step}'\n`)
+    const as = (...words: string[]) => gridnodeAs(home(), words, { user: 'ada', folder })
+    const { out, err } = await as(
+      'submit',
+      '--json',
+      '--sites',
+      'remote',
+      '--budget',
+      '9999',
+      script,
+    )
+    assert.ok(out !== '', err)
+    const { job } = JSON.parse(out) as { job: string }
+    await eventually(() => readdirSync(marks).length === 4, { what: 'all steps have started' })
+    assert.equal(readdirSync(marks).toSorted(), ['0.0', '0.1', '1.0', '1.1'])
+    assert.equal((await cluster.command(['squeue', '-hr', '-o', '%t'])).trim(), 'R')
+    await eventually(async () => (await jobOf(home(), job)).tasks.running === 2)
+    const inside = await as('exec', '--task', '1', job, '--', 'sh', '-c', 'echo $GRIDNODE_TASK_ID')
+    assert.equal(inside.out, '1\n', inside.err)
+    writeFileSync(join(marks, 'go'), '')
+    assert.equal((await ended(home(), job)).state, 'done')
+  },
+)
