@@ -5,6 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ControlAction, Driver, Submission } from '../../node/scheduler/driver.ts'
 import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
+import { parseTime } from '../../node/scheduler/slurm/output.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { allEnded, letGo, make, statuses } from '../suites/driver-rig.ts'
 import type { SlurmCluster } from './slurm-cluster.ts'
@@ -77,7 +78,9 @@ t(
   '[UNIT-3] tasks run concurrently, end one by one, and divide the time of the node',
   async (ctx) => {
     const script = `srun sh -c '${wait}'; sleep 600 & echo $! >left; exit $GRIDNODE_TASK_ID`
-    const { rig, open, driver, submission, file, begun } = await start(ctx, script, { tasks: 8 })
+    const { rig, open, driver, submission, localId, file, begun } = await start(ctx, script, {
+      tasks: 8,
+    })
     await begun(0, 1, 2, 3)
     assert.equal(
       (await cluster.command(['squeue', '-hr', '-o', '%t'])).trim().split('\n').toSorted(),
@@ -95,12 +98,11 @@ t(
       [0, 1, 2, 3, 4, 5, 6, 7],
     )
     assert.ok(ended.every((_, task) => readFileSync(file(task, 'runs'), 'utf8') === '\n'))
-    const first = ended.slice(0, 4)
-    const spanMs =
-      Math.max(...first.map((one) => one.endedEpochMs)) -
-      Math.min(...first.map((one) => one.startedEpochMs))
-    const coreMs = first.reduce((sum, one) => sum + one.coreMs!, 0)
-    assert.ok(Math.abs(coreMs - 4 * spanMs) <= 4, `${coreMs} of 4 × ${spanMs}`)
+    const coreMs = ended.slice(0, 4).reduce((sum, one) => sum + one.coreMs!, 0)
+    const times = ['squeue', '-h', '-t', 'all', '-j', `${localId}_0`, '-o', '%M']
+    const jobMs = parseTime((await cluster.command(times)).trim())! * 1_000
+    // Slurm reports whole seconds.
+    assert.ok(Math.abs(coreMs / 4 - jobMs) <= 1_000, `${coreMs} of 4 × ${jobMs}`)
   },
 )
 

@@ -243,7 +243,7 @@ finish() {
 }
 ${isPolled ? pollLoop(sharing?.watch) : ''}
 run
-${sharing ? 'deliver KILL' : ''}
+${sharing ? 'if [ -n "$limit" ]; then kill -s KILL -- "-$child"; else deliver KILL; fi 2>/dev/null' : ''}
 ${worklifeSeconds === 0 ? '' : nextTaskLoop({ tasks: tasks.length, worklifeSeconds, shared, cancelCommand })}
 hint
 ${reserved === undefined ? '' : `case $code in ${reserved}) code=1 ;; esac`}

@@ -56,6 +56,8 @@ export interface BatchTask {
   cpuMsBefore: number | undefined
   /** The cores that the scheduler has allocated to that job. */
   jobCores?: number
+  /** For a finished task of a shared job: its run time, with the job's startup and cleanup. */
+  occupied?: readonly [fromMs: number, untilMs: number]
   /** Only the job at this position may start the task. */
   isHeld: boolean
   /** Progress of the job at this position. */

@@ -1,11 +1,13 @@
 // [UNIT-3] Attributes the core time that the scheduler has allocated to the tasks that used it.
 
-import type { TaskStatus } from '../../driver.ts'
 import type { BatchRow } from '../dialect.ts'
 import type { BatchTask } from '../task-state.ts'
 import { tasksByJob, type Packing } from './rows.ts'
 
 type Interval = readonly [fromMs: number, untilMs: number]
+
+/** Longer gaps between the times of a job and of its task are outages or suspensions. */
+const overheadMsMax = 10_000
 
 /** Sets `coreMs` of the tasks that have finished, if the size of their job is known. */
 export function noteCoreTime(
@@ -13,6 +15,7 @@ export function noteCoreTime(
   rowsByPosition: ReadonlyMap<number, BatchRow>,
 ): void {
   const groups = packing && tasksByJob(tasks, packing)
+  if (packing) for (const task of tasks) noteOccupied(task, rowsByPosition.get(task.position))
   for (const task of tasks) {
     const { status, position } = task
     // The rows of a job on several nodes may describe only a part of it.
@@ -21,13 +24,27 @@ export function noteCoreTime(
     if (row?.cores && row.phase !== 'queued' && row.phase !== 'held') task.jobCores = row.cores
     if (status.kind !== 'ended' || status.coreMs !== undefined || !task.jobCores) continue
     const sharing = (packing && groups?.[Math.floor(position / packing.tasksPerJob)]) ?? [task]
-    const all = sharing.map((one) => intervalOf(one.status))
-    const coreMs = Math.round(task.jobCores * shareMs(intervalOf(status), all))
+    const all = sharing.map(intervalOf)
+    const coreMs = Math.round(task.jobCores * shareMs(intervalOf(task), all))
     task.status = { ...status, coreMs }
   }
 }
 
-function intervalOf(status: TaskStatus): Interval {
+/** The row of a task starts with its job, and that of the last task also ends with it (rows.ts). */
+function noteOccupied(task: BatchTask, row: BatchRow | undefined): void {
+  const { status } = task
+  if (status.kind !== 'ended' || task.occupied || !row?.startEpochMs) return
+  const { startedEpochMs, endedEpochMs } = status
+  if (startedEpochMs === endedEpochMs) return
+  const overhead = (ms: number): number => Math.min(overheadMsMax, Math.max(0, ms))
+  task.occupied = [
+    startedEpochMs - overhead(startedEpochMs - row.startEpochMs),
+    endedEpochMs + overhead(row.endEpochMs - endedEpochMs),
+  ]
+}
+
+function intervalOf({ status, occupied }: BatchTask): Interval {
+  if (occupied) return occupied
   if (status.kind === 'queued') return [0, 0]
   return [status.startedEpochMs, status.kind === 'ended' ? status.endedEpochMs : Infinity]
 }
