@@ -81,16 +81,13 @@ async function runAsGuest(
 ): Promise<Outcome[]> {
   const home = federation.site('home.example')
   const first = await submitAll(home, mixedJobs)
-  for (const { job, id } of first) {
-    if (failures.has(job.name)) continue
-    // A wait that expires is reported with the other faults.
-    await eventually(async () => (await jobOf(home, id)).endedEpochMs).catch(() => {})
-  }
+  const runnable = first.filter(({ job }) => !failures.has(job.name))
+  await untilEach(runnable, async (id) => (await jobOf(home, id)).endedEpochMs)
   const second = await submitAll(
     home,
     mixedJobs.filter(({ name }) => failures.has(name)),
   )
-  for (const { id } of second) await eventually(() => responseTo(home, id)).catch(() => {})
+  await untilEach(second, (id) => responseTo(home, id))
   const outcomes = async (): Promise<Outcome[]> =>
     await Promise.all(
       [...first, ...second].map(async ({ job, id }) => ({
@@ -102,6 +99,18 @@ async function runAsGuest(
   const isOpen = ({ detail }: Outcome): boolean => isWon(detail) && !detail.endedEpochMs
   if (!(await outcomes()).some(isOpen)) await settled(federation)
   return await outcomes()
+}
+
+/** Returns at the deadline without an error, because the caller reports every job's state. */
+async function untilEach(
+  jobs: readonly { readonly id: string }[],
+  holds: (id: string) => Promise<unknown>,
+): Promise<void> {
+  const left = [...jobs]
+  await eventually(async () => {
+    while (left[0] && (await holds(left[0].id))) left.shift()
+    return left.length === 0
+  }).catch(() => {})
 }
 
 async function submitAll(home: Site, jobs: readonly Job[]): Promise<{ job: Job; id: string }[]> {
@@ -122,15 +131,16 @@ async function submitAll(home: Site, jobs: readonly Job[]): Promise<{ job: Job; 
   return submitted
 }
 
-/** Undefined until the center has bid or refused, or its offer has excluded the job. */
+/** Undefined until the center has bid or refused, or the home has excluded it. */
 async function responseTo(home: Site, id: string): Promise<string | undefined> {
-  const { rounds, wait } = await whyOf(home, id)
+  const { rounds, wait, note } = await whyOf(home, id)
   const row = rounds
     .filter(({ closedEpochMs }) => closedEpochMs !== undefined)
     .flatMap(({ rows }) => rows)
     .findLast(({ site, verdict }) => site === 'center.example' && /bid|refused|unfit/.test(verdict))
   if (row) return [row.verdict, row.reason, row.detail].filter(Boolean).join(': ')
-  return wait?.obstacle && `not offered: ${wait.obstacle.detail}`
+  // The home holds no auction for a job that the offer or an earlier refusal excludes.
+  return /^(walltime|cores|memory|gpus|nodes|ability)$/.test(wait?.reason ?? '') ? note : undefined
 }
 
 function faultOf(
