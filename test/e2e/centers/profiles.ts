@@ -144,7 +144,7 @@ export const profiles: readonly Profile[] = [
       return job.nodes > 1 ? '-p savio3' : `-p savio4_htc -c ${coresForMemory(job)}`
     },
     routes: [
-      '{ gpus_min = 1, gpus_max = 1, queue = "savio4_gpu", qos = "a5k_gpu4_normal", arguments = ["--gres=gpu:a5000:1"] }',
+      '{ gpus_min = 1, gpus_max = 1, queue = "savio4_gpu", qos = "a5k_gpu4_normal", cores_per_gpu = 4, arguments = ["--gres=gpu:a5000:1"] }',
       '{ nodes_min = 2, queue = "savio3", memory = "none" }',
       '{ nodes_max = 1, queue = "savio4_htc" }',
     ],
