@@ -29,6 +29,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   too_many_bids: 'the site is in too many concurrent auctions',
   not_shortlisted: 'enough better candidates were invited to bid',
   gave_back: 'the site returned tasks of this job; others are preferred',
+  failing: 'tasks fail there quickly; other sites are preferred',
   frozen: 'the site is proven to have misbehaved (gridnode audit evidence)',
   too_late: 'according to the bid, the job would start or finish too late',
   too_dear: 'the bid exceeds --max-price',

@@ -56,13 +56,13 @@ export async function convertRecords(store: Store, times: Times): Promise<void> 
     emptyArchive(store),
     suspendTables(store),
     // 0.3.0 would hash these into the meter of a claim, which would then fail an audit.
-    omitFields(store, 'hostTasks', ['metrics', 'expected_ms']),
+    omitFields(store, 'hostTasks', ['metrics', 'expected_ms', 'node', 'setup_failed']),
     omitFields(store, 'ledgerContracts', ['archivedHoldIndex']),
     omitFields(store, 'jobUsage', ['summed']),
     omitFields(store, 'homeContracts', ['prices', 'charged']),
     omitFields(store, 'jobs', ['resultsWait']),
     deleteWhere(store, 'timers', (key) =>
-      /^(archive|calendar|dispatch|ledger|request)\//.test(key),
+      /^(archive|calendar|dispatch|doubt|ledger|request)\//.test(key),
     ),
     deleteWhere(store, 'used', (key) => key.startsWith('project/')),
     deleteWhere(store, 'notices', (_, { kind }) => kind === 'lost'),

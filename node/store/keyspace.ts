@@ -44,6 +44,8 @@ type Volatile =
   | 'calendar'
   | 'requestTests'
   | 'requestTesting'
+  | 'series'
+  | 'localFaults'
   | (typeof volatileQueueTables)[number]
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 

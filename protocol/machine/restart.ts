@@ -11,6 +11,7 @@ import { onStarted as startPeers } from './federation/members.ts'
 import { refreshOffer } from './federation/offers.ts'
 import { applyRetention } from './home/archive/sweep.ts'
 import { closeAuction } from './home/auction.ts'
+import { resumeFailures } from './home/failures/outcomes.ts'
 import { inherits } from './home/inherited-inputs.ts'
 import { resumeProofs } from './home/proofs.ts'
 import { classifyAll } from './home/queue/classes.ts'
@@ -25,6 +26,7 @@ import { countTokens } from './home/users/token-budgets.ts'
 import { resumeSingletons } from './home/waiting.ts'
 import { adoptAccounts } from './host/accounts.ts'
 import { resumeChecks } from './host/allocations.ts'
+import { forgetFaults } from './host/failures/local-faults.ts'
 import { reviseGuests } from './host/guest-hours.ts'
 import { announceDowntime } from './host/heartbeat.ts'
 import { findTariffs, publishPrices } from './host/prices.ts'
@@ -67,6 +69,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   for (const [, task] of turn.view.entries('homeTasks')) {
     if (task.state === 'returning') fetchResult(turn, task)
   }
+  resumeFailures(turn)
   for (const [, tranche] of Array.from(turn.view.entries('hostTranches'))) {
     if (event.isForcedTakeover && tranche.phase === 'staging') returnAfterTakeover(turn, tranche)
     else resumeTranche(turn, tranche)
@@ -91,6 +94,7 @@ export function onConfigured(turn: Turn): void {
   countQueues(turn)
   reviseGuests(turn)
   forgetRefusals(turn)
+  forgetFaults(turn)
   adoptAccounts(turn)
   recordConfigured(turn)
   countSpending(turn)

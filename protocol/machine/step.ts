@@ -62,6 +62,7 @@ import {
 import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
 import { noteTimes } from './host/clause.ts'
 import { onContractClosed, onContractOffer } from './host/contracts.ts'
+import { onFinding } from './host/failures/local-faults.ts'
 import { onGuestsEndRequested } from './host/guests.ts'
 import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
 import { storeCalendar } from './host/rentals/calendar-reads.ts'
@@ -406,6 +407,7 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
     case 'modules':
       return onModules(turn, from, message)
     case 'contract_closed':
+      if (message.finding) onFinding(turn, from, message.finding)
       return onContractClosed(turn, from, message.contract)
     default:
       return unreachable(message)

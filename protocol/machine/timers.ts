@@ -9,6 +9,7 @@ import { onPurgeDue } from './home/archive/purge.ts'
 import { onSweepDue } from './home/archive/sweep.ts'
 import { closeAuction } from './home/auction.ts'
 import { answerClause } from './home/clause.ts'
+import { onReviewDue } from './home/failures/review.ts'
 import { onProofDue } from './home/proofs.ts'
 import { onDispatchDue } from './home/queue/dispatch.ts'
 import { closeQuote } from './home/quotes.ts'
@@ -89,6 +90,8 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
       return turn.view.get('keys', name)?.token ? onTokenDue(turn, name) : onKeyEnded(turn, name)
     case 'dispatch':
       return onDispatchDue(turn)
+    case 'doubt':
+      return onReviewDue(turn)
     case 'late':
     case 'rental':
       return void turn.toPlace.add(name as JobId)

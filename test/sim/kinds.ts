@@ -190,6 +190,7 @@ export const askedKinds: typeof kinds = [
       stagingFails: 50,
     },
   },
+  { name: 'defects', faults: { crashEveryMs: 90_000, loss: 20, doubled: 50, overtaking: 100 } },
   {
     name: 'platforms',
     faults: { crashEveryMs: 30_000, loss: 100, doubled: 50, overtaking: 100, breakEveryMs: 30_000 },

@@ -4,10 +4,12 @@
 import { microcredits, type Microcredits } from '../../protocol/base/units.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
+import { withDefects } from './actors/defective-hosts.ts'
 import type { Strategy } from './actors/strategies.ts'
 import { askedKinds, kinds, rentalKinds, type Faults } from './kinds.ts'
 import { seededRandom } from './random.ts'
 import type { Outcome, Size } from './site/batch-scheduler.ts'
+import type { Cluster } from './site/defects.ts'
 
 export interface SiteProfile {
   readonly size: Size
@@ -27,6 +29,8 @@ export interface SiteProfile {
   readonly isEmbedded?: boolean
   /** The scheduler starts no task for this long. */
   readonly maintenanceMs?: number
+  /** Present at all sites of a run with defects. */
+  readonly cluster?: Cluster
 }
 
 export interface Profile {
@@ -226,6 +230,7 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     ...(isCircle && (overrides.sites ?? sites) > 3 && { linkedToAll: 1 }),
     faults: withoutFaults({ ...noFaults, ...kind.faults, ...sometimes(seed, kind.name) }, without),
   }
+  if (kind.name === 'defects') return withDefects(profile)
   if (kind.name === 'tokens') return withTokens(profile)
   return kind.name === 'deadlines'
     ? withDeadlines(profile)

@@ -21,6 +21,7 @@ import { drawJob, parentJob } from './actors/users.ts'
 import { checkSpent } from './allowances.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkReports } from './checks/check-reports.ts'
+import { checkDefects } from './checks/defects.ts'
 import { checkInvariants } from './checks/invariants.ts'
 import { checkSite, requireThat } from './checks/oracle.ts'
 import { watchQueues } from './checks/queue.ts'
@@ -79,6 +80,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     checkDeadlines(world)
     outcomes = checkRentals(world)
     checkBooks(world)
+    if (profile.name === 'defects') checkDefects(world)
     const left = remaining(world.machines)
     for (const one of left) checkSpent(one)
     for (const one of left) checkTokenPayments(profile, one)

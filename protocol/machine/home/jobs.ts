@@ -11,6 +11,7 @@ import { assignNumbers } from './archive/job-numbers.ts'
 import { openAuction } from './auction.ts'
 import { checkCheckpoint, checkSubmitConstraints, storeConstraints } from './constraints.ts'
 import { enforceDeadlines, tooLate } from './deadlines.ts'
+import { inheritedPlaces } from './failures/avoidance.ts'
 import { whyNotInterruptible } from './interruptible/preemption.ts'
 import { setJobPieces } from './locality/site-pieces.ts'
 import { queueCommand } from './native/commands.ts'
@@ -157,7 +158,11 @@ function linkRerun(turn: Turn, { id, document }: EventOf<'jobSubmitted'>['job'])
   if (!earlier || !speaksFor(view, document.key, view.get('jobNotes', earlier.id)!.document.key))
     return
   // The links affect none of the counts that `changeJob` maintains.
-  view.put('jobs', id, { ...view.get('jobs', id)!, rerunOf: earlier.id })
+  view.put('jobs', id, {
+    ...view.get('jobs', id)!,
+    rerunOf: earlier.id,
+    ...inheritedPlaces(turn, earlier),
+  })
   view.put('jobs', earlier.id, {
     ...earlier,
     reruns: [...(earlier.reruns ?? []), id].slice(-rerunsMax),

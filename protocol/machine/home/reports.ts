@@ -13,6 +13,7 @@ import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts
 import { notifyLosers } from './auction.ts'
 import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
+import { noteSetupFailure } from './failures/outcomes.ts'
 import { notePreemption } from './interruptible/preemption.ts'
 import { leaseUntil } from './leases.ts'
 import { endOwnTranche } from './local-work.ts'
@@ -201,7 +202,8 @@ function requeueUnfetched(turn: Turn, tranche: HomeTranche): void {
   const unfetched: [number, number][] = []
   for (const task of rangesValues(tranche.tasks)) {
     const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
-    if (known?.tranche === tranche.id && known.state === 'returning') unfetched.push([task, task])
+    if (known?.tranche === tranche.id && known.state === 'returning' && !known.undecided)
+      unfetched.push([task, task])
   }
   placeAgain(turn, tranche.job, unfetched, `the results did not arrive from ${tranche.host}`)
 }
@@ -305,6 +307,7 @@ function onTaskReport(
   const isSaved = isCheckpoint(turn, tranche.job, report)
   if (verdict.kind === 'again') {
     change(turn, 'homeTasks', key, { report })
+    if (report.setup_failed) noteSetupFailure(turn, known, report)
     // A host that stops work on its own initiative receives no more tasks under this contract.
     const contract = turn.view.get('homeContracts', tranche.contract)
     const isOurs = report.how === 'requeued' && wasRequeued(turn, known)

@@ -1,5 +1,6 @@
 // Computes a site's reputation for use in job expressions, from this home's own ledger. Accepted
-// claims raise it; amounts that a ruling deducted from claims lower it, and so do missed starts.
+// claims raise it; amounts that a ruling deducted from claims lower it, and so do missed starts
+// and tasks that fail only there [FAIL-8].
 // `gridnode sites reputation` considers more factors (protocol/accounting/reputation.ts).
 
 import type { SiteName } from '../../base/ids.ts'
@@ -52,12 +53,18 @@ export function noteStartKept(turn: Turn, host: SiteName, isKept: boolean): void
   turn.view.put('startRecords', host, { ...known, [field]: known[field] + 1_000 })
 }
 
-function startsOf({ view, now }: Pick<Reader, 'view' | 'now'>, host: SiteName): StartRecord {
-  const { kept = 0, missed = 0, epochMs = now } = view.get('startRecords', host) ?? {}
+export function noteMissedStarts(turn: Turn, host: SiteName, starts: number): void {
+  const known = startsOf(turn, host)
+  turn.view.put('startRecords', host, { ...known, missed: known.missed + starts * 1_000 })
+}
+
+export function startsOf({ view, now }: Pick<Reader, 'view' | 'now'>, host: SiteName): StartRecord {
+  const known = view.get('startRecords', host)
+  const { kept = 0, missed = 0, epochMs = now } = known ?? {}
   // Decay applies by whole days, so that rounding does not erode a record that changes often.
   const ageMs = Math.max(0, now - epochMs - ((now - epochMs) % dayMs))
   const decayed = (value: number): number => Number(weighByAge(BigInt(value), ageMs))
-  return { kept: decayed(kept), missed: decayed(missed), epochMs: epochMs + ageMs }
+  return { ...known, kept: decayed(kept), missed: decayed(missed), epochMs: epochMs + ageMs }
 }
 
 function standingOf(
@@ -66,7 +73,17 @@ function standingOf(
   weights: Weights,
 ): number {
   if (isFrozen(reader.view, host)) return 0
-  return withMissedStarts(scoreOf(weights), startsOf(reader, host))
+  const starts = startsOf(reader, host)
+  const isSuspended = (starts.failures?.suspendedUntilEpochMs ?? 0) > reader.now
+  return withMissedStarts(scoreOf(weights, isSuspended), starts)
+}
+
+/** [FAIL-8] Returns whether the claim was made while tasks failed at its host. */
+function isForFailures(view: Reader['view'], { host, claimedEpochMs }: HoldRecord): boolean {
+  const periods = view.get('startRecords', host)?.failures?.periods ?? []
+  return periods.some(
+    (one) => one.fromEpochMs <= claimedEpochMs && claimedEpochMs <= one.untilEpochMs,
+  )
 }
 
 export function noDealings(reader: Pick<Reader, 'view' | 'now'>, site: SiteName): Dealings {
@@ -99,7 +116,7 @@ export function dealings(
     sums.set(host, sum)
     const age = Math.max(0, now - hold.claimedEpochMs)
     const refused = claimed > accepted ? claimed - accepted : 0n
-    sum.kept += weighByAge(bounded(accepted), age)
+    if (!isForFailures(view, hold)) sum.kept += weighByAge(bounded(accepted), age)
     sum.failed += weighByAge(bounded(refused), age)
     sum.tasks += hold.tasks
     sum.accepted += accepted

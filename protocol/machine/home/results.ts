@@ -13,6 +13,7 @@ import type { HomeTask } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
 import { acceptIfDue, hasAllResults } from './claims.ts'
+import { deferFailure, noteSuccess } from './failures/outcomes.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
@@ -29,8 +30,9 @@ const resultRetryMsMax = 60_000
 /** Covers a weekend, and is far below the 30 days for which hosts keep results by default. */
 const spaceWaitMsMax = 3 * 24 * 3_600_000
 
-export function fetchResult(turn: Turn, { job, task, tranche, host, report }: HomeTask): void {
-  if (!report) return
+export function fetchResult(turn: Turn, known: HomeTask): void {
+  const { job, task, tranche, host, report, undecided } = known
+  if (!report || undecided) return
   turn.effects.push({ kind: 'collectResult', job, task, tranche, host, tree: report.tree })
 }
 
@@ -42,15 +44,25 @@ function verdictFor({ view }: Turn, { job, report }: HomeTask): Verdict {
 /** Completes a task once its results have arrived, or if it has none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, task)): void {
   if (verdict.kind === 'again') return restart(turn, task, verdict.detail)
-  if (verdict.kind === 'failed' && returnsHome(turn, task, verdict.reason)) {
-    closeRun(turn, task)
-    return releaseTranche(turn, task)
-  }
+  const isOpen =
+    verdict.kind === 'failed' &&
+    (returnsHome(turn, task, verdict.reason) || deferFailure(turn, task, verdict))
+  closeRun(turn, task)
+  if (verdict.kind === 'done') noteSuccess(turn, task)
+  if (!isOpen) conclude(turn, task, verdict)
+  releaseTranche(turn, task)
+}
+
+/** Records the final state of a task. */
+export function conclude(
+  turn: Turn,
+  task: HomeTask,
+  verdict: Exclude<Verdict, { kind: 'again' }>,
+): void {
   const why =
     verdict.kind === 'failed' ? { reason: verdict.reason, detail: verdict.detail } : { detail: '' }
   const key = taskKey(task.job, task.task)
   turn.view.put('homeTasks', key, { ...task, state: verdict.kind, ...why })
-  closeRun(turn, task)
   const job = turn.view.get('jobs', task.job)
   if (!job) return
   const { tasks = 0, first = task.task } = job.incomplete ?? {}
@@ -60,7 +72,6 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, ta
     ...(task.report?.unreturned && { incomplete: { tasks: tasks + 1, first } }),
     ...(upload && { uploads: withUpload(job.uploads, task.task, upload) }),
   })
-  releaseTranche(turn, task)
   if (verdict.kind === 'failed' && verdict.reason === 'walltime') noteTimeout(turn, job.id)
 }
 
@@ -134,9 +145,13 @@ export function freeIfLocalDone(turn: Turn, id: TrancheId): void {
   if (hasAllResults(turn, tranche)) endOwnTranche(turn, tranche)
 }
 
+function awaitsResult(task: HomeTask | undefined, tranche: TrancheId): task is HomeTask {
+  return task?.state === 'returning' && task.tranche === tranche && !task.undecided
+}
+
 export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   const known = turn.view.get('homeTasks', taskKey(event.job, event.task))
-  if (known?.state !== 'returning' || known.tranche !== event.tranche) return
+  if (!awaitsResult(known, event.tranche)) return
   notePieces(turn, known.host, event.pieces ?? [])
   if (event.bytesPerMs !== undefined) noteResultRate(turn, known.host, event.bytesPerMs)
   const { displacedBytes } = event
@@ -146,7 +161,7 @@ export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
 export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void {
   const key = taskKey(event.job, event.task)
   const known = turn.view.get('homeTasks', key)
-  if (known?.state !== 'returning' || known.tranche !== event.tranche) return
+  if (!awaitsResult(known, event.tranche)) return
   count(turn, 'result_failed')
   const detail = clip(event.detail, 500)
   const isOpen = turn.view.get('jobs', event.job)?.state.kind === 'open'

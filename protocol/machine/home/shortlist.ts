@@ -48,6 +48,7 @@ import type { Calls } from '../model/quote-records.ts'
 import { mismatchAt } from '../model/site-platforms.ts'
 import type { Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
+import { avoidanceOf } from './failures/avoidance.ts'
 import { transferTo } from './locality/site-pieces.ts'
 import { homeSoftwareGap } from './prices/default-budget.ts'
 import { ownTaskCap } from './prices/local-price.ts'
@@ -241,6 +242,21 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
 
 /** Returns a function that judges one site. It returns undefined for a site that is not listed. */
 export function siteJudge(
+  turn: Turn,
+  auctionRequest: AuctionRequest,
+): (cached: StoredOffer) => Judged | undefined {
+  const judge = eligibilityJudge(turn, auctionRequest)
+  if (auctionRequest.document.rental) return judge
+  const whyAvoided = avoidanceOf(turn, auctionRequest.job, (one) => !!judge(one)?.candidate)
+  return (cached) => {
+    const verdict = judge(cached)
+    const why = verdict?.candidate && whyAvoided(verdict.site)
+    return why ? { site: verdict.site, why } : verdict
+  }
+}
+
+/** Like `siteJudge`, but ignores where tasks have failed. */
+export function eligibilityJudge(
   turn: Turn,
   auctionRequest: AuctionRequest,
 ): (cached: StoredOffer) => Judged | undefined {

@@ -39,6 +39,7 @@ import type { Ack } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, isUp, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import { leftInTime, scheduleStartCheck } from './deadlines.ts'
+import { avoidedNodes } from './failures/avoidance.ts'
 import { inheritedInputs, inputBytes } from './inherited-inputs.ts'
 import { leaseUntil, renewWithHeartbeats } from './leases.ts'
 import { asOwnerFor } from './locality/as-owner.ts'
@@ -222,6 +223,7 @@ function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
     ...(known?.preempted && { preempted: known.preempted }),
     ...(known?.recalled && { recalled: known.recalled }),
     ...(known?.sourceFailedAt && { sourceFailedAt: known.sourceFailedAt }),
+    ...(known?.failedAt && { failedAt: known.failedAt }),
     ...(known?.lapsedRuns && { lapsedRuns: known.lapsedRuns }),
   }
   turn.view.put('homeTasks', key, fresh)
@@ -234,7 +236,9 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
   const document = trancheDocument(tranche)
   const { contract, restarts = 0 } = tranche
   const checkpoint = turn.view.get('jobOrders', tranche.job)?.changed.checkpoint
-  const { number, firstTaskNumber } = turn.view.get('jobs', tranche.job) ?? {}
+  const job = turn.view.get('jobs', tranche.job)
+  const { number, firstTaskNumber } = job ?? {}
+  const nodes = job ? avoidedNodes(turn, job, tranche.host) : []
   sendBehind(turn, tranche.host, {
     kind: 'documents',
     contract,
@@ -246,6 +250,7 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
     ...(childBudgetOf(turn.view, tranche.job) && { children: 1 }),
     ...(number && { number }),
     ...(firstTaskNumber && { first_task_number: firstTaskNumber }),
+    ...(nodes.length > 0 && { avoid_nodes: nodes }),
   })
 }
 

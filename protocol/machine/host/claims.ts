@@ -100,6 +100,7 @@ function hasUnreportedLoss(turn: Turn, tranche: HostTranche): boolean {
     const known = turn.view.get('hostTasks', taskKey(id, task))
     if (!known || known.revision <= ackedRevision) return false
     if (isRental && known.how === 'stopped') return true
+    if (known.setup_failed) return true
     return known.how === 'lost' || sourceFailureOf(known.detail) !== undefined
   })
 }

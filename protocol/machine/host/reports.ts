@@ -23,12 +23,14 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     if (!known || known.revision <= tranche.ackedRevision) continue
     // A queued task is reported only if it has been held, released, delayed or given an estimate.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    const { unreturned, upload, metrics, expected_ms } = known
+    const { unreturned, upload, metrics, expected_ms, node, setup_failed } = known
     tasks.push({
       ...reportOfTask(known),
       ...(unreturned && { unreturned }),
       ...(upload && { upload }),
       ...(metrics && { metrics }),
+      ...(node !== undefined && { node }),
+      ...(setup_failed && { setup_failed }),
       ...(expected_ms && known.state === 'queued' && { expected_ms }),
     })
   }

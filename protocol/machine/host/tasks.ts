@@ -13,6 +13,7 @@ import type { EventOf, ObservedTask } from '../model/events.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { claimIfDue } from './claims.ts'
+import { noteExit, noteSetupFailure } from './failures/local-faults.ts'
 import { changeTranche, keepsCheckpoints, noteRanHere, releaseSlots } from './records.ts'
 import { usageOfRun } from './routing/units.ts'
 import { requeuedIn } from './task-control.ts'
@@ -70,6 +71,7 @@ function observe(turn: Turn, seen: ObservedTask): void {
     view.put('hostTasks', key, {
       ...task,
       ...halt,
+      ...(seen.status.node !== undefined && { node: seen.status.node }),
       state: 'running',
       started_ms,
       revision,
@@ -78,7 +80,9 @@ function observe(turn: Turn, seen: ObservedTask): void {
     releaseSlots(turn, tranche.contract, 0, -1)
     return changeTranche(turn, tranche.id)
   }
-  const { exitCode, startedEpochMs, endedEpochMs, words: message = '' } = seen.status
+  const { exitCode, startedEpochMs, endedEpochMs, words: message = '', node } = seen.status
+  const setup = seen.status.isSetupFailure && noteSetupFailure(turn, tranche, seen.status)
+  if (seen.status.how === 'exited') noteExit(turn, tranche, seen.status)
   // [RUN-6] A task that this site stopped must not be reported as cancelled by its user.
   const notice = tranche.notice || (before === 'queued' ? tranche.givenBack : undefined)
   const noticed = notice !== undefined && notice !== '' && seen.status.how === 'cancelled'
@@ -86,23 +90,26 @@ function observe(turn: Turn, seen: ObservedTask): void {
     seen.status.how === 'cancelled' &&
     tranche.directive === 'go' &&
     rangesHave(requeuedIn(turn, tranche.id), seen.task)
-  const how = noticed ? 'stopped' : isAgain ? 'requeued' : seen.status.how
+  const how = noticed ? 'stopped' : isAgain ? 'requeued' : (setup ?? seen.status.how)
   // Schedulers report whole seconds, and a task can exhaust its memory in less.
-  const ran = endedEpochMs > startedEpochMs || how === 'exited' || how === 'memory'
+  const ran = !setup && (endedEpochMs > startedEpochMs || how === 'exited' || how === 'memory')
   const contract = view.get('hostContracts', tranche.contract)
   const meter = contract && ran ? usageOfRun(contract, seen.status) : { core_s: 0, gib_s: 0 }
   const keeps = keepsCheckpoints(tranche, view.get('hostJobs', tranche.contract)?.document)
   // [RUN-14] A scheduler may report no times for a lost task, whose directory still exists.
-  const collect = isInterrupted(how)
-    ? (ran || before === 'running') && keeps && !!tranche.checkpoint && tranche.directive === 'go'
-    : ran && (how !== 'requeued' || keeps)
+  const collect =
+    isInterrupted(how) && !setup
+      ? (ran || before === 'running') && keeps && !!tranche.checkpoint && tranche.directive === 'go'
+      : ran && (how !== 'requeued' || keeps)
   view.put('hostTasks', key, {
     ...task,
     ...meter,
     ...(ran && reportedMetrics(seen.status)),
+    ...(node !== undefined && { node }),
+    ...(setup && { setup_failed: 1 }),
     state: collect ? 'collecting' : 'ended',
     how,
-    detail: noticed ? notice : isInterrupted(how) ? clip(message, 500) : task.detail,
+    detail: noticed ? notice : isInterrupted(how) || setup ? clip(message, 500) : task.detail,
     exit_code: exitCode,
     started_ms: ran ? startedEpochMs : 0,
     ended_ms: ran ? endedEpochMs : 0,

@@ -104,6 +104,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(inputs && !isUnauthorized && { inputs }),
     ...(restarts !== undefined && { restarts }),
     ...(message.checkpoint && { checkpoint: message.checkpoint }),
+    ...(message.avoid_nodes && { avoidedNodes: message.avoid_nodes }),
     ...(message.children === 1 && { maySubmit: true }),
     ...(message.number && { number: message.number }),
     ...(message.first_task_number && { firstTaskNumber: message.first_task_number }),

@@ -61,6 +61,7 @@ export interface ObservedTask {
         readonly kind: 'running'
         readonly startedEpochMs: number
         readonly suspended?: true
+        readonly node?: string
       }
     | (TaskMetrics & {
         readonly kind: 'ended'
@@ -73,6 +74,9 @@ export interface ObservedTask {
         readonly endedEpochMs: number
         /** The scheduler's message if the command did not exit by itself. */
         readonly words?: string
+        readonly node?: string
+        /** [FAIL-10] Only with `lost`: the command did not start. */
+        readonly isSetupFailure?: true
       })
 }
 

@@ -19,6 +19,7 @@ import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { LossReason, LostWork } from '../../rules/market/lost-work.ts'
 import type { BidPrices } from '../../rules/market/price-limits.ts'
+import type { FailedAt, Place } from './failure-records.ts'
 import type { NativeJob } from './native-records.ts'
 
 export interface Job {
@@ -91,6 +92,8 @@ export interface Job {
   readonly peers?: readonly { readonly contract: ContractId | ''; readonly address: string }[]
   /** Hosts that returned tasks of this job, oldest first. */
   readonly refusedBy?: readonly ReturnedBy[]
+  /** [FAIL-6] The sites and nodes at which its tasks fail through no fault of the job. */
+  readonly failsAt?: readonly FailedAt[]
 }
 
 /** [ASSIGN-1] `user` may enter this machine of a rental. The owner's `key` has signed `note`. */
@@ -405,6 +408,15 @@ export interface HomeTask {
   readonly recalled?: Recalled
   /** [DATA-6] The host of each placement that failed because of a source of this task. */
   readonly sourceFailedAt?: readonly SiteName[]
+  /** [FAIL-2] Set while a quick failure awaits its verdict. The state is then `returning`. */
+  readonly undecided?: {
+    readonly series: string
+    readonly epochMs: number
+    readonly reason: TaskReason
+    readonly detail: string
+  }
+  /** [FAIL-4] The places of the failed runs after which it was placed again. */
+  readonly failedAt?: readonly Place[]
   /** When the host first reported the task as running. */
   readonly runsSinceEpochMs?: number
   /** [ARCHIVE-5] The size of the deleted and replaced inputs that are retained. */

@@ -94,6 +94,8 @@ export interface HostTranche {
   readonly restarts?: number
   /** [RUN-14] The patterns of the job's checkpoint files, from the `documents` message. */
   readonly checkpoint?: readonly string[]
+  /** [FAIL-9] The nodes that the home asks to exclude. */
+  readonly avoidedNodes?: readonly string[]
   /** [CHILD-2] Set if the tasks may submit jobs. */
   readonly maySubmit?: true
   /** [JOB-19] Absent if the home has sent none. */

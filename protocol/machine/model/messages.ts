@@ -27,6 +27,7 @@ import {
 import { tlogProofBytesMax } from '../../base/tlog-proof.ts'
 import { checkpointPatternsShape } from '../../rules/jobs/checkpoint.ts'
 import { rentalMachinesMax } from '../../rules/jobs/constraints.ts'
+import { avoidedNodesMax, findingShape, nodeShape } from '../../rules/jobs/failures.ts'
 import { jobNoteBytesMax } from '../../rules/jobs/job.ts'
 import { peerAddressShape } from '../../rules/jobs/peers.ts'
 import { moduleListFields } from '../../rules/jobs/platform/module-list.ts'
@@ -202,6 +203,8 @@ export const messageShape = union('kind', {
     /** [JOB-19] The numbers of the job and of the first task of the entire array. */
     number: optional(integer({ min: 1, max: jobNumberMax })),
     first_task_number: optional(integer({ min: 1, max: jobNumberMax })),
+    /** [FAIL-9] Nodes at which tasks of the job have failed. */
+    avoid_nodes: optional(list(nodeShape, { max: avoidedNodesMax })),
   }),
   /** Requests the documents of a tranche. */
   documents_wanted: openRecord({ tranche: trancheId() }),
@@ -284,7 +287,7 @@ export const messageShape = union('kind', {
    * Announces that the home sends no further tasks under this contract, so the host may free its
    * idle slots.
    */
-  contract_closed: openRecord({ contract: contractId() }),
+  contract_closed: openRecord({ contract: contractId(), finding: optional(findingShape) }),
   /** Requests the module list. Sent only to a site whose offer has the digest of one. */
   modules_wanted: openRecord({}),
   /** Lists the environment modules of the sender. */

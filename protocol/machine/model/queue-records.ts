@@ -3,6 +3,7 @@
 
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
+import type { HostFailures } from './failure-records.ts'
 
 /** The resources of one task. */
 export interface TaskSize {
@@ -158,6 +159,7 @@ export interface StartRecord {
   readonly kept: number
   readonly missed: number
   readonly epochMs: number
+  readonly failures?: HostFailures
 }
 
 export interface QueueTables {

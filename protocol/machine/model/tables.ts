@@ -35,6 +35,7 @@ import type { AccountTables } from './account-records.ts'
 import type { JobArchiveTables } from './archive-records.ts'
 import type { CalendarRecord } from './calendar-records.ts'
 import type { ControlTables } from './control-records.ts'
+import { volatileFailureTables, type FailureTables } from './failure-records.ts'
 import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
   AnsweredCall,
@@ -243,6 +244,7 @@ export interface CoreTables
     ControlTables,
     QueueTables,
     RequestTables,
+    FailureTables,
     UsersTables,
     TrustTables,
     LocalityTables {
@@ -471,6 +473,7 @@ export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'stagings',
   ...volatileLogTables,
   ...volatileQueueTables,
+  ...volatileFailureTables,
   ...volatileTrustTables,
 ])
 

@@ -1,7 +1,7 @@
 // Defines the names of timers. They are keys of the stored table `timers`, so a kind is never
 // renamed. Less obvious kinds: `forget` purges a job, `keep` abandons a hosted tranche, `order`
 // retries a control command, `pulse` sends a heartbeat, `speak` enables public statements after
-// startup, and `wanted` requests missing receipts.
+// startup, `wanted` requests missing receipts, and `doubt` reviews quick failures.
 
 const timerKinds = [
   'archive',
@@ -17,6 +17,7 @@ const timerKinds = [
   'day',
   'deliver',
   'dispatch',
+  'doubt',
   'evidence',
   'exchange',
   'forget',

@@ -18,6 +18,7 @@ import {
 } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
 import { uploadReportShape } from './data/upload-report.ts'
+import { nodeShape } from './failures.ts'
 import { extraMetricsShape } from './metrics/task-metrics.ts'
 import { returnsUnrequestedFiles, type OutputRequest } from './output-names.ts'
 import type { TaskReason } from './task-reason.ts'
@@ -78,6 +79,10 @@ export const sentReportShape = openRecord({
   /** [RUN-17] When the scheduler expects to start a queued task. */
   expected_ms: optional(count),
   metrics: optional(extraMetricsShape),
+  /** [FAIL-9] The node of the task, if the host can exclude it from later submissions. */
+  node: optional(nodeShape),
+  /** [FAIL-10] 1: the task was lost or refused, because its command could not be started. */
+  setup_failed: optional(integer({ min: 0, max: 1 })),
 })
 
 export type TaskReport = Shaped<typeof sentReportShape>

@@ -136,6 +136,7 @@ export type IneligibleReason =
   | 'frozen'
   | 'account'
   | 'gave_back'
+  | 'failing'
 
 export interface Ineligibility {
   readonly reason: IneligibleReason

@@ -15,6 +15,7 @@ import { seededRandom, type Random } from '../random.ts'
 import { keyFor, must } from '../site/identity.ts'
 import { drawnOwner } from './allowance-draws.ts'
 import { paidFrom } from './authorities.ts'
+import { drawnDefectJob } from './defective-hosts.ts'
 import { drawnPlatform } from './platforms.ts'
 import { drawnQueueJob } from './queue-workload.ts'
 import { drawnData } from './sources.ts'
@@ -77,6 +78,7 @@ export function drawJob(profile: Profile, index: number): SignedJob {
     ...drawnOwner(profile, index),
     ...drawnData(profile, index),
     ...drawnPlatform(profile, index),
+    ...drawnDefectJob(profile, index),
     ...drawnQueueJob(profile, index),
     ...drawnToken(profile, index, { ...paidFrom(profile, index), ...drawnOwner(profile, index) }),
   })

@@ -15,6 +15,14 @@ import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import type { CalendarNode } from '../../../protocol/rules/market/calendar.ts'
 import { seededRandom } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
+import {
+  failureOf,
+  freeNode,
+  quickFailureMs,
+  type Cluster,
+  type Defect,
+  type Owned,
+} from './defects.ts'
 import { fitsBeside, type Claim } from './reservations.ts'
 
 export interface Size {
@@ -35,6 +43,8 @@ export interface Submission {
   readonly startsEpochMs?: number
   /** [SPARE-3] Set if the tasks may be preempted. */
   readonly noticeSeconds?: number
+  readonly job?: Owned
+  readonly excludedNodes?: readonly string[]
 }
 
 /** The history of a task that has started. Times are by the scheduler's clock. */
@@ -44,6 +54,8 @@ export interface Started {
   readonly startedEpochMs: number
   endedEpochMs?: number
   isPreempted?: true
+  readonly node?: string | undefined
+  readonly failure?: Defect['kind'] | undefined
 }
 
 export interface Outcome {
@@ -81,6 +93,15 @@ export interface BatchScheduler {
   idle(): boolean
   /** If present, increases with every change, so an unchanged value means that nothing is new. */
   readonly changes?: number
+}
+
+const noExtras = {
+  abilities: [],
+  gpusTotal: 0,
+  gpusFree: 0,
+  licences: [],
+  queues: [],
+  attributes: [],
 }
 
 type Status = ObservedTask['status']
@@ -133,9 +154,11 @@ export function batchScheduler(options: {
   readonly offsetMs?: number
   /** A maintenance reservation keeps all tasks pending for this long, although cores are free. */
   readonly maintenanceMs?: number | undefined
+  readonly cluster?: Cluster | undefined
   readonly log: (text: string) => void
 }): BatchScheduler {
-  const { time, size, fates, mischief, offsetMs = 0 } = options
+  const { time, size, fates, mischief, offsetMs = 0, cluster } = options
+  const nodes = cluster?.nodes
   const clock = (): number => time.now() + offsetMs
   const reservations = new Map<TrancheId, Claim>()
   const history: Started[] = []
@@ -172,6 +195,8 @@ export function batchScheduler(options: {
       exitCode,
       ...times,
       ...metrics,
+      ...(task.started?.node && { node: task.started.node }),
+      ...(how === 'lost' && task.started?.failure === 'setup' && { isSetupFailure: true }),
       ...(words !== undefined && { words }),
     }
     options.log(`task ${submission.tag}/${task.task} ended: ${how} ${exitCode}`)
@@ -194,9 +219,16 @@ export function batchScheduler(options: {
         reservations.size > 0 &&
         !fitsBeside(claims(), claimOf(submission, time.now(), 1), size)
       if (isInWay) continue
+      const node = nodes ? nodeFor(nodes, submission) : undefined
+      if (nodes && node === undefined) continue
       waiting.splice(waiting.indexOf(task), 1)
-      start(task)
+      start(task, node)
     }
+  }
+
+  const nodeFor = (count: number, { excludedNodes: excluded }: Submission): string | undefined => {
+    const used = (node: string): number => runningTasks().filter((one) => one.node === node).length
+    return freeNode(count, { coresEach: size.cores / count, used, excluded })
   }
 
   const runningTasks = (): Started[] =>
@@ -251,7 +283,7 @@ export function batchScheduler(options: {
     for (let freed = 1; needed > 0 && freed > 0; needed -= freed) freed = preempt()
   }
 
-  const start = (task: Task): void => {
+  const start = (task: Task, node: string | undefined): void => {
     const { submission } = task
     const key = `${submission.tag}/${task.task}`
     starts.set(key, (starts.get(key) ?? 0) + 1)
@@ -259,10 +291,13 @@ export function batchScheduler(options: {
     memoryFree -= submission.memoryMib
     running++
     task.callOff?.()
-    task.status = { kind: 'running', startedEpochMs: clock() }
-    task.started = { submission, task: task.task, startedEpochMs: clock() }
+    task.status = { kind: 'running', startedEpochMs: clock(), ...(node && { node }) }
+    const failure = cluster && failureOf(cluster, submission.job!, { node, starts: starts.size })
+    task.started = { submission, task: task.task, startedEpochMs: clock(), node, failure }
     history.push(task.started)
     options.log(`task ${key} starts`)
+    if (failure === 'setup') return plan(task, quickFailureMs, () => end(task, 'lost', -1, 'bwrap'))
+    if (failure) return plan(task, quickFailureMs, () => end(task, 'exited', 126))
     const walltimeMs = submission.walltimeSeconds * 1_000
     const drawn = outcomeOf(fates, { tag: submission.tag, task: task.task }, mischief.lost)
     // Most machines of short rentals sleep until their end. Long ones would make runs expensive.
@@ -430,6 +465,7 @@ export function batchScheduler(options: {
       walltimeSecondsMax: size.walltimeSecondsMax,
       spoolBytesFree: 10 ** 12,
       reachable: true,
+      ...(nodes && { more: { ...noExtras, nodesTotal: nodes } }),
     }),
     idle: () => running === 0 && waiting.length === 0,
   }

@@ -10,6 +10,7 @@ import {
   newParentOutputs,
   withParentOutputs,
 } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { excludedNodes } from '../../../protocol/machine/host/failures/local-faults.ts'
 import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
 import type { HostCommands } from '../../../protocol/machine/model/control-records.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
@@ -260,7 +261,12 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
   const tranche = read(process, 'hostTranches', id)
   const contract = tranche && read(process, 'hostContracts', tranche.contract)
   if (!tranche || !contract) return over()
-  machine.jobOfTranche.set(id, read(process, 'hostJobs', contract.id)!.job)
+  const { job, document } = read(process, 'hostJobs', contract.id)!
+  machine.jobOfTranche.set(id, job)
+  const reader = {
+    view: draft<CoreTables>(process.loop.tables),
+    now: world.time.now() + machine.skewMs,
+  }
   const failed = (detail: string): void => {
     over()
     result(machine, process, { kind: 'trancheSubmitFailed', tranche: id, detail })
@@ -274,6 +280,8 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
       memoryMib: contract.memoryMib,
       walltimeSeconds: contract.walltimeSeconds,
       guest: tranche.home !== machine.identity.site,
+      job: document,
+      excludedNodes: excludedNodes(reader, tranche),
       ...(contract.startEpochMs !== undefined && { startsEpochMs: contract.startEpochMs }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
     })

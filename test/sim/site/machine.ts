@@ -128,6 +128,7 @@ export function openMachine(world: Surroundings, at: number): Machine {
       size: own.size,
       mischief: profile.faults,
       maintenanceMs: own.maintenanceMs,
+      cluster: own.cluster,
       ...(profile.rentals !== undefined && { offsetMs: own.skewMs }),
       log: (text) => world.log(machine, text),
     }),

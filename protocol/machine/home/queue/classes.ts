@@ -143,8 +143,8 @@ export function classifyAll(turn: Turn): void {
   }
 }
 
-function hasOwnClass({ view }: Turn, { id, contracts }: Job): boolean {
-  if (contracts.length > 0) return true
+function hasOwnClass({ view }: Turn, { id, contracts, failsAt }: Job): boolean {
+  if (contracts.length > 0 || failsAt) return true
   const control = view.get('jobOrders', id)
   return control !== undefined && (control.avoid.length > 0 || (control.changed.whole ?? 0) > 0)
 }

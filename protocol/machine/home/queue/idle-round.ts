@@ -26,6 +26,7 @@ const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
       'spool',
       'not_shortlisted',
       'gave_back',
+      'failing',
       'withdrew',
       'too_many_sites',
       'slow_transfer',
