@@ -6,6 +6,7 @@ import { shownId } from '../../protocol/base/decimal-id.ts'
 import { parseHash, type Hash, type JobId, type TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
+import { excludedNodes } from '../../protocol/machine/host/failures/local-faults.ts'
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -17,7 +18,7 @@ import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Inbox } from '../attachments/inbox.ts'
 import type { Outbox } from '../attachments/outbox.ts'
 import type { Loop } from '../loop/loop.ts'
-import { get } from '../loop/tables.ts'
+import { get, viewOf } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
 import type { Driver, LocalAccount, Resources, Submission } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
@@ -294,7 +295,9 @@ export async function submitTranche(
         walltimeSeconds: contract.walltimeSeconds,
         ...optionalResources(document),
         ...(tranche.home === parts.site && selectedNodes(document)),
+        ...nodesToExclude(parts, work),
       },
+      ...(loadsModules(document) && { loadsModules: true }),
       ...(contract.queue !== undefined && { queue: contract.queue }),
       ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
       ...(await mountsOf(parts, work)),
@@ -335,6 +338,16 @@ async function mountsOf(parts: HostParts, work: Work): Promise<Mounts> {
   return program.length === 0
     ? mounts
     : { ...mounts, readOnly: [...(mounts.readOnly ?? []), ...program] }
+}
+
+/** [FAIL-11] The nodes of a rental are those of its reservation. */
+function nodesToExclude({ loop }: HostParts, { tranche, contract }: Work): Partial<Resources> {
+  const nodes = excludedNodes({ view: viewOf(loop.tables), now: clock.now() }, tranche)
+  return nodes.length > 0 && contract.startEpochMs === undefined ? { excludedNodes: nodes } : {}
+}
+
+function loadsModules({ requirements, data }: JobDocument): boolean {
+  return !data?.image && (platformOf(requirements)?.modules.length ?? 0) > 0
 }
 
 /** [PLATFORM-6] */

@@ -41,6 +41,8 @@ export interface Resources {
   readonly features?: readonly string[]
   /** Validated selectors of one of the site's own jobs. A driver applies those of its scheduler. */
   readonly nodeSelectors?: readonly NodeSelector[]
+  /** [FAIL-11] Nodes that the driver has reported. It uses them only if no other node fits. */
+  readonly excludedNodes?: readonly string[]
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
 }
 
@@ -96,6 +98,8 @@ export interface Submission {
    * Only batch drivers run it, once for all tasks of a scheduler job.
    */
   readonly pathSetup?: string
+  /** [FAIL-10] The task needs the directory in its variable MODULESHOME. */
+  readonly loadsModules?: true
   readonly resources: Resources
   readonly queue?: string
   /** Scheduler account to charge. Overrides an account in the configured arguments. */
@@ -182,6 +186,10 @@ export interface EndedTask extends TaskMetrics {
   readonly coreMs?: number
   /** The scheduler's termination reason, if the command did not exit on its own. */
   readonly words?: string
+  /** The task's only node, if the driver supports `excludedNodes`. */
+  readonly node?: string
+  /** [FAIL-10] Only with `lost`: the command provably did not start. */
+  readonly isSetupFailure?: true
 }
 
 interface QueuedTask {
@@ -197,7 +205,12 @@ interface QueuedTask {
 
 export type TaskStatus =
   | QueuedTask
-  | { readonly kind: 'running'; readonly startedEpochMs: number; readonly suspended?: true }
+  | {
+      readonly kind: 'running'
+      readonly startedEpochMs: number
+      readonly suspended?: true
+      readonly node?: string
+    }
   | EndedTask
 
 export interface Observation {

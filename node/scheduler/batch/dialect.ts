@@ -112,6 +112,8 @@ export interface BatchRow {
   readonly exitCode: number | undefined
   /** The scheduler's pending reason or termination reason. May be empty. */
   readonly reason: string
+  /** The nodes of a job that has started, as the scheduler lists them. */
+  readonly node?: string
   /** See `QueuedTask`. */
   readonly isDelayed?: true
   /**

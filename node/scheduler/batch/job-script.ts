@@ -16,11 +16,14 @@ import { cgroupMeasurement } from './metrics/job-cgroup.ts'
 import { sampleFunction } from './metrics/sampler.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
 import { startWait } from './rentals/start-wait.ts'
+import { checkedStart } from './setup-check.ts'
 import { taskStart } from './view.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
 //   .start   `start JOB POSITION`, where POSITION is that of the job that runs the task
 //   .end     the supervisor's format, with optional `peak BYTES FILES` and `cpu MICROSECONDS`
+//   .setup   not empty until the command starts (setup-check.ts)
+//   .node    the node, unless the scheduler's rows name it
 //   .usage   the latest sample of a running task (metrics/sampler.ts)
 //   .next    per job: the positions that it tried to claim after its own
 //   .now     per job: the position, process ID and start time of its current task
@@ -99,6 +102,8 @@ export interface ScriptDialect {
   readonly cancelCommand?: string
   /** Shell lines that limit the scheduler's launcher to one task's share of a job (packing/). */
   readonly shareVariables?: (resources: Resources) => readonly string[]
+  /** Shell command that prints the node's name, in the form in which `excludedNodes` needs it. */
+  readonly printNode?: string
 }
 
 export interface ScriptOptions {
@@ -133,6 +138,7 @@ export function batchScript(
   const isPolled = dialect.signals === 'looked'
   const hasKeeper = isExtended || !isPolled
   const timed = isExtended ? '0' : '$walltime'
+  const start = checkedStart(submission, taskStart(submission, 0).prefix)
   return `#!/bin/sh
 # gridnode tranche ${tag}
 ${unblockSigchld}
@@ -189,9 +195,11 @@ run() {
   read -r up idle </proc/uptime
   (
   if ${lacksInputs}; then exit ${inputsMissingCode}; fi
+  ${dialect.printNode === undefined ? '' : `${dialect.printNode} >"$base.node"`}
+  ${start.lines}
   set -- $limit
   task_variables
-  exec "$@" ${taskArguments(submission).map(quotedWord).join(' ')}
+  exec "$@" ${start.argv.map(quotedWord).join(' ')}
   ) </dev/null >>"$own/stdout" 2>>"$own/stderr" &
   child=$! term_sent=
   group=$child
@@ -438,11 +446,6 @@ function exports(submission: Submission): string {
     .filter(([name]) => name !== 'GRIDNODE_TASK_ID')
     .map(([name, value]) => `export ${name}=${quotedWord(value)}`)
     .join('\n')
-}
-
-/** Returns the command that runs in the task's directory, subject to the walltime. */
-function taskArguments(submission: Submission): readonly string[] {
-  return [...taskStart(submission, 0).prefix, ...submission.command]
 }
 
 /** Returns the job name by which a submission is looked up: `gn-<tag>`. */

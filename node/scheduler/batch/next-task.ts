@@ -33,7 +33,7 @@ export function nextTaskLoop({
   return `last=${tasks - 1} lanes=0 at=-1 followed= searched=
 ${cancelCommand === undefined ? '' : idleJobCancellation(cancelCommand)}
 follow() {
-  [ -z "$how" ] && [ ! -e "$job_base.last" ] || return
+  [ -z "$how" ] && [ ! -e "$job_base.last" ] && [ ! -s "$base.setup" ] || return
   # The job may be about to be terminated too. The other tasks have their own jobs.
   case $code in 137 | 143) return 1 ;; esac
   read -r now idle </proc/uptime

@@ -11,6 +11,7 @@ import { noteCoreTime } from './packing/core-time.ts'
 import { unpackRows } from './packing/rows.ts'
 import { passOnPreemption } from './preemption.ts'
 import { indexRows } from './rows.ts'
+import { reportedStatus } from './setup-check.ts'
 import { neverRan, updateFromAccounting, updateStatus, type BatchTask } from './task-state.ts'
 import {
   cancelJobs,
@@ -65,8 +66,10 @@ export async function poll(
   for (const [tag, { tasks, jobId, submission }] of session.tranches) {
     if (jobId === undefined) continue
     const rental = submission.startsEpochMs !== undefined && { isRental: true as const }
-    for (const { taskIndex, status } of tasks)
-      observations.push({ tag, taskIndex, status, ...rental })
+    for (const task of tasks) {
+      const status = reportedStatus(task, dialect.script?.printNode !== undefined)
+      observations.push({ tag, taskIndex: task.taskIndex, status, ...rental })
+    }
   }
   return observations
 }
@@ -110,6 +113,7 @@ async function updateTranche(
   const open = tasks.filter(({ status }) => status.kind !== 'ended')
   const { walltimeSeconds } = resources
   for (const task of open) updateStatus(task, rowsByPosition.get(task.jobPosition), walltimeSeconds)
+  for (const task of tasks) task.node = rowsByPosition.get(task.jobPosition)?.node ?? task.node
   if (worklifeSeconds === 0) return
   await lockUnstarted(scheduler, tranche, open, signal)
   await lockHeld(scheduler, tranche, open, signal)

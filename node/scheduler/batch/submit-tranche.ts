@@ -116,7 +116,7 @@ export async function submitTranche(
   const outcome = request.ok
     ? await submitJob(
         scheduler,
-        { command: commandOf(scheduler, request.value, script), tasks: tranche.tasks, find },
+        { ...commandsOf(scheduler, request.value, script), tasks: tranche.tasks, find },
         signal,
       )
     : request
@@ -272,6 +272,19 @@ async function withRental(
   if (!reserved.ok) return reserved
   const { id, queue } = reserved.value
   return ok({ ...request, reservationId: id, ...(queue !== undefined && { queue }) })
+}
+
+/** [FAIL-11] The excluded nodes may be the only ones that fit, or may no longer exist. */
+function commandsOf(
+  scheduler: Scheduler,
+  request: JobRequest,
+  script: JobScript,
+): { readonly command: BatchCommand; readonly fallback: BatchCommand | undefined } {
+  const { excludedNodes, ...resources } = request.resources
+  return {
+    command: commandOf(scheduler, request, script),
+    fallback: excludedNodes && commandOf(scheduler, { ...request, resources }, script),
+  }
 }
 
 function commandOf({ dialect }: Scheduler, request: JobRequest, script: JobScript): BatchCommand {

@@ -22,6 +22,8 @@ const arrayLimit = /\barrays?\b|more than \d+ tasks/i
 
 interface SubmitRequest {
   readonly command: BatchCommand
+  /** The command for the second attempt, which also follows a rejection. */
+  readonly fallback?: BatchCommand | undefined
   readonly tasks: readonly BatchTask[]
   /**
    * Returns the ID of the job that has the submission's name.
@@ -36,12 +38,13 @@ type SubmitOutcome = Outcome<{ readonly jobId: string }, SubmitRefusal>
 /** @throws SchedulerFailure if the outcome of the submission is unknown */
 export async function submitJob(
   scheduler: Scheduler,
-  { command, tasks, find }: SubmitRequest,
+  { command, fallback, tasks, find }: SubmitRequest,
   signal: AbortSignal,
 ): Promise<SubmitOutcome> {
   for (let tries = 1; ; tries++) {
-    const { outcome, message, waits } = await tryOnce(scheduler, { command, tasks }, signal)
-    if (outcome) return outcome
+    const attempt = { command: (tries > 1 && fallback) || command, tasks }
+    const { outcome, message, waits } = await tryOnce(scheduler, attempt, signal)
+    if (outcome && (outcome.ok || !fallback || tries > 1)) return outcome
     const jobId = await find()
     if (jobId !== undefined) return ok({ jobId })
     if (!waits && tries < triesMax) continue

@@ -35,6 +35,8 @@ export interface BatchTask {
   readonly isInterruptible?: boolean
   readonly isMultiNode?: boolean
   status: TaskStatus
+  /** The nodes of its job, once a row has named them. */
+  node?: string | undefined
   /** The job's row at the last poll that found it active. */
   runningRow?: BatchRow
   /**
@@ -164,6 +166,7 @@ function isJobKnown(task: BatchTask): boolean {
 /** Updates a task that the query no longer returns from its accounting row. */
 export function updateFromAccounting(task: BatchTask, row: BatchRow): void {
   if (task.status.kind === 'ended' || isAlive(row.phase) || !isJobKnown(task)) return
+  task.node = row.node ?? task.node
   const ended = endedByRow(task, rowOfTask(task, row))
   if (ended) task.status = attributeCancellation(task, ended)
 }
@@ -281,9 +284,14 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const detail = row.reason === '' ? {} : { words: row.reason }
   if (claimedEpochMs === undefined && how === 'exited' && exitCode === noDirectoryCode) {
     const message =
-      'cannot access the task directory on the compute node; the administrator must check that ' +
+      'cannot access the task directory; the administrator must check that ' +
       'staging.jobs is mounted there and accessible to the job account'
-    return { ...neverStarted(task, endedEpochMs, {}), how: 'lost', words: message }
+    return {
+      ...neverStarted(task, endedEpochMs, {}),
+      how: 'lost',
+      words: message,
+      isSetupFailure: true,
+    }
   }
   if (claimedEpochMs === undefined && (how === 'cancelled' || (how === 'lost' && task.cancelled))) {
     const ended = neverStarted(task, endedEpochMs, detail)

@@ -365,7 +365,7 @@ export class EmbeddedDriver implements Driver {
   /** Updates a task from its records. */
   #updateStatus(session: Session, task: Task): void {
     if (this.#session !== session || task.status.kind === 'ended') return
-    const found = inspect(task.base, session.boot, task.tranche.submission.startsEpochMs)
+    const found = inspect(task, session.boot, task.tranche.submission.startsEpochMs)
     if (found.kind === 'absent') return
     if (found.kind === 'running') {
       if (task.pid === found.pid) return

@@ -8,15 +8,22 @@
 
 import type { EndedTask } from '../driver.ts'
 import { isAlive, killSession } from '../processes/process-table.ts'
+import { setupFailure, whyNotStarted } from '../processes/setup-failure.ts'
 import { findClaimer } from '../processes/supervisor.ts'
 import {
   readEnd,
+  readRecord,
   readStart,
   recordLost,
   reportedStart,
   type EndRecord,
   type StartRecord,
 } from '../processes/task-records.ts'
+
+/** The exit codes of bubblewrap and of the programs before it. */
+const setupCodes = [1, 125, 126, 127]
+
+type Paths = Readonly<Record<'base' | 'directory', string>>
 
 type InspectedState =
   | { readonly kind: 'absent' }
@@ -33,12 +40,21 @@ type InspectedState =
  * Returns the state of a task. `base` is the path of its records, and `boot` is the current boot
  * ID. `bookedEpochMs` is the start time of a rental.
  */
-export function inspect(base: string, boot: string, bookedEpochMs?: number): InspectedState {
-  const state = recordedState(base, boot)
+export function inspect(task: Paths, boot: string, bookedEpochMs?: number): InspectedState {
+  const recorded = recordedState(task.base, boot)
+  const state = (recorded.kind === 'ended' && sandboxFailure(task, recorded)) || recorded
   if (state.kind === 'absent') return state
   const startedEpochMs = reportedStart(state.startedEpochMs, bookedEpochMs)
   if (state.kind === 'running') return { ...state, startedEpochMs }
   return { ...state, startedEpochMs, endedEpochMs: Math.max(startedEpochMs, state.endedEpochMs) }
+}
+
+/** [FAIL-10] bubblewrap records an exit code only if it has started the command. */
+function sandboxFailure({ base, directory }: Paths, ended: EndedTask): EndedTask | undefined {
+  if (ended.how !== 'exited' || !setupCodes.includes(ended.exitCode)) return undefined
+  const status = readRecord(`${base}.sandbox`)
+  if (!status || status.text.includes('"exit-code"')) return undefined
+  return setupFailure(ended, `cannot start the sandbox: ${whyNotStarted(directory, ended)}`)
 }
 
 function recordedState(base: string, boot: string): InspectedState {

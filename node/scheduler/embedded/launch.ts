@@ -20,7 +20,12 @@ import {
   type SandboxOptions,
 } from '../processes/sandbox.ts'
 import type { Starter } from '../processes/starter.ts'
-import { firstTask, nextTask, type SupervisedTask } from '../processes/supervisor.ts'
+import {
+  firstTask,
+  nextTask,
+  sandboxStatusFd,
+  type SupervisedTask,
+} from '../processes/supervisor.ts'
 import { readStart } from '../processes/task-records.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
@@ -268,6 +273,7 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const { tag, seenAt, account, readOnly, roots, home, image } = tranche.submission
   const task = { directory, seenAt, account, readOnly, roots, home, image }
   const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
+  argv.splice(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
   const wrapper = shellText(argv, directory)
   launcher.recent = { tag, parent, wrapper, builtMs: nowMs }
   return wrapper

@@ -75,6 +75,7 @@ const gridEngineScript: ScriptDialect = {
     '*) position=$((SGE_TASK_ID - 1)) ;; esac',
     'job=$JOB_ID',
   ],
+  printNode: 'echo "$HOSTNAME"',
   // qdel kills and qmod stops only the process group of the script, unless the site has set
   // ENABLE_ADDGRP_KILL.
   signals: 'looked',
@@ -218,6 +219,12 @@ const loadValues = ['mem_free', 'mem_total', 'virtual_free', 'virtual_total', 's
  * Builds the qsub arguments. With `-w e`, a job that no queue can run is rejected instead of
  * remaining pending indefinitely.
  */
+/** A job can have only one request for the host name. */
+function exclusionOf({ excludedNodes }: JobRequest['resources'], selected: string[]): string[] {
+  if (!excludedNodes || selected.some((one) => /^h(ostname)?=/.test(one))) return []
+  return [`h=!(${excludedNodes.join('|')})`]
+}
+
 function submitArguments(
   submission: JobRequest,
   config: GridEngineConfig,
@@ -261,7 +268,11 @@ function submitArguments(
     '-r',
     'n',
     '-l',
-    [...selected, ...requested.map(([name, value]) => `${name}=${value}`)].join(','),
+    [
+      ...selected,
+      ...exclusionOf(resources, selected),
+      ...requested.map(([name, value]) => `${name}=${value}`),
+    ].join(','),
     ...(cores > 1 && parallelEnvironment !== undefined
       ? ['-pe', parallelEnvironment, String(cores), '-R', 'y']
       : []),

@@ -82,6 +82,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
     submitEnvironment: environment,
     script: {
       identity: ['position=$1', 'job=$2'],
+      printNode: `sed -n 's/^Machine = "\\(.*\\)"$/\\1/p' "$_CONDOR_MACHINE_AD" 2>/dev/null`,
       signals: 'looked',
       reaches: 'all',
       suspendsForLocalJobs: true,
@@ -212,6 +213,11 @@ function abilitiesOf(config: HtcondorConfig): Abilities {
   }
 }
 
+function withoutNodes(requirement: string, { excludedNodes }: Submission['resources']): string {
+  const terms = excludedNodes?.map((node) => `TARGET.Machine != "${node}"`)
+  return terms ? [`(${requirement})`, ...terms].join(' && ') : requirement
+}
+
 export function submitFile(
   submission: JobRequest,
   script: JobScript,
@@ -248,7 +254,7 @@ export function submitFile(
     ...(gpus > 0 ? [`request_gpus = ${gpus}`] : []),
     ...(licenses.length > 0 ? [`concurrency_limits = ${licenses.join(',')}`] : []),
     // A task that has started is never matched again. If it returns to idle, it is lost.
-    `requirements = ${constraint === undefined ? isNew : `(${isNew}) && (${constraint})`}`,
+    `requirements = ${withoutNodes(constraint === undefined ? isNew : `(${isNew}) && (${constraint})`, resources)}`,
     'periodic_remove = ' +
       '(JobStatus == 2' +
       ` && time() - JobCurrentStartDate - CumulativeSuspensionTime > ${limit})` +

@@ -102,6 +102,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
         // This variable is for bsub, not for the task.
         'unset LSB_NTRIES',
       ],
+      printNode: 'echo "${LSB_HOSTS%% *}"',
       signals: 'looked',
       reaches: 'all',
       suspendsForLocalJobs: true,
@@ -307,6 +308,7 @@ function resourceArguments({ resources, route }: JobRequest, config: LsfConfig):
   const terms = [
     ...selectorValues(resources.nodeSelectors, 'select'),
     ...(route?.constraint === undefined ? [] : [route.constraint]),
+    ...(resources.excludedNodes ?? []).map((node) => `hname!='${node}'`),
   ].map((one) => `(${one})`)
   const select = terms.length > 0 ? `select[${terms.join(' && ')}] ` : ''
   // The site's own list of hosts takes precedence.

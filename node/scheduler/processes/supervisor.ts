@@ -72,6 +72,9 @@ supervise() {
 }
 `
 
+/** A wrapper gets `<base>.sandbox` as this descriptor, for the status of bubblewrap. */
+export const sandboxStatusFd = 9
+
 /** Settings that a supervisor receives with its first task and reuses for subsequent tasks. */
 export interface Settings {
   /** Subdirectory for the output streams, or '' if the command opens them itself. */
@@ -124,6 +127,7 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
     wrapper,
     '"$program"',
     ...args.map(quotedWord),
+    ...(wrapper === '' ? [] : [`${sandboxStatusFd}>"$base.sandbox"`]),
   ]
   return (
     assignments({

@@ -167,9 +167,9 @@ function writeEnd(base: string, text: string): void {
 
 /** Removes the records of a task of the embedded executor. */
 export function removeRecords(base: string): void {
-  // Most tasks have no halt record, and an exception costs more than this check.
-  const names = existsSync(`${base}.halt`) ? ['start', 'end', 'halt'] : ['start', 'end']
-  for (const name of names) {
+  // Most tasks lack these records, and an exception costs more than this check.
+  const optional = ['halt', 'sandbox'].filter((name) => existsSync(`${base}.${name}`))
+  for (const name of ['start', 'end', ...optional]) {
     try {
       unlinkSync(`${base}.${name}`)
     } catch (cause) {

@@ -157,8 +157,11 @@ function constraintArguments(resources: Resources, extra: readonly string[]): st
 }
 
 /** sbatch uses only the last exclusion, so that one includes the site's own. */
-function exclusionArguments({ nodeSelectors }: Resources, extra: readonly string[]): string[] {
-  const excluded = selectorValues(nodeSelectors, 'exclude')
+function exclusionArguments(
+  { nodeSelectors, excludedNodes = [] }: Resources,
+  extra: readonly string[],
+): string[] {
+  const excluded = [...selectorValues(nodeSelectors, 'exclude'), ...excludedNodes]
   if (excluded.length === 0) return []
   const own = optionIn(extra, 'exclude', 'x')
   return [`--exclude=${[...excluded, ...(own === undefined ? [] : [own])].join(',')}`]

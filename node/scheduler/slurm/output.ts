@@ -95,7 +95,7 @@ export function reasonOf(state: string, reason = 'None'): string {
 }
 
 /**
- * Detects a failed launch. Slurm cancels a job whose prolog fails if the job cannot be requeued.
+ * Reads the job's nodes, and detects a failed launch. Slurm cancels a job whose prolog fails if the job cannot be requeued.
  *
  * @param nodes the NodeList field of squeue, sacct or the job completion log
  */
@@ -103,9 +103,13 @@ export function startOf(
   phase: BatchPhase,
   exitCode: number,
   nodes: string,
-): Pick<BatchRow, 'startFailed'> {
+): Pick<BatchRow, 'startFailed' | 'node'> {
   const hadNodes = !/^(|\(null\)|None assigned)$/.test(nodes.trim())
-  return phase === 'cancelled' && exitCode === 0 && hadNodes ? { startFailed: true } : {}
+  if (!hadNodes) return {}
+  return {
+    node: nodes.trim(),
+    ...(phase === 'cancelled' && exitCode === 0 && { startFailed: true }),
+  }
 }
 
 /**

@@ -134,7 +134,7 @@ t('timestamp rounding in task records does not make a rental appear to start ear
     writeFileSync(`${base}.end`, 'end exited 0 1\n\n\ndone\n')
     const seconds = (bookedEpochMs + endedAfterMs + 0.5) / 1_000
     utimesSync(`${base}.end`, seconds, seconds)
-    const state = inspect(base, 'boot', bookedEpochMs)
+    const state = inspect({ base, directory: '' }, 'boot', bookedEpochMs)
     assert.ok(state.kind === 'ended')
     return [state.startedEpochMs - bookedEpochMs, state.endedEpochMs - bookedEpochMs]
   }

@@ -334,7 +334,7 @@ t('a task is reported as lost even if the loss cannot be recorded', async (ctx) 
   const base = join(ctx.tmp(), 'torn.0')
   writeFileSync(`${base}.start`, '')
   mkdirSync(`${base}.end`)
-  const found = inspect(base, bootId())
+  const found = inspect({ base, directory: '' }, bootId())
   assert.equal(found.kind === 'ended' && found.how, 'lost')
 })
 

@@ -255,3 +255,22 @@ Max open files            1024                 500000               files
     most: 65_536,
   })
 })
+
+t(
+  '[FAIL-10] a sandbox that cannot start is a setup failure, and a failing command is not',
+  async (ctx) => {
+    const root = needs(ctx)
+    const driver = await opened(ctx, configOf(root, true))
+    const broken = taskOf(root, 'a'.repeat(16), 'true')
+    const mount = { kind: 'task', source: 'absent', path: '/data' } as const
+    const failing = taskOf(root, 'b'.repeat(16), '[ -e /proc/self/fd/9 ] || exit 1')
+    for (const one of [{ ...broken, seenAt: '/work', roots: [mount] }, failing]) {
+      assert.accepted(await driver.submit(one, never))
+    }
+    const { how, isSetupFailure, words } = await endOf(driver, broken)
+    assert.equal([how, isSetupFailure], ['lost', true])
+    assert.match(words!, 'cannot start the sandbox: bwrap: ')
+    const ended = await endOf(driver, failing)
+    assert.equal([ended.how, ended.exitCode], ['exited', 1])
+  },
+)

@@ -21,7 +21,7 @@ const bubblewrap040 =
   'unshare-net unshare-uts unshare-cgroup unshare-cgroup-try share-net chdir remount-ro bind ' +
   'bind-try ro-bind ro-bind-try dev-bind dev-bind-try proc dev tmpfs mqueue dir file symlink ' +
   'userns userns2 pidns setenv unsetenv uid gid new-session die-with-parent as-pid-1 cap-add ' +
-  'cap-drop'
+  'cap-drop json-status-fd'
 
 const oldTools = {
   bwrap: `for word; do case $word in

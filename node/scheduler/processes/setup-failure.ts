@@ -1,0 +1,17 @@
+// Builds the status of a task whose command did not start [FAIL-10].
+
+import { join } from 'node:path'
+import type { EndedTask } from '../driver.ts'
+import { readRecord } from './task-records.ts'
+
+export function setupFailure({ endedEpochMs }: EndedTask, words: string): EndedTask {
+  const times = { startedEpochMs: endedEpochMs, endedEpochMs }
+  return { kind: 'ended', how: 'lost', exitCode: -1, ...times, words, isSetupFailure: true }
+}
+
+/** Returns the last error message in the task's directory, which is not collected. */
+export function whyNotStarted(directory: string, { exitCode }: EndedTask): string {
+  const errors = readRecord(join(directory, '.gridnode/stderr'))?.text.trim() ?? ''
+  const last = errors.slice(errors.lastIndexOf('\n') + 1)
+  return last.replace('gridnode: the task cannot start: ', '') || `exit code ${exitCode}`
+}
