@@ -5,17 +5,27 @@ import type { FailureGroup, JobDetail, TaskRow } from '../../protocol/api/jobs.t
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { formatRanges, rangesOf, shortRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
+import { placeText } from '../../protocol/rules/jobs/failures.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { printable, shortWords, table } from '../base/output.ts'
 
+type FailingPlace = NonNullable<JobDetail['failsAt']>[number]
+type Group = FailureGroup & { readonly faultyPlace?: FailingPlace | undefined }
+
+const placesShown = 4
 const groupsShown = 10
 const rangesWidth = 18
 
 /** Returns text that ends in a newline, or '' if no task has failed. */
 export function failuresText(context: Context, detail: JobDetail, columns: number): string {
-  const groups = detail.failures ?? groupsOfRows(detail.taskRows)
+  const groups = (detail.failures ?? groupsOfRows(detail.taskRows)).map((group) => ({
+    ...group,
+    faultyPlace: detail.failsAt?.find(
+      ({ site, kind }) => kind === 'faulty' && site === group.first.site,
+    ),
+  }))
   if (groups.length === 0) return ''
   const width = Math.min(columns, 100) - 2
   const job = jobLabel(detail)
@@ -51,6 +61,28 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
   return lines.map((line) => (line === '' ? '\n' : `  ${line}\n`)).join('')
 }
 
+/** Returns one paragraph for each site or node at which tasks fail through no fault of the job. */
+export function failingPlacesText({ failsAt = [] }: JobDetail, columns: number): string {
+  const more = failsAt.length - placesShown
+  return [
+    ...failsAt.slice(0, placesShown).map(failingPlaceText),
+    ...(more > 0 ? [`and at ${plural(more, 'other place')}`] : []),
+  ]
+    .flatMap((text) => wrap(printable(text), Math.min(columns, 100) - 4))
+    .map((line) => `  ${line}\n`)
+    .join('')
+}
+
+function failingPlaceText(row: FailingPlace): string {
+  const [place, runs] = [placeText(row), plural(row.tasks, 'run')]
+  return {
+    faulty: `fails only at ${place}: ${runs} failed there quickly (${row.detail}); it is avoided`,
+    suspected: `${runs} failed quickly at ${place} (${row.detail}); trying another place`,
+    setup: `${runs} did not start at ${row.site}, free of charge: ${row.detail}`,
+    avoided: `avoids ${place}, where the earlier job failed (${row.detail})`,
+  }[row.kind]
+}
+
 /** A home sends no groups to a user who may not read the logs, or if it runs an older version. */
 function groupsOfRows(rows: readonly TaskRow[]): FailureGroup[] {
   const failed = rows.filter(({ state }) => state === 'failed').sort((a, b) => a.task - b.task)
@@ -63,7 +95,7 @@ function groupsOfRows(rows: readonly TaskRow[]): FailureGroup[] {
 
 function tableLines(
   { style }: Context,
-  groups: readonly FailureGroup[],
+  groups: readonly Group[],
   other: JobDetail['failuresOther'],
   width: number,
 ): string[] {
@@ -83,7 +115,7 @@ function tableLines(
   return table(columns, rows, { width, style }).split('\n')
 }
 
-function groupLines(group: FailureGroup, width: number): string[] {
+function groupLines(group: Group, width: number): string[] {
   const { tasks, count, first, tail } = group
   const subject =
     count === 1
@@ -109,8 +141,9 @@ function groupLines(group: FailureGroup, width: number): string[] {
   return [head, ...more.map((line) => `  ${printable(line)}`)]
 }
 
-function remarksOn({ first, isLogMissing }: FailureGroup): string[] {
-  const advice = adviceFor(first)
+function remarksOn({ first, isLogMissing, faultyPlace }: Group): string[] {
+  const isPlace = faultyPlace?.detail === first.detail && faultyPlace
+  const advice = isPlace ? `resubmit avoids ${placeText(isPlace)}` : adviceFor(first)
   return [
     ...(isLogMissing ? ['the log is unavailable'] : []),
     ...(advice ? [`hint: ${advice}`] : []),

@@ -37,7 +37,7 @@ import {
   shortWords,
 } from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'
-import { failuresText } from './failure-text.ts'
+import { failingPlacesText, failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
 import { homeByIdOrName } from './job-lookup.ts'
 import { adviceLines, returnedTasksText, shortageLines, tasksText } from './job-text.ts'
@@ -210,6 +210,7 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
       `${plural(restarts, 'time')}, with the files of the previous run`,
     )
   let text = `${lines.join('\n')}\n${returnedTasksText(context, detail.givenBack)}`
+  text += failingPlacesText(detail, width)
   text += unreturnedText(context, detail)
   const failures = failuresText(context, detail, width)
   if (failures !== '') text += `\n${failures}`

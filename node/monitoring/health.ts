@@ -27,6 +27,7 @@ import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './account-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
+import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
@@ -108,6 +109,8 @@ const checks: Readonly<Checks> = {
 
   submissions: checkSubmissions,
   partitions: checkPartitions,
+  task_failures: checkLocalFailures,
+  failing_hosts: checkFailingHosts,
   leases: checkLeases,
   job_accounts: checkJobAccounts,
   account_pool: checkPool,

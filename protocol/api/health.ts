@@ -11,6 +11,8 @@ export const healthChecks = {
   kubernetes: 'critical',
   submissions: 'warning',
   partitions: 'warning',
+  task_failures: 'warning',
+  failing_hosts: 'warning',
   federation: 'warning',
   preemption: 'warning',
   isolation: 'warning',

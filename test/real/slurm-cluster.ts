@@ -65,6 +65,8 @@ export interface NodeOptions {
   readonly gpuModel?: string
   /** Comma-separated. */
   readonly features?: string
+  /** Arguments that precede slurmd, for example to give the node its own mounts. */
+  readonly within?: readonly string[]
   /** For a node whose host name is `name`: its address, and the arguments that run slurmd there. */
   readonly host?: { readonly address: string; readonly within: readonly string[] }
 }
@@ -200,9 +202,9 @@ export async function startSlurmCluster(
       await daemon(['slurmctld', '-f', confPath], join(directory, 'run/slurmctld.pid'))
     let controller = await startController()
     const daemonOf = new Map<string, Daemon>()
-    for (const { name, host } of nodes) {
+    for (const { name, host, within = host?.within ?? [] } of nodes) {
       const pidFile = join(directory, `run/slurmd-${name}.pid`)
-      const argv = [...(host?.within ?? []), 'slurmd', '-N', name, '-f', confPath, ...stepDaemon]
+      const argv = [...within, 'slurmd', '-N', name, '-f', confPath, ...stepDaemon]
       daemonOf.set(name, await daemon(argv, pidFile))
     }
     const ready = async (): Promise<boolean> => {

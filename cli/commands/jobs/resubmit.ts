@@ -6,6 +6,7 @@ import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { plural } from '../../../protocol/base/units.ts'
+import { placeText } from '../../../protocol/rules/jobs/failures.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { underHeading, type Command, type Context } from '../../base/command.ts'
@@ -71,8 +72,15 @@ async function runResubmit(context: Context): Promise<number> {
   const { job, detail } = home
   const selection = await selectTasks(context, home)
   const stored = await storedJob(context, job)
-  if (!args.flag('quiet') && !context.json)
+  if (!args.flag('quiet') && !context.json) {
     await printNote(terminal, `resubmitting ${selection.text}`)
+    const places =
+      detail.failsAt
+        ?.filter(({ kind }) => kind === 'faulty' || kind === 'avoided')
+        .map(placeText) ?? []
+    if (places.length > 0)
+      await printNote(terminal, `avoiding ${places.join(', ')}, unless no other place is eligible`)
+  }
   const onSubmitted = async (later: NumberedJob, document: JobDocument): Promise<void> => {
     await warnOfSameLimits(context, { detail, selection, document })
     if (selection.replaces)

@@ -84,6 +84,7 @@ tests:
       - { series: 'gridnode_jobs_disk_free_bytes{instance="filling"}', values: '100000000000-100000000x60' }
       - { series: 'gridnode_jobs_disk_free_bytes{instance="steady"}', values: '100000000000x60' }
       - { series: 'gridnode_problems{check="partitions",severity="warning",instance="a"}', values: '1x60' }
+      - { series: 'gridnode_problems{check="task_failures",severity="warning",instance="a"}', values: '1x60' }
       - { series: 'gridnode_problems{check="account_pool",severity="warning",instance="a"}', values: '1x60' }
       - { series: 'gridnode_problems{check="leases",severity="warning",instance="a"}', values: '1x60' }
       - { series: 'gridnode_problems{check="config_names",severity="warning",instance="a"}', values: '1x60' }
@@ -93,6 +94,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="GridnodeJobDirectoryFull"}', value: 1 }
           - { labels: '{alertname="GridnodePartitionDown"}', value: 1 }
+          - { labels: '{alertname="GridnodeTasksFailing"}', value: 1 }
           - { labels: '{alertname="GridnodeAccountPool"}', value: 1 }
           - { labels: '{alertname="GridnodeLeaseLapsed"}', value: 1 }
           - { labels: '{alertname="GridnodeUnknownNames"}', value: 1 }

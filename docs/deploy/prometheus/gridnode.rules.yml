@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: "a partition or queue at {{ $labels.instance }} has no usable nodes"
           do: "gridnode health names it and the state of its nodes"
+      - alert: GridnodeTasksFailing
+        expr: gridnode_problems{check=~"task_failures|failing_hosts"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "tasks fail at a node or host of {{ $labels.instance }}, and work elsewhere"
+          do: "gridnode health names the node or host"
       - alert: GridnodeAccountPool
         expr: gridnode_problems{check="account_pool"} > 0
         for: 30m

@@ -52,6 +52,7 @@ import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { startSeconds } from '../../../protocol/rules/market/award.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
+import { failingPlaces, givenBack } from './failures/failing-places.ts'
 import { noteOf } from './job-note.ts'
 import { chargesOf, jobUsage } from './job-usage.ts'
 import { nativeSummary } from './native/native-view.ts'
@@ -309,6 +310,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(held !== '' && job.state.kind === 'open' && { heldTasks: held }),
     ...(commands.length > 0 && { asked: commands.map(commandRow) }),
     ...givenBack(job),
+    ...failingPlaces(tables, job),
     ...copyBackDetail(job, summary),
     ...unreturnedOf(tables, job),
     ...(document.data?.out_to && {
@@ -328,15 +330,6 @@ function ceilingsOf({
 }: Pick<ConstrainedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
   const rows = Object.entries(max).map(([name, amount]) => [name, String(amount)])
   return rows.length === 0 ? {} : { atMost: Object.fromEntries(rows) as object }
-}
-
-function givenBack({ refusedBy = [] }: Job): Pick<JobDetail, 'givenBack'> {
-  const rows = refusedBy.map(({ site, epochMs, words: message = '' }) => ({
-    site,
-    epochMs,
-    words: message,
-  }))
-  return rows.length > 0 ? { givenBack: rows } : {}
 }
 
 /** Returns at most `max` rows, preferring the tasks that need attention. */

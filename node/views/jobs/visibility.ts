@@ -85,6 +85,7 @@ export function publicDetail({ uploads: _uploads, data: _data, ...detail }: JobD
     lostCheckpoint: _lost,
     argsText: _args,
     token: _token,
+    failsAt: _places,
     usage,
     ...rest
   } = shown

@@ -201,6 +201,24 @@ export const givenBackRow = named(
   ),
 )
 
+export const failingPlaceRow = named(
+  'FailingPlace',
+  object(
+    {
+      site: string(),
+      node: optional(string('Absent if the entire site is meant.')),
+      kind: code(
+        ['faulty', 'suspected', 'setup', 'avoided'],
+        '`faulty`: tasks fail only there. `suspected`: another place is being tried. `setup`: ' +
+          'the command did not start. `avoided`: tasks failed only there before a resubmission.',
+      ),
+      tasks: integer('Number of runs that failed there.'),
+      detail: string('The latest failure.'),
+    },
+    'A site or node at which tasks fail through no fault of the job.',
+  ),
+)
+
 export const whyRow = named(
   'Bid',
   object({

@@ -9,6 +9,7 @@ import { lossReasons } from '../../rules/market/lost-work.ts'
 import { jobStates, taskStates } from '../job-states.ts'
 import { allowanceRow } from './account.ts'
 import {
+  failingPlaceRow,
   givenBackRow,
   obstacle,
   recalled,
@@ -436,6 +437,7 @@ export const jobDetail = named(
     ),
     asked: optional(list(askedRow, 'The most recent control commands, oldest first.')),
     givenBack: optional(list(givenBackRow)),
+    failsAt: optional(list(failingPlaceRow)),
     unreturned: optional(matching<Unreturned & { readonly task: number }>()(unreturned)),
     uploads: optional(matching<Uploads>()(uploads)),
     isSummary: flag("Another user's job: its script, output and results are not shown."),

@@ -123,6 +123,16 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const tranche = { host: host.name, hold: '', trouble: '', state: { kind: 'lapsed' } }
     home.tables.set('homeTranches', new Map([['ab', tranche]]))
   },
+  task_failures({ world, home }) {
+    const fault = { owner: 'ada@b.example', detail: 'bwrap', untilEpochMs: world.nowMs + 1 }
+    home.tables.set('localFaults', new Map([['n1', { owners: [fault] }]]))
+  },
+  failing_hosts({ world: { nowMs }, home, host }) {
+    const findings = [{ user: 'a', epochMs: nowMs, untilEpochMs: nowMs + 1, detail: 'exit code 1' }]
+    const failures = { findings, periods: [], workedEpochMs: 0, suspendedUntilEpochMs: 0 }
+    const record = { kept: 0, missed: 0, epochMs: nowMs, failures }
+    home.tables.set('startRecords', new Map([[host.name, record]]))
+  },
   config_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'misspelled' }] }),
   pending_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'unchecked' }] }),
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),
