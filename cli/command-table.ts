@@ -211,7 +211,7 @@ export const commandTable: CommandTable = {
         summary: "list each site's capacity and current price; the default",
       },
       offers: { command: 'offers', isAlias: true },
-      ...members('prices', 'peers', 'federation', 'reputation'),
+      ...members('prices', 'peers', 'federation', 'reputation', 'connect'),
     },
     load: async () => (await import('./commands/offers.ts')).offers,
   },
@@ -239,6 +239,11 @@ export const commandTable: CommandTable = {
     role: 'user',
     summary: 'show the reliability score of a site',
     load: async () => (await import('./commands/ledger/reputation.ts')).reputation,
+  },
+  connect: {
+    role: 'user',
+    summary: 'run and connect your personal sites through ssh',
+    load: async () => (await import('./commands/remote/connect/connect.ts')).connect,
   },
   billing: {
     role: 'user',

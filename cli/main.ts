@@ -149,7 +149,7 @@ async function siteFor(
   terminal: Terminal,
 ): Promise<SelectedSite> {
   if (commandTable[name]!.isLocal) return localSite(chosen, terminal, title)
-  const needsNoSite = ['help', 'completion', 'man', 'login', 'logout'].includes(name)
+  const needsNoSite = ['help', 'completion', 'man', 'login', 'logout', 'connect'].includes(name)
   return needsNoSite ? localSite(chosen, terminal) : selectSite(chosen, terminal)
 }
 

@@ -98,6 +98,8 @@ export interface CoreOptions {
    * timeout of other links. The timeout must exceed the time until two idle ledgers are reconciled.
    */
   readonly links?: { readonly toAll: number; readonly idleMs: number }
+  /** [CONNECT-1] Addresses that replace all others of these sites. */
+  readonly peers?: ReadonlyMap<string, readonly string[]>
 }
 
 export interface CoreParts extends StorageParts, Omit<Storage, 'close'> {

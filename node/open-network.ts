@@ -23,7 +23,10 @@ interface NetworkParts {
   readonly self: Self
   readonly tables: Tables
   readonly logger: Logger
-  readonly options: { readonly links?: { readonly idleMs: number } }
+  readonly options: {
+    readonly links?: { readonly idleMs: number }
+    readonly peers?: ReadonlyMap<string, readonly string[]>
+  }
 }
 
 const peerEvents = { up: 'peerCameUp', down: 'peerWentDown', away: 'peerNotReached' } as const

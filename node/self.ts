@@ -58,10 +58,12 @@ export function membersOf({
   tables,
   self,
   config,
+  options,
 }: {
   readonly tables: Tables
   readonly self: Self
   readonly config: Config
+  readonly options?: { readonly peers?: ReadonlyMap<string, readonly string[]> }
 }): Member[] {
   const members: Member[] = []
   const relays = get(tables, 'members', self.site)?.via ?? []
@@ -74,7 +76,7 @@ export function membersOf({
     members.push({
       site,
       networkKey: key,
-      addresses: [...all],
+      addresses: [...(options?.peers?.get(site) ?? all)],
       onDemand: !near.has(site),
       url,
       relay,

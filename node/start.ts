@@ -20,7 +20,7 @@ import { recordMembership } from './site/enrollment/membership-file.ts'
 import { requireSafeFailover } from './site/isolation-advice.ts'
 import { holdSiteAsDaemon } from './site/open-site.ts'
 import { setGeneration } from './system/generation.ts'
-import { stderrLogger, type Logger } from './system/logger.ts'
+import { createLogger, stderrLogger, type Logger, type Sink } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
 import { sitesPendingRecovery } from './views/site/site-view.ts'
 
@@ -28,6 +28,8 @@ interface StartOptions extends CoreOptions {
   readonly directory: string
   /** Receives the log. The default is stderr. */
   readonly logger?: Logger
+  /** Receives the log as JSON lines, unless `logger` is set. */
+  readonly logSink?: Sink
   /** Called if another daemon leads the site. `start` then returns only after a takeover. */
   readonly onStandby?: (standby: { readonly site: SiteName; readonly leader: string }) => void
   /** Aborts the wait for the leader token and the copy of the database. */
@@ -121,5 +123,9 @@ function configure(
 ): { readonly configText: string; readonly config: Config; readonly logger: Logger } {
   restoreConfig(directory)
   const { config, text: configText } = loadConfig(join(directory, configFileName))
-  return { configText, config, logger: options.logger ?? stderrLogger(config.log) }
+  const { logSink: sink } = options
+  const logger =
+    options.logger ??
+    (sink ? createLogger({ ...config.log, sink, readable: false }) : stderrLogger(config.log))
+  return { configText, config, logger }
 }

@@ -42,6 +42,11 @@ export const init: Command = {
     },
     found: { kind: 'value', value: 'NAME', help: 'create a new federation with this name' },
     join: { kind: 'value', value: 'FILE', help: 'join with the token in FILE (-: standard input)' },
+    personal: {
+      kind: 'value',
+      value: 'SITES',
+      help: 'run only your own jobs, from these comma-separated sites; the first founds the federation',
+    },
     via: { kind: 'value', value: 'URL', help: "with --join: connect through the member's tunnel" },
     scheduler: {
       kind: 'value',
@@ -85,6 +90,10 @@ export const init: Command = {
       'create a site that only submits jobs and opens no port',
     ],
     [
+      'gridnode init --personal alpha,beta beta',
+      "create one of your own sites, without root, for 'gridnode sites connect'",
+    ],
+    [
       'gridnode init --config /etc/gridnode/gridnode.toml --join token',
       'create a site from a deployed file, and join a federation',
     ],
@@ -110,7 +119,7 @@ async function runInit(context: Context): Promise<number> {
   }
   const options = {
     directory,
-    ...configOptions(args),
+    ...withPersonal(args, configOptions(args)),
     ...(site !== undefined && { site }),
     ...(config !== undefined && { config: resolve(terminal.cwd, config) }),
   }
@@ -183,6 +192,8 @@ function siteText({ args }: Context, made: Initialized): string {
 }
 
 function nextText(context: Context, { federation }: Initialized): string {
+  if (context.args.value('personal') !== undefined)
+    return 'next, on your laptop:\n  gridnode sites connect HOST...\n'
   const next = [context.suggest('start')]
   if (federation === undefined) {
     next.unshift(
@@ -224,6 +235,28 @@ interface ConfigOptions {
   readonly cores?: number
   readonly memoryBytes?: number
   readonly set?: Readonly<Record<string, string>>
+}
+
+/** Adds the defaults of a personal site. Its daemon stops whenever the user's laptop is off. */
+function withPersonal(args: Arguments, options: ConfigOptions): ConfigOptions {
+  const sites = args.value('personal')?.split(',')
+  if (!sites) return options
+  const [site = ''] = args.words
+  const other = ['config', 'join', 'job-accounts'].find((one) => args.value(one) !== undefined)
+  if (other !== undefined) throw usageFailure(`--personal cannot be combined with --${other}`)
+  if (!sites.includes(site)) throw usageFailure(`--personal: the list must include ${site}`)
+  return {
+    ...(site === sites[0] && { found: 'personal' }),
+    listen: ['/ip4/127.0.0.1/tcp/0'],
+    ...options,
+    set: {
+      'accounts.own_sites': JSON.stringify(sites),
+      'tariff.core_hour': '"0 cr"',
+      'market.lease': '"7d"',
+      'notify.backup_age': '"off"',
+      ...options.set,
+    },
+  }
 }
 
 /** Returns the options that go into the configuration. They are validated when it is written. */

@@ -39,6 +39,13 @@ export const accountsSchema = v.object({
     fields.flag(),
     { otherwise: 'allowed, with a health warning', example: 'true' },
   ),
+  own_sites: key(
+    "Sites that belong to the same user as this one. If set, this site accepts no other site's " +
+      "jobs, and theirs may run under the daemon's account without a sandbox. " +
+      "'gridnode init --personal' sets it.",
+    fields.siteNames(),
+    [],
+  ),
   in_place: optionalKey(
     'Whether jobs of the batch commands that run at their home do so as their owner, in the ' +
       "original directories. Otherwise they run in a copy, like guest jobs. 'gridnode init' " +
@@ -91,8 +98,19 @@ export const accountsSchema = v.object({
 
 export function accountsConfig(read: v.InferOutput<typeof accountsSchema>): AccountsConfig {
   const { reassign_after: reassignAfterSeconds, history: historySeconds, ...rest } = read
-  const { in_place: inPlace, ...others } = rest
-  return { ...others, reassignAfterSeconds, historySeconds, inPlace }
+  const { in_place: inPlace, own_sites: ownSites, ...others } = rest
+  return { ...others, reassignAfterSeconds, historySeconds, inPlace, ownSites }
+}
+
+/** Another user of a personal site could run jobs under the accounts of its owner. */
+export function* personalIssues(read: {
+  readonly accounts: { readonly own_sites: readonly string[] }
+  readonly api: { readonly socket_mode: number; readonly shared: string }
+}): fields.Issues {
+  if (read.accounts.own_sites.length === 0) return
+  const why = 'would let other users run jobs as you, because accounts.own_sites is set'
+  if ((read.api.socket_mode & 0o077) !== 0) yield [['api', 'socket_mode'], why]
+  if (read.api.shared !== '') yield [['api', 'shared'], why]
 }
 
 function parseAccount(text: string): Outcome<string, { readonly detail: string }> {

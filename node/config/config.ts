@@ -23,7 +23,7 @@ import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPrices } from '../../protocol/rules/market/prices.ts'
 import { Problem } from '../system/failure.ts'
-import { accountsConfig, type AccountsConfig } from './accounts.ts'
+import { accountsConfig, personalIssues, type AccountsConfig } from './accounts.ts'
 import { buildBilling } from './billing.ts'
 import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
 import { buildData, dataIssues, type DataConfig } from './data.ts'
@@ -316,6 +316,7 @@ function* contradictions(read: ConfigRead): Issues {
   yield* consoleIssues(read)
   yield* signOnIssues(read)
   yield* gatewayIssues(read)
+  yield* personalIssues(read)
   yield* dataIssues(read)
   yield* queueIssues(read)
   yield* priceIssues(read)

@@ -19,7 +19,8 @@ export function exposureOf(
   config: Config,
   isSandboxed: boolean,
 ): Pick<Finding, 'text' | 'todo'> | undefined {
-  if (!needsSandbox(config)) return undefined
+  // All tasks of a personal site are those of the daemon's owner.
+  if (!needsSandbox(config) || config.accounts.ownSites?.length) return undefined
   const { scheduler } = config
   const isEmbedded = scheduler.kind === 'embedded'
   if (isEmbedded && isSandboxed) {

@@ -31,6 +31,10 @@ export async function isolationAdvice(config: Config, directory: string): Promis
     const path = resolve(directory, scheduler.driver.tokenPath)
     return { notes: [`This gateway site needs a token of the other federation in ${path}.`] }
   }
+  if (accounts.ownSites?.length) {
+    const sites = accounts.ownSites.join(', ')
+    return { notes: [`This site runs the jobs of ${sites} under your account, and no others.`] }
+  }
   if (scheduler.kind === 'embedded') return { notes: await sandboxNotes(config) }
   const cluster = clusterSettingsOf(config, directory)
   if (cluster) return { notes: await clusterNotes(config, directory, cluster) }

@@ -13,6 +13,7 @@ import { readableTree } from '../readable-tree.ts'
 import { gridEngineMissing } from '../real/grid-engine-cluster.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
 import { slurmPrefix } from '../real/slurm-installation.ts'
+import { bootMachine, type Account } from './machine.ts'
 import { perimeterPrograms, tunnelUrl } from './remote/perimeter.ts'
 import { extraMachines, openTopology } from './remote/topology.ts'
 import { buildSite, type CampusSite, type SiteId, type SiteOptions } from './site.ts'
@@ -23,6 +24,10 @@ export type { CampusSite, Flavour, SiteId, SiteOptions, User, UserRunOptions } f
 export interface CampusPlan {
   /** The sites to start; slurm, sge and embedded by default. The first founds the federation. */
   readonly sites?: Readonly<Partial<Record<SiteId, SiteOptions>>>
+  /** Further machines of the network, such as a laptop, which `boot` starts. */
+  readonly machines?: readonly string[]
+  /** Starts no daemons, for tests in which users run their own. */
+  readonly withoutDaemons?: boolean
   /** Keeps the default of `init`. Otherwise jobs run in a copy at their home too. */
   readonly inPlace?: boolean
   /** Config keys for all sites, with TOML values. A site's own `set` overrides them. */
@@ -32,6 +37,8 @@ export interface CampusPlan {
 export interface Campus {
   readonly sites: readonly CampusSite[]
   site(id: SiteId): CampusSite
+  /** Starts one of the plan's `machines` with the program, and returns its user `ada`. */
+  boot(name: string): Promise<Account>
   /** Cuts and restores the links between sites, which it names by their ids. */
   readonly network: Star
 }
@@ -46,7 +53,7 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
   const wanted = plan.sites ?? { slurm: {}, sge: {}, embedded: {} }
   const ids = Object.keys(wanted) as SiteId[]
   requireCampus(ctx, ids)
-  const network = openStar(ctx, [...ids, ...extraMachines(ids)])
+  const network = openStar(ctx, [...ids, ...extraMachines(ids), ...(plan.machines ?? [])])
   const inTopology = openTopology(ctx, network, ids)
   const mounts = {
     '/opt/gridnode': await installProgram(ctx),
@@ -75,10 +82,17 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
       ),
     ),
   )
-  await federate(sites)
+  if (!plan.withoutDaemons) await federate(sites)
   return {
     sites,
     network,
+    async boot(hostname) {
+      const accounts = [{ name: 'ada', uid: 1_000, home: '/home/ada' }]
+      const machine = { hostname, accounts, mounts, network: network.within(hostname) }
+      const booted = await bootMachine(ctx, machine)
+      await booted.account('root').run('ln -s /opt/gridnode/cli/gridnode /usr/local/bin/')
+      return booted.account('ada')
+    },
     site(id) {
       const found = sites.find((site) => site.id === id)
       if (!found) throw new Error(`this campus has the sites ${ids.join(', ')}, not ${id}`)

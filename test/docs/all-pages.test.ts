@@ -24,7 +24,7 @@ t('local links resolve', () => {
 })
 
 t("the administrator's pages link only to files in the installed package", () => {
-  const pages = ['START', 'USING', 'WORKFLOWS', 'OPERATING', 'USERS', 'ACCOUNTING', 'deploy/README']
+  const pages = ['START', 'PERSONAL', 'USING', 'WORKFLOWS', 'OPERATING', 'USERS', 'ACCOUNTING', 'deploy/README']
   for (const path of pages.map((name) => `docs/${name}.md`)) {
     for (const [, target = ''] of read(path).matchAll(/\]\(([^)\s#]+)/g)) {
       if (/^[a-z]+:/.test(target)) continue

@@ -15,10 +15,12 @@ import { configDirectory } from '../site-selection.ts'
 import type { Terminal } from '../terminal.ts'
 import { greetingBytesMax, readGreeting, type Greeting } from './greeting.ts'
 
-type SshAddress = Extract<RemoteAddress, { kind: 'ssh' }>
+type SshAddress = Pick<Extract<RemoteAddress, { kind: 'ssh' }>, 'destination'> & {
+  readonly port?: number | undefined
+}
 
 /** Leaves time to type a password and a second factor. */
-const connectMs = 180_000
+export const connectMs = 180_000
 /** A socket path has at most 103 bytes on macOS, and ssh appends 17 while it creates the socket. */
 const controlPathBytesMax = 86
 const sshErrorStatus = 255
@@ -29,15 +31,8 @@ export async function connectBySsh(
   address: SshAddress,
   { terminal, signal }: { readonly terminal: Terminal; readonly signal?: AbortSignal | undefined },
 ): Promise<Greeting & { readonly socket: Socket }> {
-  // Descriptor 3 is one socket for both directions, which HTTP can use like any connection.
-  const script = 'exec ssh "$@" <&3 >&3 3>&-'
-  const child = spawn('/bin/sh', ['-c', script, 'sh', ...sshArguments(address, terminal), 'pipe'], {
-    env: { ...terminal.env },
-    stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
-  })
-  const socket = child.stdio[3] as Socket
-  socket.on('error', () => undefined).once('close', () => child.kill())
-  forwardErrors(child, terminal)
+  const { child, socket } = openSsh(address, terminal, ['pipe'])
+  socket.once('close', () => child.kill())
   const timeout = AbortSignal.timeout(connectMs)
   try {
     const greeting = await new Promise<Greeting>((resolve, reject) => {
@@ -69,6 +64,28 @@ export async function connectBySsh(
     child.stderr?.destroy()
     throw error
   }
+}
+
+/** Starts a gridnode command at the site. `socket` is its input and output. */
+export function openSsh(
+  address: SshAddress,
+  terminal: Terminal,
+  words: readonly string[],
+): { readonly child: ChildProcess; readonly socket: Socket } {
+  // Descriptor 3 is one socket for both directions, which HTTP can use like any connection.
+  const script = 'exec ssh "$@" <&3 >&3 3>&-'
+  const child = spawn(
+    '/bin/sh',
+    ['-c', script, 'sh', ...sshArguments(address, terminal), ...words],
+    {
+      env: { ...terminal.env },
+      stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
+    },
+  )
+  const socket = child.stdio[3] as Socket
+  socket.on('error', () => undefined)
+  forwardErrors(child, terminal)
+  return { child, socket }
 }
 
 /** Runs a gridnode command at the site and returns its output. `words` must need no quoting. */
@@ -120,7 +137,7 @@ function forwardErrors({ stderr }: ChildProcess, terminal: Terminal): void {
   })
 }
 
-function sshFailure({ destination }: SshAddress, status: number | null): CommandFailure {
+export function sshFailure({ destination }: SshAddress, status: number | null): CommandFailure {
   if (status === notFoundStatus) {
     return failure(
       'no_pipe',

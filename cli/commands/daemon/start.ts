@@ -23,6 +23,10 @@ export const start: Command = {
       kind: 'flag',
       help: 'start in the background unless already running, and exit when the site is up',
     },
+    attached: {
+      kind: 'flag',
+      help: "run until standard input closes; used by 'gridnode sites connect'",
+    },
   },
   examples: [
     ['gridnode start', 'start the site in ~/.gridnode'],
@@ -52,6 +56,8 @@ async function runStart(context: Context): Promise<number> {
   const { args } = context
   rejectWords(args)
   await warnOfDirectoryOverride(context)
+  if (args.flag('attached'))
+    return (await import('../remote/connect/attached.ts')).runAttached(context)
   return args.flag('wait') ? startAndWait(context) : runSite(context)
 }
 

@@ -25,6 +25,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['accounts.exclusive', 'settings'],
   ['accounts.history', 'settings'],
   ['accounts.in_place', 'settings'],
+  ['accounts.own_sites', 'config_limits'],
   ['accounts.reassign_after', 'config_limits'],
   ['accounts.reserved', 'config_limits'],
   ['data.export_software', 'settings'],

@@ -60,6 +60,18 @@ export function requireSite(directory: string): void {
   )
 }
 
+/** Describes the site in `directory`. Returns undefined unless it has `accounts.own_sites`. */
+export async function personalSite(
+  directory: string,
+): Promise<
+  { site: string; federation: string | undefined; ownSites: readonly string[] } | undefined
+> {
+  const { site, accounts } = loadConfig(join(directory, configFileName)).config
+  const { ownSites = [] } = accounts
+  if (ownSites.length === 0) return undefined
+  return { site: site.name, federation: (await membershipOf(directory))?.federation, ownSites }
+}
+
 function hasDatabase(directory: string): boolean {
   if (existsSync(join(directory, databaseName, 'CURRENT'))) return true
   return existsSync(join(directory, 'keys')) && usesFailover(directory)

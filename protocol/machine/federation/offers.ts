@@ -354,8 +354,9 @@ function attributesOf(
   { more, data, platform }: CapacityRecord,
 ): ClusterOffer['attributes'] {
   // The capacity is still advertised, so that homes of any version call and receive the reason.
-  const closed =
-    whyUnisolated(turn, 'guest') === undefined
+  const closed = turn.self.accounts?.ownSites?.length
+    ? [{ name: 'no_guests', value: 'personal site' }]
+    : whyUnisolated(turn, 'guest') === undefined
       ? []
       : [{ name: 'no_guests', value: 'neither job accounts nor a sandbox' }]
   const software = (data?.programs ?? []).map(({ name, version }) => ({

@@ -30,7 +30,13 @@ export function accountOf(
   startEpochMs = 0,
 ): Outcome<ChosenAccount | undefined, NoAccount> {
   const rules = turn.self.accounts
-  const unsafe = whyUnisolated(turn, home === turn.self.site ? 'own' : 'guest')
+  const { ownSites = [] } = rules ?? {}
+  const isOwn = home === turn.self.site || ownSites.includes(home)
+  if (!isOwn && ownSites.length > 0) {
+    const detail = 'this is a personal site, which runs only the jobs of its accounts.own_sites'
+    return refuse({ reason: 'account', detail })
+  }
+  const unsafe = whyUnisolated(turn, isOwn ? 'own' : 'guest')
   if (unsafe !== undefined) return refuse({ reason: 'account', detail: unsafe })
   if (!rules || rules.map.length === 0) return ok(undefined)
   if (!named) {

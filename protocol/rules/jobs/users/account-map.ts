@@ -43,6 +43,8 @@ export interface AccountRules {
   readonly inPlace?: boolean | undefined
   /** Default `all`. */
   readonly unisolated?: UnisolatedUse
+  /** [ACCOUNT-1] If not empty, the only other sites whose jobs run here, as if they were local. */
+  readonly ownSites?: readonly SiteName[]
 }
 
 /** Whose tasks may run under the daemon's account without a sandbox. `own`: the site's jobs. */
