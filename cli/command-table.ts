@@ -357,9 +357,10 @@ export const commandTable: CommandTable = {
   },
   admin: {
     role: 'administrator',
-    summary: 'invite sites; reload, drain, back up or restore this one',
+    summary: 'invite sites; probe, reload, drain or back up this one',
     subcommands: members(
       'invite',
+      'probe',
       'reload',
       'drain',
       'undrain',
@@ -375,6 +376,11 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'create an invitation token for a new site',
     load: async () => (await import('./commands/join.ts')).invite,
+  },
+  probe: {
+    role: 'administrator',
+    summary: 'run test jobs, and report what the compute nodes lack',
+    load: async () => (await import('./commands/daemon/probe.ts')).probe,
   },
   reload: {
     role: 'administrator',

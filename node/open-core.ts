@@ -39,6 +39,7 @@ import { openHostData, type HostData } from './host/data/host-data.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { KeptTasks } from './host/kept-tasks.ts'
 import { watchPlatform } from './host/platform/watch-platform.ts'
+import { openSiteProbe, type SiteProbe } from './host/probe/site-probe.ts'
 import { openRemovals } from './host/removals.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
 import { metricsHandler } from './host/serve-metrics.ts'
@@ -65,6 +66,7 @@ import type { Driver } from './scheduler/driver.ts'
 import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver.ts'
 import { membersOf } from './self.ts'
 import { isJobRequest, openServing, type Serving } from './serving.ts'
+import { keyPath } from './site/identity.ts'
 import { openJobsSpace, type JobsSpace } from './staging/jobs-space.ts'
 import { openWorkspace } from './staging/workspace.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
@@ -121,6 +123,7 @@ export interface Core extends Phase {
   readonly attachmentCounters: Counters
   readonly data: HostData
   readonly pool: PoolKeeper
+  readonly probe: SiteProbe
   readonly jobsSpace: JobsSpace
   readonly ticketService: TicketService
   /** Notified when the state machine has queued notifications for users. */
@@ -270,7 +273,10 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     addresses: [...network.addresses()].slice(0, addressesMax),
     ...(parts.leadership?.wasAbandoned && { isForcedTakeover: true }),
   })
-  const watch = opened.add(openWatch(parts, driver, loop, { data, jobsSpace }), (one) => one.stop())
+  const probed = { ...parts, ...performers.host, keyPath: keyPath(directory, 'network') }
+  const probe = opened.add(openSiteProbe(probed), (one) => one.stop())
+  const watch = openWatch(parts, probe.observed, loop, { data, jobsSpace })
+  opened.add(watch, (one) => one.stop())
   pollRequested.add(() => watch.poll())
   submitted.add(() => watch.pollWhenRested())
   current.reloaded.add(() => {
@@ -292,6 +298,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     attachmentCounters,
     data,
     pool,
+    probe,
     jobsSpace,
     ticketService,
     noticesQueued,

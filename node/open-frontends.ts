@@ -39,7 +39,7 @@ import type { Logger } from './system/logger.ts'
 import { openPhase, type Opened, type Phase } from './system/opened.ts'
 import { version } from './system/version.ts'
 import { allocationConflict } from './users/dated-allocations.ts'
-import { gatewayInfo } from './users/gateway-info.ts'
+import { gatewayInfo, portAddresses } from './users/gateway-info.ts'
 import { openLoginLinks } from './users/login-links.ts'
 import { openLogins } from './users/logins.ts'
 import { openUserMaintenance } from './users/maintenance.ts'
@@ -121,6 +121,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     standby,
     logger,
     pool: core.pool,
+    probe: core.probe,
     jobsSpace: core.jobsSpace,
     directory,
     self,
@@ -289,6 +290,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       const { noExport, exportedSoftware } = current.config.data
       return { noExport, exportedSoftware }
     },
+    probe: core.probe,
+    portAddresses: () => portAddresses(config, network),
     sendTestMail: (to) => sendTestMail(self.site, current.config.notify, to),
     info: () => ({
       site: self.site,

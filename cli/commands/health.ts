@@ -26,7 +26,7 @@ export const health: Command = {
     'Lists the problems at this site, most severe first, each with a suggested fix. The first ' +
     'line and the exit code follow the Nagios conventions: 0 OK, 1 WARNING, 2 CRITICAL (also ' +
     'if the daemon is not running or does not respond), 3 UNKNOWN (invalid arguments, no site ' +
-    'in the directory, or permission denied).',
+    "in the directory, or permission denied). To test the compute nodes, use 'gridnode admin probe'.",
   options: {
     quiet: { kind: 'flag', short: 'q', help: 'print nothing if the state is OK (for cron)' },
     timeout: {

@@ -12,6 +12,7 @@ import type { OutputRelay } from '../home/native/output-relay.ts'
 import type { NativeWatch } from '../home/native/watch-native.ts'
 import type { TicketService } from '../home/ticket-service.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
+import type { SiteProbe } from '../host/probe/site-probe.ts'
 import type { LiveLog } from '../ledger/live-log.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Watchers } from '../loop/watchers.ts'
@@ -52,6 +53,9 @@ export interface Services {
   readonly ticketService: TicketService
   readonly sourceLookups: SourceLookups
   readonly pool: Pick<PoolKeeper, 'strays' | 'inspectSoon'>
+  readonly probe: SiteProbe
+  /** Returns the addresses at which tasks reach the site's port. */
+  portAddresses(): readonly string[]
   readonly nativeWatch: Pick<NativeWatch, 'isAvailable' | 'pollSoon' | 'submitCommand'>
   readonly outputRelay: OutputRelay
   readonly watchers: Watchers

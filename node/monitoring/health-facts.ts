@@ -1,7 +1,7 @@
 // The inputs of the health checks, which site-health.ts collects.
 
 import type { StrayJobRow } from '../../protocol/api/guests.ts'
-import type { Finding, UnknownName } from '../../protocol/api/health.ts'
+import type { Finding, ProbeResponse, UnknownName } from '../../protocol/api/health.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -32,6 +32,7 @@ export interface HealthFacts {
   readonly preemptionFault?: Pick<Finding, 'text' | 'todo'> | undefined
   /** One message for each job account that cannot be used. */
   readonly accountErrors?: readonly string[]
+  readonly probe?: ProbeResponse | undefined
   /** Why pool accounts are not cleaned. */
   readonly poolFaults?: readonly Pick<Finding, 'text' | 'todo'>[]
   /** The configuration predates `accounts.in_place`, and tasks could see the site's files. */

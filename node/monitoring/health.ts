@@ -33,7 +33,7 @@ import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
 import { checkRoutes } from './route-findings.ts'
 import { checkStandby } from './standby-watch.ts'
-import { checkLeases, checkPartitions, checkSubmissions } from './work-findings.ts'
+import { checkLeases, checkPartitions, checkProbe, checkSubmissions } from './work-findings.ts'
 
 interface CheckInput extends HealthFacts {
   readonly peers: readonly PeerRow[]
@@ -111,6 +111,7 @@ const checks: Readonly<Checks> = {
   partitions: checkPartitions,
   task_failures: checkLocalFailures,
   failing_hosts: checkFailingHosts,
+  probe: checkProbe,
   leases: checkLeases,
   job_accounts: checkJobAccounts,
   account_pool: checkPool,
@@ -362,7 +363,9 @@ const checks: Readonly<Checks> = {
         }
   },
 
-  root_key({ rootKeyEpochMs, now }) {
+  root_key({ rootKeyEpochMs, self, now }) {
+    // The owner of a personal site can replace its whole federation.
+    if (self.accounts?.ownSites?.length) return undefined
     if (rootKeyEpochMs === undefined || now - rootKeyEpochMs < 24 * hourMs) return undefined
     return {
       text:

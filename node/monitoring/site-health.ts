@@ -10,6 +10,7 @@ import { configFileName, type Config } from '../config/config.ts'
 import { configStamp } from '../config/files/sources.ts'
 import { settingsOf } from '../config/settings.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
+import type { SiteProbe } from '../host/probe/site-probe.ts'
 import type { Loop } from '../loop/loop.ts'
 import { sorted } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
@@ -48,6 +49,7 @@ interface SiteHealthParts {
   /** Absent without failover. */
   readonly standby?: StandbyWatch | undefined
   readonly pool: Pick<PoolKeeper, 'strays' | 'faults'>
+  readonly probe: Pick<SiteProbe, 'latest'>
   /** Why a valid config is unusable at this site. */
   configRefusal(config: Config): string | undefined
   /** Returns the config currently in effect. */
@@ -131,6 +133,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       schedulerSilent: parts.driver.outage(),
       ...(await isolationFacts(parts.config())),
       driverFindings: await parts.driver.findings?.(siteFacts(parts)),
+      probe: parts.probe.latest(),
       poolFaults: parts.pool.faults(),
       lacksInPlace:
         accounts.inPlace === undefined && traitsOf(parts.config().scheduler.kind).seesSiteFiles,
@@ -164,7 +167,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     check() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
-      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()}`
+      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state}`
       const isSame =
         cached?.config === config &&
         cached.drainedEpochMs === drainedEpochMs &&

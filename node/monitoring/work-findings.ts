@@ -37,6 +37,22 @@ function checkRejections(tables: HealthFacts['tables']): Found | undefined {
   }
 }
 
+/** Reports the problems that the last `gridnode admin probe` has found. */
+export function checkProbe({ probe }: HealthFacts): Found | undefined {
+  const problems = (probe?.jobs ?? []).flatMap(({ name, checks }) =>
+    checks.flatMap((one) => (one.result === 'problem' ? [{ ...one, name }] : [])),
+  )
+  const [first] = problems
+  return (
+    first && {
+      text: `the last probe failed for ${first.name}: ${first.text}`,
+      todo: `${first.todo}; then run: gridnode admin probe`,
+      count: problems.length,
+      sinceEpochMs: probe!.startedEpochMs,
+    }
+  )
+}
+
 /** Reports the unusable partitions that `checkSubmissions` does not. */
 export function checkPartitions(facts: HealthFacts): Found | undefined {
   const { tables, self, now } = facts

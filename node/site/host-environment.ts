@@ -140,6 +140,10 @@ export async function survey(
       'No batch scheduler responded, so jobs will run on this machine (kind = "embedded").',
     )
   }
+  if (selected)
+    notes.push(
+      "Once the daemon runs, 'gridnode admin probe' tests the compute nodes with small jobs.",
+    )
   const roots = scheduler === 'embedded' ? await detectSoftwareRoots(process.env) : []
   if (roots.length > 0) {
     set['scheduler.sandbox_paths'] = JSON.stringify(roots)

@@ -1,4 +1,4 @@
-// Response types of the local API for health checks.
+// Response types of the local API for health checks and probes.
 
 /** The severity of each check's finding, in the order in which findings are shown. */
 export const healthChecks = {
@@ -13,6 +13,7 @@ export const healthChecks = {
   partitions: 'warning',
   task_failures: 'warning',
   failing_hosts: 'warning',
+  probe: 'warning',
   federation: 'warning',
   preemption: 'warning',
   isolation: 'warning',
@@ -125,4 +126,55 @@ export interface HealthResponse {
   readonly failover?: FailoverStatus
   /** Older daemons omit it. */
   readonly network?: NetworkStatus
+}
+
+/** What a test job of `gridnode admin probe` has found. */
+export interface ProbeCheck {
+  readonly check:
+    | 'submission'
+    | 'start'
+    | 'directory'
+    | 'account'
+    | 'programs'
+    | 'bubblewrap'
+    | 'images'
+    | 'apptainer'
+    | 'program'
+    | 'platform'
+    | 'modules'
+    | 'gpus'
+    | 'memory'
+    | 'node_memory'
+    | 'cores'
+    | 'clock'
+  /** `note`: jobs run, but a setting could be better. `problem`: some jobs fail. */
+  readonly result: 'ok' | 'note' | 'problem'
+  readonly text: string
+  /** The setting or action that fixes it. Absent if the result is `ok`. */
+  readonly todo?: string
+}
+
+export interface ProbeJob {
+  /** What the job tests, such as `route 2` or `queue long`. */
+  readonly name: string
+  /** Its resources, in prose. */
+  readonly request: string
+  /** Absent for the daemon's account. */
+  readonly account?: string
+  /** `queued` and `running` are final once the probe is done: the job was cancelled in that state. */
+  readonly state: 'queued' | 'running' | 'passed' | 'failed'
+  /** The scheduler's job ID. */
+  readonly localId?: string
+  /** Why the job is queued, if the scheduler reports that. */
+  readonly reason?: string
+  readonly node?: string
+  readonly checks: readonly ProbeCheck[]
+}
+
+export interface ProbeResponse {
+  readonly site: string
+  readonly startedEpochMs: number
+  /** `incomplete`: nothing has failed, but some jobs have not finished in time. */
+  readonly state: 'running' | 'passed' | 'failed' | 'incomplete'
+  readonly jobs: readonly ProbeJob[]
 }

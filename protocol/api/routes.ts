@@ -45,7 +45,7 @@ import type {
 import type { EvidenceDocument, EvidenceRow } from './evidence.ts'
 import type { ChallengeResponse, GatewayResponse, ProofResponse } from './gateway.ts'
 import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from './guests.ts'
-import type { HealthResponse } from './health.ts'
+import type { HealthResponse, ProbeResponse } from './health.ts'
 import type { taskStates } from './job-states.ts'
 import type {
   DaemonInfo,
@@ -165,6 +165,9 @@ export interface Routes {
   'GET /v1/acts': { query: Page & { sort?: string }; response: ActsPage }
   'GET /v1/bids': { query: { limit?: number; home?: string }; response: BidsResponse }
   'POST /v1/mail/test': { body: { to: string }; response: { readonly to: string } }
+  'POST /v1/probe': { body: { timeout_seconds: number; account?: string }; response: ProbeResponse }
+  'GET /v1/probe': { response: ProbeResponse }
+  'POST /v1/probe/cancel': { body: Empty; response: Done }
   'POST /v1/reload': { body: Empty; response: ReloadResponse }
   'POST /v1/backup': { body: { directory: string }; response: BackupResponse }
   'POST /v1/drain': { body: { drain: number; reason: string; until_ms?: number }; response: Done }

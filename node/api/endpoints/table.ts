@@ -18,6 +18,7 @@ import { ledgerEndpoints } from './ledger.ts'
 import { logLineEndpoints } from './log-lines.ts'
 import { nativeJobEndpoints } from './native-jobs.ts'
 import { openApiEndpoint, portalEndpoints } from './portal.ts'
+import { probeEndpoints } from './probe.ts'
 import { quoteEndpoints } from './quotes.ts'
 import { relationEndpoints } from './relations.ts'
 import { reportEndpoints } from './reports.ts'
@@ -30,6 +31,7 @@ import { usersEndpoints } from './users.ts'
 
 export const endpoints: readonly Endpoint<Services>[] = complete([
   ...siteEndpoints,
+  ...probeEndpoints,
   ...invitationEndpoints,
   ...gatewayEndpoints,
   tunnelEndpoint,

@@ -109,6 +109,8 @@ t(
     await eventually(async () =>
       /beta[^]*gamma|gamma[^]*beta/.test(await at('alpha').run('gridnode sites')),
     )
+    const probe = commandsOf('Connect them')[1]!
+    assert.match(await probe.account.run(probe.command), /^PASSED: beta[^]*runs as bob/)
     assert.match(await follow('Run jobs'), /^bob$/m)
     const hosts = await at('alpha').run('cat results/*/stdout')
     assert.equal(hosts.trim().split('\n').length, 24)

@@ -56,6 +56,9 @@ sweoA -ura -  GET /v1/view/promises
 sweoA --ra -  GET /v1/peers
 ----A ---a -  GET /v1/acts
 ----A ---- -  POST /v1/mail/test
+----A ---- -  POST /v1/probe
+----A ---- -  GET /v1/probe
+----A ---- -  POST /v1/probe/cancel
 ----A ---a -  POST /v1/reload
 ----A ---- -  POST /v1/backup
 ----A ---a -  POST /v1/drain

@@ -90,6 +90,11 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     schedulerSilent: { sinceEpochMs: world.nowMs - 60_000, words: 'no response' },
   }),
   in_place: () => ({ lacksInPlace: true }),
+  probe({ home, world }) {
+    const problem = { check: 'gpus', result: 'problem', text: 'sees none', todo: 'fix it' } as const
+    const job = { name: 'route 1', request: '1 GPU', state: 'failed', checks: [problem] } as const
+    return { probe: { site: home.name, startedEpochMs: world.nowMs, state: 'failed', jobs: [job] } }
+  },
   disk: () => ({ diskBytesFree: gibibyte - 1 }),
   database: () => ({ commitSeconds: 11 }),
   submissions({ home, world }) {
