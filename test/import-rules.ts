@@ -135,6 +135,7 @@ const lazyForCli = [
   'node/downgrade/downgrade.ts',
   'node/console/page-build.ts',
   'node/scheduler/native/observe.ts',
+  'node/scheduler/native/htcondor-submit.ts',
   'node/data/client.ts',
   'node/data/s3.ts',
   'node/data/logins/s3-settings.ts',

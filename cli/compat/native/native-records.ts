@@ -36,6 +36,8 @@ export interface NativeRecord {
   readonly plan?: TravelPlan
   /** The job has been changed in the scheduler, so the plan is outdated. */
   readonly isChanged?: true
+  /** The generated script, if the scheduler has no copy of it. */
+  readonly scriptPath?: string
 }
 
 export interface HeldTasks {

@@ -22,6 +22,8 @@ export interface SubmitCommand {
   readonly variables?: { readonly quiet: string; readonly toStderr: string }
   /** [NATIVE-10] The scheduler cannot learn the outcome of a job that has left. */
   readonly needsParentsHere?: true
+  /** The command reads a description, which names the file of the script. */
+  readonly needsStoredScript?: true
 }
 
 const pbsQsub = {
@@ -54,6 +56,17 @@ export const submitCommands: Readonly<Record<Dialect, SubmitCommand>> = {
     needsParentsHere: true,
   },
 }
+
+/** [NATIVE-11] The commands that take translated jobs. HTCondor has no dialect of its own. */
+export const translatingCommands: readonly SubmitCommand[] = [
+  ...Object.values(submitCommands),
+  {
+    scheduler: 'htcondor',
+    name: 'condor_submit',
+    submitted: /^(\d+)\.\d+ - \d+\.\d+$/m,
+    needsStoredScript: true,
+  },
+]
 
 /** Returns how the scheduler's command may treat a job differently from gridnode's, if it may. */
 export function whyDiffersElsewhere(
@@ -141,7 +154,7 @@ function callersLimits(): string[] {
 }
 
 /** The launcher sets a compile cache, which the job's own programs must not share. */
-function callersEnvironment(env: Terminal['env']): Terminal['env'] {
+export function callersEnvironment(env: Terminal['env']): Terminal['env'] {
   const { NODE_COMPILE_CACHE: cache, ...others } = env
   return cache?.endsWith('/gridnode') ? others : env
 }

@@ -51,10 +51,12 @@ import { register } from './registration.ts'
 import {
   runSubmitCommand,
   submitCommands,
+  translatingCommands,
   whyDiffersElsewhere,
   withPromptId,
   type SubmitCommand,
 } from './submit-commands.ts'
+import type { Translation } from './submit-translated.ts'
 
 /** What `resubmit` adds to a command. Its output is suppressed, and it does not wait for the job. */
 export interface Repeated {
@@ -110,7 +112,7 @@ export async function submitAgain(
 /** [NATIVE-11] */
 async function submitForeign(context: Context, batch: BatchScript): Promise<string | undefined> {
   const { dialect } = batch.job
-  const installed = Object.values(submitCommands).flatMap((command) => {
+  const installed = translatingCommands.flatMap((command) => {
     const path = command === submitCommands[dialect] ? undefined : realPath(context, command)
     return path === undefined ? [] : { command, path }
   })
@@ -266,12 +268,13 @@ interface Accepted {
   readonly reading: NativeReading
   readonly options: JobOptions
   readonly home: Home
+  readonly translation?: Translation
 }
 
 /** Returns the job's id at the daemon, or undefined if the daemon does not know the job. */
 async function track(context: Context, accepted: Accepted): Promise<string | undefined> {
   const { terminal } = context
-  const { id, document, reading, options } = accepted
+  const { id, document, reading, options, translation } = accepted
   try {
     if (!document) throw new Error(`an array can have at most ${limits.tasksPerJob} tasks`)
     const { note, sid } = signJob(document, openUser(terminal).signer)
@@ -281,10 +284,11 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
       registration: {
         job: note,
         id,
-        ...(isTranslated(accepted) && { translated: 1 }),
+        ...(translation && { translated: 1 }),
         ...(stays !== undefined && { stays: asDetail(stays) }),
       },
       ...(stays === undefined && { plan: planOf(context, reading, options) }),
+      ...(translation?.scriptPath && { scriptPath: translation.scriptPath }),
     }
     const { invocation = reading.invocation } = accepted.repeated ?? {}
     recordSubmission(terminal, job, invocation, { options, data: undefined })
@@ -314,22 +318,18 @@ function whyStays(context: Context, accepted: Accepted): string | undefined {
   }
   if (array?.atOnce === 1 && rangesSize(array.tasks) > 1) return 'its tasks run one at a time'
   if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
-  const differs = isTranslated(accepted)
+  const differs = accepted.translation
     ? undefined
     : whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
   if (differs !== undefined) return differs
   return helperMayRun(context.terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
 }
 
-function isTranslated({ dialect, home }: Accepted): boolean {
-  return home.command !== submitCommands[dialect]
-}
-
 /** Without -cwd or -wd, Grid Engine starts a job in the home directory. */
 function startsInHome({ terminal }: Context, accepted: Accepted): boolean {
   const { options, dialect } = accepted
   const isDefault = dialect === 'grid_engine' && options.workDirectory === undefined
-  return isDefault && !isTranslated(accepted) && terminal.cwd !== homedir()
+  return isDefault && !accepted.translation && terminal.cwd !== homedir()
 }
 
 function outputNamesOf(context: Context, accepted: Accepted, document: JobDocument): OutputNames {

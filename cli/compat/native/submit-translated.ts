@@ -25,7 +25,8 @@ import type { BatchJob } from '../batch/submission.ts'
 import { variableOptions } from '../batch/variables.ts'
 import { travelOptions, type NativeReading } from './native-job.ts'
 import { openNativeRecords } from './native-records.ts'
-import type { SubmitCommand } from './submit-commands.ts'
+import { removeScript, storeScript } from './stored-script.ts'
+import { callersEnvironment, type SubmitCommand } from './submit-commands.ts'
 import {
   conditionArguments,
   ownArguments,
@@ -33,6 +34,16 @@ import {
   type Condition,
 } from './translated-arguments.ts'
 import { bash, marks, translatedScript } from './translated-script.ts'
+
+/** How a job has been passed to a scheduler of another dialect. */
+export interface Translation {
+  readonly scriptPath?: string | undefined
+}
+
+interface Submitted {
+  readonly id: number
+  readonly translation: Translation
+}
 
 interface Installed {
   readonly command: SubmitCommand
@@ -50,7 +61,7 @@ interface Admitted {
 interface NativeSteps {
   admit(home: Home, reading: NativeReading): Promise<Admitted | undefined>
   track(
-    job: Admitted & { readonly id: number; readonly home: Home; readonly reading: NativeReading },
+    job: Admitted & Submitted & { readonly home: Home; readonly reading: NativeReading },
   ): Promise<string | undefined>
 }
 
@@ -89,7 +100,7 @@ const translatedOptions = new Set<string>([
 const ownControl = /^[^#\n]*\b(requeue|scancel|qdel|qrerun|qmod|bkill|brequeue)\b/m
 /** What the scheduler's command needs, for a job that inherits no variables. */
 const commandVariables =
-  /^(HOME|USER|LOGNAME|SHELL|LANG|KRB5CCNAME|SLURM_(CONF.*|JWT)|(SBATCH|SGE|PBS|LSF|EGO)_.*)$/
+  /^(HOME|USER|LOGNAME|SHELL|LANG|KRB5CCNAME|SLURM_(CONF.*|JWT)|(SBATCH|SGE|PBS|LSF|EGO|_?CONDOR)_.*)$/
 
 /** Returns the job's ID, or undefined if the job must be submitted to the daemon. */
 export async function submitTranslated(
@@ -109,9 +120,10 @@ export async function submitTranslated(
   const admitted = await admit(home, reading)
   if (!admitted?.document || admitted.options.begin) return undefined
   const { options } = admitted
-  const id = await submit(context, home, { job, options, light: admitted.document })
-  if (id === undefined) return undefined
-  const tracked = await track({ ...admitted, id, home, reading })
+  const submitted = await submit(context, home, { job, options, light: admitted.document })
+  if (!submitted) return undefined
+  const { id } = submitted
+  const tracked = await track({ ...admitted, ...submitted, home, reading })
   if (tracked === undefined) return String(id)
   await requestNotices(context, tracked, options).catch((error: unknown) =>
     context.terminal.err.write(
@@ -164,36 +176,54 @@ interface Request {
   readonly light: JobDocument
 }
 
-async function submit(context: Context, home: Home, request: Request): Promise<number | undefined> {
+async function submit(
+  context: Context,
+  home: Home,
+  request: Request,
+): Promise<Submitted | undefined> {
   const { terminal } = context
   const { job, options } = request
-  const { scheduler, name, submitted } = home.command
+  const { scheduler, name, submitted, needsStoredScript = false } = home.command
   const document = documentOf(context, request)
   const conditions = await dependencyArguments(context, scheduler, options)
-  const own = ownArguments(scheduler, { ...options, name: request.light.name })
+  const ownRequest = { ...options, name: request.light.name }
+  const own = ownArguments(scheduler, ownRequest)
   if (!document || !conditions || !own) return undefined
   const body = { job: unshape({ ...request.light, script: '' }) }
   const { args } = await context.client().call('POST /v1/native-jobs/arguments', { body })
   if (!args) return undefined
   const hostPath = `${dirname(home.path)}:/usr/local/bin:/usr/bin:/bin`
-  const passed = Object.entries(terminal.env).filter(([one]) =>
+  const env = callersEnvironment(terminal.env)
+  const passed = Object.entries(env).filter(([one]) =>
     job.wholeEnvironment ? !/^(BASH_FUNC_|BSUB_)/.test(one) : commandVariables.test(one),
   )
   const { site } = home
+  const translated = {
+    job,
+    document,
+    site,
+    scheduler,
+    hostPath,
+    env,
+    carriesVariables: needsStoredScript,
+  }
+  const stored = needsStoredScript ? await storeScript(terminal, translated, ownRequest) : undefined
+  if (needsStoredScript && !stored) return undefined
   const { code, out, err } = await captureRealCommand(
     { cwd: terminal.cwd, env: { ...Object.fromEntries(passed), PATH: hostPath } },
     home.path,
     [...own, ...conditions, ...resourceArguments(scheduler, args)],
-    await translatedScript({ job, document, site, scheduler, hostPath, env: terminal.env }),
+    stored?.description ?? (await translatedScript(translated)),
   )
   const id = submitted.exec(out.toString())?.slice(1).find(Boolean)
-  if (id !== undefined) return Number(id)
+  if (id !== undefined) return { id: Number(id), translation: { scriptPath: stored?.path } }
   const message = Buffer.concat([err, out]).toString().trim()
   const { isRejection } = await import('../../../node/scheduler/native/observe.ts')
   const shown = printable(message.split('\n', 1)[0]!)
   if (code === 0 || !isRejection(scheduler, message)) {
     throw failure('not_submitted', `${name} has not confirmed the job: ${shown}`)
   }
+  removeScript(stored?.path)
   await terminal.err.write(
     `gridnode: the job runs in a copy, because ${name} rejects it: ${shown}\n`,
   )

@@ -34,6 +34,7 @@ import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-
 import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
 import { register } from './registration.ts'
+import { removeScript } from './stored-script.ts'
 
 const pauseMsMin = 1_000
 const pauseMsMax = 3_000
@@ -198,6 +199,8 @@ async function close({ context, records, attempts }: Tending, job: string): Prom
     if (row && row.endedEpochMs === undefined) return
     // The output stays in its files if the daemon has no space for it.
     if (row) await storeOutputs(context, row).catch(unlessRefused)
+    // A job that the daemon has lost may still need its script.
+    if (row) removeScript(record?.scriptPath)
     return records.jobs.remove(job)
   }
   await register(context, job, record).catch((error: unknown) => {

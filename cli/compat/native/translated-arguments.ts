@@ -91,13 +91,23 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
       return ['-J', title, ...discarded, hold && '-H', rerun === false && '-rn']
     },
   },
+  // The submit description has everything else. It cannot limit the running jobs of a cluster.
+  htcondor: {
+    resources: {},
+    own: ({ array }) =>
+      array?.atOnce && array.atOnce < rangesSize(array.tasks) ? undefined : ['-terse'],
+  },
 }
 
 /** Returns undefined if the scheduler cannot express the array's indices. */
 export function ownArguments(scheduler: string, request: OwnRequest): string[] | undefined {
-  // The schedulers restrict the characters of a name, and its first one.
-  const name = request.name.replaceAll(/[^\w.+-]/g, '_').replace(/^(?![A-Za-z])/, 'job')
+  const name = schedulerName(request.name)
   return syntaxes[scheduler]!.own({ ...request, name })?.filter((one) => typeof one === 'string')
+}
+
+/** The schedulers restrict the characters of a name, and its first one. */
+export function schedulerName(name: string): string {
+  return name.replaceAll(/[^\w.+-]/g, '_').replace(/^(?![A-Za-z])/, 'job')
 }
 
 export function conditionArguments(

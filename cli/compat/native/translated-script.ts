@@ -9,6 +9,7 @@ import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { decodeVariables, isPlainName } from '../../../protocol/rules/jobs/job-variables.ts'
 import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { ownUmask } from '../../base/file-modes.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { streamFiles } from '../../results/stream-files.ts'
 import type { BatchJob } from '../batch/submission.ts'
@@ -21,6 +22,8 @@ export interface TranslatedJob {
   /** Finds the scheduler's own commands. */
   readonly hostPath: string
   readonly env: Terminal['env']
+  /** The scheduler passes no variables to the job. */
+  readonly carriesVariables: boolean
 }
 
 /** These stand for the job's ID and the task's index, which only the running task knows. */
@@ -35,7 +38,14 @@ const identities: Readonly<Record<string, string>> = {
   pbs: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=$PBS_ARRAY_INDEX',
   torque: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=',
   lsf: 'gn_id=$LSB_JOBID gn_task=$LSB_JOBINDEX',
+  htcondor: 'gn_id=$1 gn_task=$2',
 }
+
+/** The other schedulers set these for every job. */
+const accountVariables = ['HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG']
+/** These belong to the submitting shell, or describe what the scheduler allocates. */
+const uncarriedVariables =
+  /^(_|SHLVL|(OLD)?PWD|(SHELL|BASH)OPTS|E?UID|PPID|_CONDOR_.*|GPU_DEVICE_ORDINAL|.*_VISIBLE_DEVICES)$/
 
 /** Grid Engine would requeue the job, or leave it in an error state. */
 const reservedCodes: Readonly<Record<string, string>> = {
@@ -57,6 +67,7 @@ exec "$gn_script" "$@"
 `
   return `#!/bin/sh
 ${identities[scheduler]}
+${accountSetup(translated)}
 ${enter}
 ${redirections(translated)}
 # A directory may be mounted without the right to execute.
@@ -96,6 +107,14 @@ async function programsOf({ document, site }: TranslatedJob) {
   }
 }
 
+function accountSetup({ carriesVariables, env, hostPath }: TranslatedJob): string {
+  const umask = `umask ${ownUmask().toString(8).padStart(3, '0')}`
+  if (!carriesVariables) return umask
+  const known = accountVariables.filter((name) => env[name] !== undefined)
+  const assignments = [...known.map((name) => `${name}=${env[name]}`), `PATH=${hostPath}`]
+  return `${umask}\nexport ${assignments.map(singleQuoted).join(' ')}`
+}
+
 function decoded(text: string): string {
   const lines = Buffer.from(text).toString('base64').replaceAll(/.{76}/g, '$&\n')
   return `echo '${lines}' | base64 -d`
@@ -120,10 +139,13 @@ function redirections({ job, document, site }: TranslatedJob): string {
 exec </dev/null ${streams.append?.out ? '>>' : '>'}${word(out)} 2${toError}`
 }
 
-function startScript({ job, document, site, hostPath, env }: TranslatedJob): string {
+function startScript(translated: TranslatedJob): string {
+  const { job, document, site, hostPath, env, carriesVariables } = translated
   // A scheduler's login shell resets search paths, and its job script drops functions.
   const restored = Object.entries(job.wholeEnvironment ? env : {}).filter(([name]) =>
-    /^(PATH|LD_LIBRARY_PATH|BASH_FUNC_.*)$/.test(name),
+    carriesVariables
+      ? !uncarriedVariables.test(name)
+      : /^(PATH|LD_LIBRARY_PATH|BASH_FUNC_.*)$/.test(name),
   )
   const variables = [
     ...restored,

@@ -35,6 +35,14 @@ import {
   suspendedAttribute,
   tagAttribute,
 } from './output.ts'
+import {
+  argument,
+  mayStart,
+  removalLine,
+  requestLines,
+  sharedFilesLines,
+  startsMax,
+} from './submit-lines.ts'
 
 export interface HtcondorConfig extends BatchConfig {
   /** CONDOR_CONFIG. If omitted, HTCondor uses its own default. */
@@ -224,23 +232,11 @@ export function submitFile(
   config: HtcondorConfig,
 ): string {
   const { tag, tasks, resources } = submission
-  const limit = resources.walltimeSeconds + slackSeconds
-  const memoryMebibytes = Math.ceil(resources.memoryBytesPerTask / mebibyte)
-  const licenses = (resources.licences ?? []).map(({ name, count }) => `${name}:${count}`)
-  const gpus = resources.gpusPerTask ?? 0
-  const isNew = `NumJobStarts =?= undefined || NumJobStarts < ${startsAttribute}`
   const constraint = submission.route?.constraint
   return [
-    'universe = vanilla',
+    ...sharedFilesLines,
     'executable = /bin/sh',
-    'transfer_executable = false',
     `arguments = "${argument(script.path)} $(Process) $(Cluster)"`,
-    // No files are transferred, so only machines that share the file system are matched.
-    'initialdir = /',
-    'should_transfer_files = NO',
-    'output = /dev/null',
-    'error = /dev/null',
-    'notification = never',
     // Jobs inherit the environment of this command, which contains only the inherited variables.
     // They are listed by name, because pools may forbid `getenv = true` (SUBMIT_ALLOW_GETENV).
     `getenv = ${inheritedNames(submission, config).join(',')}`,
@@ -249,18 +245,15 @@ export function submitFile(
     `+${tagAttribute} = "${tag}"`,
     `+JobBatchName = "${jobNameOf(tag)}"`,
     `+${startsAttribute} = 1`,
-    `request_cpus = ${resources.coresPerTask}`,
-    ...(memoryMebibytes > 0 ? [`request_memory = ${memoryMebibytes}`] : []),
-    ...(gpus > 0 ? [`request_gpus = ${gpus}`] : []),
-    ...(licenses.length > 0 ? [`concurrency_limits = ${licenses.join(',')}`] : []),
+    ...requestLines({
+      cores: resources.coresPerTask,
+      memoryMebibytes: Math.ceil(resources.memoryBytesPerTask / mebibyte),
+      gpus: resources.gpusPerTask,
+      licenses: resources.licences,
+    }),
     // A task that has started is never matched again. If it returns to idle, it is lost.
-    `requirements = ${withoutNodes(constraint === undefined ? isNew : `(${isNew}) && (${constraint})`, resources)}`,
-    'periodic_remove = ' +
-      '(JobStatus == 2' +
-      ` && time() - JobCurrentStartDate - CumulativeSuspensionTime > ${limit})` +
-      ` || (JobStatus == 1 && NumJobStarts =!= undefined && NumJobStarts >= ${startsAttribute})` +
-      ' || (JobStatus == 5 && (HoldReasonCode =?= 34' +
-      ' || (HoldReasonCode =?= 21 && HoldReasonSubCode =?= 102)))',
+    `requirements = ${withoutNodes(constraint === undefined ? mayStart : `(${mayStart}) && (${constraint})`, resources)}`,
+    removalLine(resources.walltimeSeconds + slackSeconds),
     'leave_in_queue = (JobStatus == 3 || JobStatus == 4)' +
       ` && time() - EnteredCurrentStatus < ${retainSeconds}`,
     ...(submission.guest ? ['priority = -100'] : []),
@@ -284,12 +277,6 @@ function inheritedNames({ account }: Submission, config: HtcondorConfig): string
       ...Object.keys(environmentOf(config)),
     ]),
   ]
-}
-
-/** Quotes one argument of `arguments` in HTCondor syntax, with macro expansion disabled. */
-function argument(arg: string): string {
-  const quoted = arg.replaceAll("'", "''").replaceAll('"', '""').replaceAll('$', '$(DOLLAR)')
-  return `'${quoted}'`
 }
 
 function constraintOf(users: readonly string[], onlyTag: string | undefined): string {
@@ -332,7 +319,7 @@ function controlCommands(action: ControlAction, target: Target): BatchCommand[] 
     // Allow another start first. Otherwise the job's own policy would remove it.
     case 'requeue':
       return [
-        ...ids.map((id) => ({ argv: ['condor_qedit', id, startsAttribute, '1000000'] })),
+        ...ids.map((id) => ({ argv: ['condor_qedit', id, startsAttribute, String(startsMax)] })),
         ...command('condor_vacate_job'),
       ]
     case 'signal':

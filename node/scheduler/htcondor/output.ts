@@ -82,23 +82,17 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     const tag = textAt(ad, tagAttribute)
     if (!/^[0-9a-f]{16}$/.test(tag)) continue
     const cluster = numberAt(ad, 'ClusterId')
-    const phase = phaseOf(ad)
-    if (cluster < 1 || phase === undefined) return undefined
-    rows.push({
-      tag,
-      jobId: String(cluster),
-      positions: [numberAt(ad, 'ProcId')],
-      phase,
-      ...measures(ad, phase),
-    })
+    const progress = progressOf(ad)
+    if (cluster < 1 || !progress) return undefined
+    rows.push({ tag, jobId: String(cluster), positions: [numberAt(ad, 'ProcId')], ...progress })
   }
   return rows
 }
 
-function measures(
-  ad: Ad,
-  phase: BatchPhase,
-): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | 'phase'> {
+/** Returns undefined if the job's status is unknown. */
+export function progressOf(ad: Ad): Omit<BatchRow, 'tag' | 'jobId' | 'positions'> | undefined {
+  const phase = phaseOf(ad)
+  if (phase === undefined) return undefined
   const ended = !['queued', 'held', 'stuck', 'running', 'suspended'].includes(phase)
   const cpuMs = Math.round((numberAt(ad, 'RemoteUserCpu') + numberAt(ad, 'RemoteSysCpu')) * 1_000)
   const memoryBytes = numberAt(ad, 'ResidentSetSize') * 1024
@@ -110,6 +104,7 @@ function measures(
         : undefined
   const changed = numberAt(ad, 'CompletionDate') || numberAt(ad, 'EnteredCurrentStatus')
   return {
+    phase,
     startEpochMs: numberAt(ad, 'JobCurrentStartDate') * 1_000,
     endEpochMs: ended ? changed * 1_000 : 0,
     exitCode: phase === 'exited' ? code : undefined,

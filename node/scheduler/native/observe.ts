@@ -13,11 +13,13 @@ import {
 import { isEndedRow, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { failureOf, requireSuccess } from '../batch/shell.ts'
 import { refusalOf as gridEngineRefusal } from '../grid-engine/output.ts'
+import { refusalOf as htcondorRefusal } from '../htcondor/output.ts'
 import { refusalOf as lsfRefusal } from '../lsf/output.ts'
 import { pbsRefusal } from '../pbs/output.ts'
 import { run } from '../processes/exec.ts'
 import { refusalOf as slurmRefusal } from '../slurm/output.ts'
 import { gridEngineNative } from './grid-engine.ts'
+import { htcondorNative } from './htcondor.ts'
 import { lsfNative } from './lsf.ts'
 import type {
   ListedJob,
@@ -38,6 +40,7 @@ const dialects: Readonly<Record<string, NativeDialect>> = {
   pbs: pbsNative,
   torque: torqueNative,
   lsf: lsfNative,
+  htcondor: htcondorNative,
 }
 
 export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
@@ -49,6 +52,7 @@ export function isRejection(scheduler: string, message: string): boolean {
   if (message === '' || failureOf(message) === 'unreachable') return false
   if (scheduler === 'slurm') return slurmRefusal(message) !== undefined
   if (scheduler === 'grid-engine') return gridEngineRefusal(message) !== undefined
+  if (scheduler === 'htcondor') return htcondorRefusal(message) !== undefined
   return (scheduler === 'lsf' ? lsfRefusal : pbsRefusal)(message) !== undefined
 }
 

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
+import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'
 import { lsfAccounted, lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
 import type { ListedRow } from '../../../node/scheduler/native/native-dialect.ts'
 import { dependentIn, pbsListed } from '../../../node/scheduler/native/pbs.ts'
@@ -86,6 +87,17 @@ export const nativeTargets: readonly Target[] = [
       'Job <1[1111111111111111111111]>: Completed <exit>; ',
     ],
     (input) => [...lsfListed(parseRecords(input) ?? [], now), ...lsfAccounted(input, now)],
+  ),
+  listing(
+    'HTCondor',
+    () =>
+      ['"GridnodeBegin":1995197600', '"LastRejMatchTime":1'].map((one) =>
+        fixture('htcondor/condor_q-23.json').replaceAll(
+          '"ProcId"',
+          `"Owner":"ann","GridnodeTask":3,${one},"ProcId"`,
+        ),
+      ),
+    (input) => htcondorListed(input, now),
   ),
   {
     name: 'dependencies on a job that has left',
