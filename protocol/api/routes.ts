@@ -300,7 +300,7 @@ export interface Routes {
   'POST /v1/native-jobs': { body: NativeRegistration; response: SubmitResponse }
   'POST /v1/native-jobs/arguments': {
     body: { job: Document }
-    response: { readonly args?: readonly string[] }
+    response: { readonly args?: readonly string[]; readonly firstTaskNumber?: number }
   }
   'GET /v1/native-jobs': { query: { user?: string }; response: NativeJobs }
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }

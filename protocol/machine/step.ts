@@ -14,6 +14,7 @@ import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
 import { onCopyBackReported } from './home/archive/copy-back.ts'
+import { onTaskNumbersRequested } from './home/archive/job-numbers.ts'
 import { restoreWritten } from './home/archive/move-job.ts'
 import { scheduleSweep } from './home/archive/sweep.ts'
 import { abandonCalls, onBidResponse, sendWaitingCalls } from './home/auction.ts'
@@ -224,6 +225,8 @@ function route(turn: Turn, event: Event): void {
       return onCancelRequested(turn, event)
     case 'copyBackReported':
       return onCopyBackReported(turn, event)
+    case 'taskNumbersRequested':
+      return onTaskNumbersRequested(turn, event)
     case 'nativeObserved':
       return onNativeObserved(turn, event)
     case 'nativeUpdated':

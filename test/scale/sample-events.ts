@@ -94,6 +94,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     userErased: { pseudonym: 'erased' },
     cancelRequested: {},
     copyBackReported: { report: sampleReport },
+    taskNumbersRequested: { count: 3 },
     nativeObserved: { rows: [], isIncomplete: false },
     nativeUpdated: { update: { recall: 1 } },
     verbRequested: { asked: { verb: 'alter', job, nonce: 'n', priority: 1 } },

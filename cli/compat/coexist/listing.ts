@@ -106,6 +106,7 @@ async function runOwn(call: Call, args: readonly string[], hidden: Hidden): Prom
 
 function addPlaceholders(call: Call, hidden: Hidden, { id, row }: Line): void {
   if (hidden.away.has(id)) return
+  if (row.native?.isByPosition && !call.context.terminal.credentials) hidden.numbers.add(id)
   const tasks = awayOf(call, row)
   if (tasks && tasks.length > 0) hidden.away.set(id, { tasks, row })
 }

@@ -45,7 +45,8 @@ const realIdMax = 2 ** 32 - 1
 export function awayOf({ scheduler, context }: Call, { native }: BatchRow): Ranges | undefined {
   // With a login, the site may be another cluster than the one whose commands are in PATH.
   if (native?.scheduler !== scheduler || context.terminal.credentials) return undefined
-  return taskRanges(native.away)
+  // The scheduler has other indices for these tasks, so only gridnode answers for them.
+  return native.isByPosition ? undefined : taskRanges(native.away)
 }
 
 /** Returns the part of a line that gridnode answers for. */

@@ -167,9 +167,9 @@ async function slotsFor(context: Context, request: Request, ready: Ranges): Prom
 async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
   const { context, scheduler, work } = departure
   const { dialect, shell, signal, observeJobs } = scheduler
-  const { job, id, user, array, submittedEpochMs } = work
+  const { job, id, user, array, taskIndices, submittedEpochMs } = work
   const inState = async (tasks: Ranges, states: readonly string[]): Promise<Ranges> => {
-    const watched = [{ id, user, tasks, submittedEpochMs }]
+    const watched = [{ id, user, tasks, taskIndices, submittedEpochMs }]
     const [seen] = await observeJobs(scheduler, watched, { readsHistory: false, signal })
     let [left, found] = [tasks, emptyRanges]
     for (const row of seen!.rows) {
@@ -189,16 +189,16 @@ async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
     // A dependent job may have been submitted during the upload.
     await requireMovable(departure)
     const known = held.get(job)
-    held.put(job, { ...known, id, array, tasks: addRanges(known?.tasks ?? [], tasks) })
+    held.put(job, { ...known, id, array, taskIndices, tasks: addRanges(known?.tasks ?? [], tasks) })
   } finally {
     release()
   }
-  const target = { id, tasks: array ? tasks : undefined }
+  const target = { id, taskIndices, tasks: array ? tasks : undefined }
   await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
   const confirmed = await inState(tasks, ['held'])
   // The hold suffices if the scheduler rejects this.
   if (confirmed.length > 0)
-    await dialect.defer?.(shell, { id, tasks: array ? confirmed : undefined }, true, signal)
+    await dialect.defer?.(shell, { ...target, tasks: array ? confirmed : undefined }, true, signal)
   return confirmed
 }
 

@@ -43,6 +43,8 @@ export interface NativeRecord {
 export interface HeldTasks {
   readonly id: number
   readonly array: boolean
+  /** Set if the scheduler numbers these tasks by their positions. */
+  readonly taskIndices?: string | undefined
   readonly tasks: Ranges
   /** The array's own limit on concurrent tasks, and the lower one that the scheduler has. */
   readonly throttle?: { readonly own: number; readonly set: number }
@@ -53,6 +55,9 @@ export interface OutputNames extends Pick<JobRecord, 'dialect' | 'name' | 'strea
   readonly number: number
   readonly user: string
   readonly array: boolean
+  /** Set if the tasks run in place with gridnode's numbers. */
+  readonly firstTaskNumber?: number | undefined
+  readonly taskIndices?: string
 }
 
 interface Table<Value> {

@@ -32,7 +32,7 @@ export async function storeScript(
     scriptPath: path,
     tasks: request.array?.tasks ?? [[0, 0]],
     isHeld: request.hold === true,
-    beginEpochMs: undefined,
+    beginEpochMs: request.beginEpochMs,
   })
   if (description === undefined) return undefined
   mkdirSync(directory, { recursive: true, mode: 0o700 })

@@ -285,6 +285,8 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
         job: note,
         id,
         ...(translation && { translated: 1 }),
+        ...(translation?.isByPosition && { task_indices: document.tasks }),
+        ...(translation?.firstTaskNumber && { first_task_number: translation.firstTaskNumber }),
         ...(stays !== undefined && { stays: asDetail(stays) }),
       },
       ...(stays === undefined && { plan: planOf(context, reading, options) }),
@@ -337,7 +339,12 @@ function outputNamesOf(context: Context, accepted: Accepted, document: JobDocume
   const { name, user, array } = document
   const directory = startsInHome(context, accepted) ? homedir() : reading.directory
   const streams = streamsOf(dialect, options, { name, directory })
-  return { dialect, name, directory, streams, number, user, array: array === 1 }
+  const { firstTaskNumber } = accepted.translation ?? {}
+  const numbers = {
+    number,
+    ...(firstTaskNumber && { firstTaskNumber, taskIndices: document.tasks }),
+  }
+  return { dialect, name, directory, streams, ...numbers, user, array: array === 1 }
 }
 
 function planOf({ terminal }: Context, reading: NativeReading, options: JobOptions): TravelPlan {

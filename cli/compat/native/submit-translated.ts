@@ -19,6 +19,7 @@ import { printable } from '../../base/output.ts'
 import { captureRealCommand } from '../../base/real-command.ts'
 import { requestValue } from '../../jobs/job-home.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
+import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { readId, rowsOfIds } from '../batch/job-ids.ts'
 import type { BatchScript } from '../batch/script.ts'
 import type { BatchJob } from '../batch/submission.ts'
@@ -29,6 +30,7 @@ import { removeScript, storeScript } from './stored-script.ts'
 import { callersEnvironment, type SubmitCommand } from './submit-commands.ts'
 import {
   conditionArguments,
+  isByPosition,
   ownArguments,
   resourceArguments,
   type Condition,
@@ -37,7 +39,9 @@ import { bash, marks, translatedScript } from './translated-script.ts'
 
 /** How a job has been passed to a scheduler of another dialect. */
 export interface Translation {
-  readonly scriptPath?: string | undefined
+  readonly scriptPath: string | undefined
+  readonly isByPosition: boolean
+  readonly firstTaskNumber: number | undefined
 }
 
 interface Submitted {
@@ -79,6 +83,7 @@ const translatedOptions = new Set<string>([
   'licences',
   'dependencies',
   'hold',
+  'begin',
   'notify',
   'notifyTo',
   'priority',
@@ -100,7 +105,7 @@ const translatedOptions = new Set<string>([
 const ownControl = /^[^#\n]*\b(requeue|scancel|qdel|qrerun|qmod|bkill|brequeue)\b/m
 /** What the scheduler's command needs, for a job that inherits no variables. */
 const commandVariables =
-  /^(HOME|USER|LOGNAME|SHELL|LANG|KRB5CCNAME|SLURM_(CONF.*|JWT)|(SBATCH|SGE|PBS|LSF|EGO|_?CONDOR)_.*)$/
+  /^(HOME|USER|LOGNAME|SHELL|LANG|TZ|KRB5CCNAME|SLURM_(CONF.*|JWT)|(SBATCH|SGE|PBS|LSF|EGO|_?CONDOR)_.*)$/
 
 /** Returns the job's ID, or undefined if the job must be submitted to the daemon. */
 export async function submitTranslated(
@@ -118,7 +123,7 @@ export async function submitTranslated(
   if (!real || !inPlace || account === userInfo().username) return undefined
   const [home, reading] = [{ ...real, site }, readingOf(batch)]
   const admitted = await admit(home, reading)
-  if (!admitted?.document || admitted.options.begin) return undefined
+  if (!admitted?.document) return undefined
   const { options } = admitted
   const submitted = await submit(context, home, { job, options, light: admitted.document })
   if (!submitted) return undefined
@@ -134,21 +139,16 @@ export async function submitTranslated(
 }
 
 function isTranslatable({ job, directives: { switches } }: BatchScript): boolean {
-  const { options, dialect, streams } = job
-  const nodes = options.chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1
+  const { options, streams } = job
   return (
     Object.keys(options).every((name) => translatedOptions.has(name) || travelOptions.has(name)) &&
-    nodes === 1 &&
-    // Each task of a Slurm array has its own job ID, which another scheduler cannot supply.
-    !(dialect === 'slurm' && options.array) &&
     !switches.testOnly &&
     switches.clusters === undefined &&
     job.isUtf8 &&
     !job.hasNoDirectory &&
     !ownControl.test(job.script) &&
-    // LSF mails output that has no file, and a mark cannot be padded.
+    // LSF mails output that has no file.
     streams.out !== '' &&
-    !/%\d/.test(streams.out + streams.error) &&
     existsSync(bash)
   )
 }
@@ -186,12 +186,18 @@ async function submit(
   const { scheduler, name, submitted, needsStoredScript = false } = home.command
   const document = documentOf(context, request)
   const conditions = await dependencyArguments(context, scheduler, options)
-  const ownRequest = { ...options, name: request.light.name }
+  const begins = beginEpochMs(options.begin, terminal.nowEpochMs()) ?? 0
+  const ownRequest = {
+    ...options,
+    name: request.light.name,
+    ...(begins > terminal.nowEpochMs() && { beginEpochMs: begins }),
+  }
   const own = ownArguments(scheduler, ownRequest)
   if (!document || !conditions || !own) return undefined
-  const body = { job: unshape({ ...request.light, script: '' }) }
-  const { args } = await context.client().call('POST /v1/native-jobs/arguments', { body })
-  if (!args) return undefined
+  const offered = await requestResources(context, document)
+  if (!offered) return undefined
+  const { args, firstTaskNumber } = offered
+  const numbering = { isByPosition: isByPosition(scheduler, options), firstTaskNumber }
   const hostPath = `${dirname(home.path)}:/usr/local/bin:/usr/bin:/bin`
   const env = callersEnvironment(terminal.env)
   const passed = Object.entries(env).filter(([one]) =>
@@ -205,6 +211,7 @@ async function submit(
     scheduler,
     hostPath,
     env,
+    ...numbering,
     carriesVariables: needsStoredScript,
   }
   const stored = needsStoredScript ? await storeScript(terminal, translated, ownRequest) : undefined
@@ -216,7 +223,8 @@ async function submit(
     stored?.description ?? (await translatedScript(translated)),
   )
   const id = submitted.exec(out.toString())?.slice(1).find(Boolean)
-  if (id !== undefined) return { id: Number(id), translation: { scriptPath: stored?.path } }
+  if (id !== undefined)
+    return { id: Number(id), translation: { ...numbering, scriptPath: stored?.path } }
   const message = Buffer.concat([err, out]).toString().trim()
   const { isRejection } = await import('../../../node/scheduler/native/observe.ts')
   const shown = printable(message.split('\n', 1)[0]!)
@@ -228,6 +236,19 @@ async function submit(
     `gridnode: the job runs in a copy, because ${name} rejects it: ${shown}\n`,
   )
   return undefined
+}
+
+/** Returns the arguments of the daemon's driver, or undefined if they cannot be used. */
+async function requestResources(context: Context, document: JobDocument) {
+  const environment = document.environment.filter(({ name }) => name === 'GRIDNODE_SLOTS')
+  const body = { job: unshape({ ...document, script: '', environment }) }
+  const { args, firstTaskNumber } = await context
+    .client()
+    .call('POST /v1/native-jobs/arguments', { body })
+  // Each component of a heterogeneous Slurm job would need all other options again.
+  if (!args || args.includes(':')) return undefined
+  const needsNumbers = document.dialect === 'slurm' && document.array === 1
+  return needsNumbers && firstTaskNumber === undefined ? undefined : { args, firstTaskNumber }
 }
 
 /** Describes the job with the variables that it names. The scheduler passes on the others. */

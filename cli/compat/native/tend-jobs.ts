@@ -237,7 +237,7 @@ async function takeBack(
   }
   const back = subtractRanges(held.tasks, taskRanges(work?.away ?? ''))
   if (back.length === 0) return
-  const target = { id: held.id, tasks: held.array ? back : undefined }
+  const target = { ...held, tasks: held.array ? back : undefined }
   const stillDeferred = await dialect.defer?.(shell, target, false, signal)
   const stillHeld = await dialect.control(shell, { ...target, verb: 'release', signal: '' }, signal)
   const error = stillHeld ?? stillDeferred
@@ -264,7 +264,7 @@ async function settle(
   if (!row) return records.held.remove(job)
   const { dialect, shell, signal } = scheduler
   const finished = {
-    id: held.id,
+    ...held,
     user: userName(context.terminal),
     tasks: held.array ? held.tasks : undefined,
     unsuccessful: unsuccessfulTasks(row),

@@ -11,6 +11,8 @@ export interface OwnRequest {
   readonly array?: ArrayOption | undefined
   readonly hold?: boolean | undefined
   readonly rerun?: boolean | undefined
+  /** In the future. */
+  readonly beginEpochMs?: number | undefined
 }
 
 export interface Condition {
@@ -21,24 +23,43 @@ export interface Condition {
 interface Syntax {
   /** The options that request resources, with their numbers of separate values. */
   readonly resources: Readonly<Record<string, number>>
-  /** Returns undefined if the scheduler cannot express the array's indices. */
+  /** Returns false if the tasks must be numbered by position. Without it, any indices are valid. */
+  hasIndices?(tasks: Ranges): boolean
+  /** Returns undefined if the scheduler cannot express the array. */
   own(request: OwnRequest): readonly (string | false | undefined)[] | undefined
   /** Returns undefined if the scheduler has no such dependency. */
   after?(conditions: readonly Condition[]): string[] | undefined
 }
 
 const discarded = ['-o', '/dev/null', '-e', '/dev/null']
-const slurmResources = 'nodes ntasks cpus-per-task mem gres time partition licenses account'
+const slurmResources =
+  'nodes ntasks ntasks-per-node cpus-per-task mem mem-per-cpu mem-per-gpu gres time partition ' +
+  'qos constraint licenses account'
 
-function qsubArguments({ name, hold, rerun }: OwnRequest): (string | false | undefined)[] {
+function qsubArguments(request: OwnRequest): (string | false | undefined)[] {
+  const { name, hold, rerun, beginEpochMs } = request
   const once = rerun === false ? ['-r', 'n'] : []
-  return ['-N', name, '-S', '/bin/sh', '-m', 'n', '-V', ...discarded, ...once, hold && '-h']
+  const time = beginEpochMs === undefined ? undefined : localTime(beginEpochMs, 1_000)
+  const begin = time ? ['-a', `${time.slice(0, 5).join('')}.${time[5]}`] : []
+  return [
+    '-N',
+    name,
+    '-S',
+    '/bin/sh',
+    '-m',
+    'n',
+    '-V',
+    ...discarded,
+    ...once,
+    ...begin,
+    hold && '-h',
+  ]
 }
 
 const syntaxes: Readonly<Record<string, Syntax>> = {
   slurm: {
     resources: Object.fromEntries(slurmResources.split(' ').map((one) => [`--${one}=`, 0])),
-    own: ({ name, array, hold, rerun }) => [
+    own: ({ name, array, hold, rerun, beginEpochMs }) => [
       '--parsable',
       `--job-name=${name}`,
       ...discarded,
@@ -46,6 +67,7 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
       array && `--array=${formatRanges(array.tasks)}${limitOf(array)}`,
       hold && '--hold',
       rerun === false && '--no-requeue',
+      beginEpochMs !== undefined && `--begin=${slurmTime(beginEpochMs)}`,
     ],
     after: (all) => [
       `--dependency=${all.map(({ kind, id }) => `${kind}:${id}`).join()}`,
@@ -54,13 +76,13 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
   },
   'grid-engine': {
     resources: { '-l': 1, '-pe': 2, '-R': 1, '-q': 1, '-w': 1, '-A': 1 },
+    hasIndices: (tasks) => isFromOne(tasks) && steppedRange(tasks) !== undefined,
     own(request) {
       const { array } = request
       const plain = ['-terse', '-b', 'n', '-wd', '/', ...qsubArguments(request)]
       if (!array) return plain
-      const range = isFromOne(array) ? steppedRange(array.tasks) : undefined
       const limit = array.atOnce > 0 ? ['-tc', String(array.atOnce)] : []
-      return range === undefined ? undefined : [...plain, '-t', range, ...limit]
+      return [...plain, '-t', steppedRange(array.tasks), ...limit]
     },
     after: (all) =>
       all.every(({ kind }) => kind === 'afterany')
@@ -69,13 +91,12 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
   },
   pbs: {
     resources: { '-l': 1, '-q': 1, '-A': 1 },
+    hasIndices: (tasks) => steppedRange(tasks) !== undefined,
     own(request) {
       const { array } = request
       if (!array) return qsubArguments(request)
-      const range = rangesSize(array.tasks) > 1 ? steppedRange(array.tasks) : undefined
-      return range === undefined
-        ? undefined
-        : [...qsubArguments(request), '-J', `${range}${limitOf(array)}`]
+      if (rangesSize(array.tasks) === 1) return undefined
+      return [...qsubArguments(request), '-J', `${steppedRange(array.tasks)}${limitOf(array)}`]
     },
   },
   torque: {
@@ -85,10 +106,12 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
   },
   lsf: {
     resources: { '-n': 1, '-R': 1, '-M': 1, '-gpu': 1, '-W': 1, '-q': 1, '-P': 1 },
-    own({ name, array, hold, rerun }) {
-      if (array && !isFromOne(array)) return undefined
+    hasIndices: isFromOne,
+    own({ name, array, hold, rerun, beginEpochMs }) {
+      const time = beginEpochMs === undefined ? undefined : localTime(beginEpochMs, 60_000)
+      const begin = time ? ['-b', time.slice(0, 5).join(':')] : []
       const title = array ? `${name}[${formatRanges(array.tasks)}]${limitOf(array)}` : name
-      return ['-J', title, ...discarded, hold && '-H', rerun === false && '-rn']
+      return ['-J', title, ...discarded, ...begin, hold && '-H', rerun === false && '-rn']
     },
   },
   // The submit description has everything else. It cannot limit the running jobs of a cluster.
@@ -99,10 +122,22 @@ const syntaxes: Readonly<Record<string, Syntax>> = {
   },
 }
 
-/** Returns undefined if the scheduler cannot express the array's indices. */
+/** Returns whether the scheduler must number the tasks from 1, instead of by their indices. */
+export function isByPosition(scheduler: string, { array }: Pick<OwnRequest, 'array'>): boolean {
+  return array !== undefined && syntaxes[scheduler]!.hasIndices?.(array.tasks) === false
+}
+
+/** Returns undefined if the scheduler cannot express the array. */
 export function ownArguments(scheduler: string, request: OwnRequest): string[] | undefined {
   const name = schedulerName(request.name)
-  return syntaxes[scheduler]!.own({ ...request, name })?.filter((one) => typeof one === 'string')
+  const given = request.array
+  const array =
+    given && isByPosition(scheduler, request)
+      ? { ...given, tasks: [[1, rangesSize(given.tasks)]] as const }
+      : given
+  return syntaxes[scheduler]!.own({ ...request, name, array })?.filter(
+    (one) => typeof one === 'string',
+  )
 }
 
 /** The schedulers restrict the characters of a name, and its first one. */
@@ -134,7 +169,20 @@ function limitOf({ atOnce }: ArrayOption): string {
   return atOnce > 0 ? `%${atOnce}` : ''
 }
 
-function isFromOne({ tasks }: ArrayOption): boolean {
+/** Returns the fields from the year to the second, rounded up, in the zone of the commands. */
+function localTime(epochMs: number, unitMs: number): string[] {
+  const time = new Date(Math.ceil(epochMs / unitMs) * unitMs)
+  const date = [time.getFullYear(), time.getMonth() + 1, time.getDate()]
+  const fields = [...date, time.getHours(), time.getMinutes(), time.getSeconds()]
+  return fields.map((field) => String(field).padStart(2, '0'))
+}
+
+function slurmTime(epochMs: number): string {
+  const fields = localTime(epochMs, 1_000)
+  return `${fields.slice(0, 3).join('-')}T${fields.slice(3).join(':')}`
+}
+
+function isFromOne(tasks: Ranges): boolean {
   return tasks[0]![0] > 0
 }
 

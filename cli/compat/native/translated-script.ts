@@ -24,10 +24,19 @@ export interface TranslatedJob {
   readonly env: Terminal['env']
   /** The scheduler passes no variables to the job. */
   readonly carriesVariables: boolean
+  /** The scheduler numbers the tasks from 1. */
+  readonly isByPosition: boolean
+  /** Set if each task needs a job ID of its own. */
+  readonly firstTaskNumber: number | undefined
 }
 
-/** These stand for the job's ID and the task's index, which only the running task knows. */
-export const marks = { id: 1_987_654_321, task: 912_345_678 } as const
+/** These stand for the job's ID and the task's index and number, which only the running task knows. */
+export const marks = { id: 1_987_654_321, task: 912_345_678, number: 1_876_543_219 } as const
+const markedNumbers = {
+  number: marks.id,
+  firstTaskNumber: marks.number,
+  taskIndices: String(marks.task),
+}
 
 /** dash would remove exported functions from the environment. With -p, bash passes them on. */
 export const bash = '/bin/bash'
@@ -56,7 +65,9 @@ esac`,
 }
 
 export async function translatedScript(translated: TranslatedJob): Promise<string> {
-  const { job, scheduler } = translated
+  const { job, scheduler, document } = translated
+  // The steps on other nodes need these files too.
+  const bases = nodesOf(document) > 1 ? '"$HOME"' : '"${TMPDIR:-/tmp}" "$HOME"'
   const { preface, script } = await programsOf(translated)
   const enter = `cd ${singleQuoted(job.directory)} || exit 1`
   const entry = `#!${bash} -p
@@ -67,11 +78,12 @@ exec "$gn_script" "$@"
 `
   return `#!/bin/sh
 ${identities[scheduler]}
+${taskSetup(translated)}
 ${accountSetup(translated)}
 ${enter}
 ${redirections(translated)}
 # A directory may be mounted without the right to execute.
-for gn_base in "\${TMPDIR:-/tmp}" "$HOME"; do
+for gn_base in ${bases}; do
   gn_dir=$(mktemp -d "$gn_base/gridnode-XXXXXX") && gn_own=$gn_dir/.gridnode &&
     mkdir "$gn_own" && ${decoded(entry)} >"$gn_own/script" && chmod 700 "$gn_own/script" &&
     [ -x "$gn_own/script" ] && break
@@ -83,7 +95,7 @@ done
 trap : HUP INT QUIT TERM USR1 USR2 XCPU
 ${decoded(script)} >"$gn_own/job-script" && chmod 700 "$gn_own/job-script" &&
   ${decoded(preface)} |
-  sed "s/${marks.id}/$gn_id/g; s/${marks.task}/$gn_task/g" >"$gn_own/preface" &&
+  sed "s/${marks.id}/$gn_id/g; s/${marks.task}/$gn_task/g; s/${marks.number}/$gn_number/g" >"$gn_own/preface" &&
   ${decoded(startScript(translated))} >"$gn_own/start" &&
   ${bash} ${job.wholeEnvironment ? '-p' : '-l'} "$gn_own/start" "$gn_dir"
 gn_code=$?
@@ -98,13 +110,35 @@ async function programsOf({ document, site }: TranslatedJob) {
   const { dialectPreface } = await import('../../../node/host/foreign-scripts/variables.ts')
   const { withPrologue } = await import('../../../node/host/script-setup.ts')
   const tasks = tasksOf(document)
-  const facts = { document, job: '', number: marks.id, task: marks.task, home: site, site }
+  const facts = { document, job: '', ...markedNumbers, task: marks.task, home: site, site }
   // The prologue checks whether the node has a module system.
   const environment = { variables: new Map([['MODULESHOME', '']]), planned: [], scratch: [] }
   return {
     preface: dialectPreface({ ...facts, tasks: tasks.ok ? tasks.value : [] })!,
     script: withPrologue(document.script, environment),
   }
+}
+
+/** Converts the task's position to its index, and its index to its number. */
+function taskSetup({ job, isByPosition, firstTaskNumber }: TranslatedJob): string {
+  const ranges = (job.options.array?.tasks ?? []).map(([first, last]) => `${first}-${last}`)
+  const loop = `for gn_range in ${ranges.join(' ')}; do
+  gn_first=\${gn_range%-*} gn_last=\${gn_range#*-}`
+  const index = `gn_skip=$((gn_task - 1))
+${loop}
+  gn_task=$((gn_first + gn_skip)) gn_skip=$((gn_skip - (gn_last - gn_first + 1)))
+  [ "$gn_skip" -ge 0 ] || break
+done`
+  const number = `gn_number=${firstTaskNumber}
+${loop}
+  [ "$gn_task" -gt "$gn_last" ] || { gn_number=$((gn_number + gn_task - gn_first)); break; }
+  gn_number=$((gn_number + gn_last - gn_first + 1))
+done`
+  return [...(isByPosition ? [index] : []), ...(firstTaskNumber ? [number] : [])].join('\n')
+}
+
+function nodesOf({ chunks = [] }: JobDocument): number {
+  return chunks.reduce((sum, chunk) => sum + chunk.nodes, 0)
 }
 
 function accountSetup({ carriesVariables, env, hostPath }: TranslatedJob): string {
@@ -121,22 +155,39 @@ function decoded(text: string): string {
 }
 
 function redirections({ job, document, site }: TranslatedJob): string {
-  const { dialect, streams, directory } = job
+  const { dialect, directory } = job
+  const streams = dialect === 'slurm' ? withWidths(job.streams) : job.streams
   const { name, user, array } = document
-  const row = { job: '', number: marks.id, user, array: array === 1 }
+  const row = { job: '', ...markedNumbers, user, array: array === 1 }
   const task = array === 1 ? marks.task : 0
   const taskRows = [{ task, site } as TaskRow]
   const files = streamFiles({ dialect, name, streams }, { ...row, taskRows }, task)
   const word = (path: string): string =>
     singleQuoted(path)
+      .replaceAll(
+        /\0(\d+):(\d+)\0/g,
+        (_, width: string, value: string) => `'"$(printf %0${width}d '${value}')"'`,
+      )
       .replaceAll(String(marks.id), `'"$gn_id"'`)
       .replaceAll(String(marks.task), `'"$gn_task"'`)
+      .replaceAll(String(marks.number), `'"$gn_number"'`)
   const [out, error] = [files.out, files.error].map((one) =>
     resolve(directory, one.replace(/^~(?=\/)/, homedir())),
   ) as [string, string]
   const toError = error === out ? '>&1' : `${streams.append?.error ? '>>' : '>'}${word(error)}`
   return `mkdir -p ${word(dirname(out))} ${word(dirname(error))}
 exec </dev/null ${streams.append?.out ? '>>' : '>'}${word(out)} 2${toError}`
+}
+
+/** A mark cannot be padded, so a symbol such as `%4a` becomes `4:%a` between NUL bytes. */
+function withWidths(streams: BatchJob['streams']): BatchJob['streams'] {
+  const marked = (pattern: string): string =>
+    pattern.includes('\\')
+      ? pattern
+      : pattern.replaceAll(/%(\d{0,2})(.)/g, (whole, width: string, letter: string) =>
+          width !== '' && 'AaJj'.includes(letter) ? `\0${width}:%${letter}\0` : whole,
+        )
+  return { ...streams, out: marked(streams.out), error: marked(streams.error) }
 }
 
 function startScript(translated: TranslatedJob): string {

@@ -76,10 +76,10 @@ export async function executeCommands(context: Context): Promise<void> {
 async function executeAll(
   context: Context,
   { dialect, shell, signal: stop }: OwnerScheduler,
-  { job, id, array, commands }: NativeWork,
+  { job, id, array, taskIndices, commands }: NativeWork,
 ): Promise<void> {
   for (const { n, verb, signal, tasks } of commands) {
-    const command = { id, verb, signal, tasks: array ? taskRanges(tasks) : undefined }
+    const command = { id, taskIndices, verb, signal, tasks: array ? taskRanges(tasks) : undefined }
     const error = await dialect.control(shell, command, stop).catch(messageOf)
     const executed = { n, ...(error !== undefined && { error: asDetail(error) }) }
     await updateNative(context, job, { executed })

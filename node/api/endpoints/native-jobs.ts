@@ -20,7 +20,7 @@ import { get } from '../../loop/tables.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
 import type { Services } from '../services.ts'
-import { driverArguments } from '../submit/driver-arguments.ts'
+import { driverArguments, reserveTaskNumbers } from '../submit/driver-arguments.ts'
 import { admitReplacement, submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, ofJob, strictReaderOf } from './endpoint.ts'
 
@@ -34,7 +34,9 @@ export const nativeJobEndpoints = [
     'POST /v1/native-jobs',
     localAccess,
     json(nativeRegistrationShape, 2 * jobNoteBytesMax),
-    async (node, { job, id, stays, translated }, caller) => {
+    async (node, registration, caller) => {
+      const { job, id, stays, translated } = registration
+      const { task_indices: taskIndices, first_task_number: firstTaskNumber } = registration
       if (!node.nativeWatch.isAvailable || !node.self.accounts?.inPlace) {
         return refused('conflict', 'this site does not run jobs in place; see accounts.in_place')
       }
@@ -43,9 +45,11 @@ export const nativeJobEndpoints = [
         scheduler: node.info().scheduler,
         ...(stays !== undefined && { staysBecause: stays }),
         ...(translated && { isTranslated: true as const }),
+        ...(taskIndices !== undefined && { taskIndices }),
       }
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
-      const response = await submit(parts, { job }, native)
+      const numbers = { number: id, ...(firstTaskNumber !== undefined && { firstTaskNumber }) }
+      const response = await submit(parts, { job }, { native, ...numbers })
       node.nativeWatch.pollSoon()
       return response
     },
@@ -58,7 +62,7 @@ export const nativeJobEndpoints = [
     json(record({ job: jobDocumentShape }), 2 * jobNoteBytesMax),
     async (node, { job }) => {
       const args = await driverArguments(node, job)
-      return ok(args ? { args } : {})
+      return ok(args ? { args, ...(await reserveTaskNumbers(node, job)) } : {})
     },
   ),
 

@@ -68,7 +68,7 @@ export interface Submitted {
 export async function submit(
   parts: SubmissionParts,
   { job: note, alter, secrets = [], isEarlierClient, variables }: Submitted,
-  native?: EventOf<'jobSubmitted'>['native'],
+  inScheduler?: Pick<EventOf<'jobSubmitted'>, 'native' | 'number' | 'firstTaskNumber'>,
 ): Reply<SubmitResponse> {
   const { loop, chunks, uploads, watchers, viewer } = parts
   const job = readJob(note)
@@ -105,7 +105,7 @@ export async function submit(
       kind: 'jobSubmitted',
       job: job.value,
       ...(pieces && { pieces }),
-      ...(native && { native, number: native.id }),
+      ...inScheduler,
       ...(isEarlierClient && document.dialect && { isUnnumbered: true }),
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),

@@ -125,6 +125,7 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
     const watched = jobs.map(({ native, user, submittedEpochMs }) => ({
       id: native!.id,
       user,
+      taskIndices: native!.taskIndices,
       tasks: addRanges(native!.here, native!.away),
       submittedEpochMs,
     }))
@@ -155,13 +156,25 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
       schedule()
     },
     submitCommand: async (submission, signal) =>
-      scheduler?.driver.submitCommand(submission, signal),
+      scheduler && isWithinAbilities(submission, scheduler.driver)
+        ? scheduler.driver.submitCommand(submission, signal)
+        : undefined,
     async stop() {
       stopping.abort()
       timer?.stop()
       await running
     },
   }
+}
+
+/** The driver's command would omit what it cannot express. */
+function isWithinAbilities({ resources }: Submission, { abilities }: BatchDriver): boolean {
+  const { chunks = [], gpusPerTask = 0 } = resources
+  return (
+    (abilities.nodes || chunks.every(({ nodes }) => nodes === 1)) &&
+    (abilities.chunks || chunks.length <= 1) &&
+    (abilities.gpus || gpusPerTask === 0)
+  )
 }
 
 function reportOf(

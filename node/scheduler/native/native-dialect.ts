@@ -9,8 +9,13 @@ import { unreadable } from '../batch/shell.ts'
 
 export type NativeShell = Pick<BatchShell, 'run' | 'output'>
 
+export interface Positioned {
+  /** The indices of all tasks of an array that the scheduler numbers by position instead. */
+  readonly taskIndices?: string | undefined
+}
+
 /** IDs are reused, so a row counts only if it also has the job's user. */
-export interface NativeName {
+export interface NativeName extends Positioned {
   readonly id: number
   readonly user: string
 }
@@ -22,7 +27,7 @@ export interface ListedJob extends NativeName {
 
 export type ListedRow = NativeName & { readonly row: NativeRow }
 
-export interface NativeTarget {
+export interface NativeTarget extends Positioned {
   readonly id: number
   /** The numbers of array tasks; undefined for a job that is not an array. */
   readonly tasks: Ranges | undefined

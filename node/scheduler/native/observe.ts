@@ -29,6 +29,7 @@ import type {
   NativeShell,
 } from './native-dialect.ts'
 import { pbsNative } from './pbs.ts'
+import { withPositions } from './positions.ts'
 import { slurmNative } from './slurm.ts'
 import { torqueNative } from './torque.ts'
 
@@ -44,7 +45,8 @@ const dialects: Readonly<Record<string, NativeDialect>> = {
 }
 
 export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
-  return dialects[scheduler]
+  const dialect = dialects[scheduler]
+  return dialect && withPositions(dialect)
 }
 
 /** Returns whether the error of a submission command shows that no job was created. */

@@ -10,6 +10,8 @@ export interface NativeWork {
   readonly id: number
   readonly user: string
   readonly array: boolean
+  /** Set if the scheduler numbers these tasks by their positions. */
+  readonly taskIndices?: string
   readonly submittedEpochMs: number
   /** The unfinished tasks in the scheduler, and those of them that may leave now. */
   readonly here: string

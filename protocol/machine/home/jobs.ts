@@ -116,7 +116,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     ...((event.number !== undefined || !event.isUnnumbered) &&
       assignNumbers(turn, {
         arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
-        given: event.number,
+        given: event,
       })),
     name: document.name,
     user: document.user,

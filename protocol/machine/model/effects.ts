@@ -225,5 +225,6 @@ export type MachineResponse =
   | ({ readonly kind: 'issued' } & OperatorResponse)
   | ({ readonly kind: 'quoted' } & Quoted)
   | ({ readonly kind: 'estimated' } & Estimated)
+  | { readonly kind: 'numbered'; readonly first: number }
   | { readonly kind: 'joined'; readonly encoded: string }
   | { readonly kind: 'refused'; readonly code: string; readonly detail: string }

@@ -162,12 +162,19 @@ export type Event = { readonly at: number } & (
       readonly usual?: NoticeConstraints
       /** The job's id in the site's own scheduler, which becomes its number [JOB-19]. */
       readonly number?: number
+      /** [NATIVE-11] The first of the numbers that were reserved for its tasks. */
+      readonly firstTaskNumber?: number
       /** [NATIVE-1] The job is in that scheduler already. */
-      readonly native?: Pick<NativeJob, 'id' | 'scheduler' | 'isTranslated' | 'staysBecause'>
+      readonly native?: Pick<
+        NativeJob,
+        'id' | 'scheduler' | 'isTranslated' | 'taskIndices' | 'staysBecause'
+      >
       /** The tasks must see the long decimal id, because the submitter has printed it. */
       readonly isUnnumbered?: true
       readonly pieces?: JobPieces
     }
+  /** [NATIVE-11] Reserves numbers for the tasks of an array, whose script must contain them. */
+  | { readonly kind: 'taskNumbersRequested'; readonly request: string; readonly count: number }
   /** Requests a quote for a job. Its document is validated but unsigned. */
   | {
       readonly kind: 'quoteRequested'

@@ -15,6 +15,8 @@ export interface NativeJob {
   readonly scheduler: string
   readonly site: SiteName
   readonly isTranslated?: true
+  /** [NATIVE-11] All indices of an array that the scheduler numbers by position instead. */
+  readonly taskIndices?: string
   /** The unfinished tasks that the scheduler runs or will run. */
   readonly here: Ranges
   /** Those of them that wait only for resources. */

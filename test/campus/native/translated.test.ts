@@ -81,9 +81,6 @@ exit 99
       'gridnode: exit code 99 is reported as 1, because Grid Engine reserves it\n',
   )
   assert.equal((await ada.status(job)).native?.isTranslated, true)
-  const array = await ada.run('sbatch --parsable -H -a 0-1 --wrap true')
-  assert.equal((await ada.status(array)).native, undefined)
-  await ada.run(`scancel ${array}`)
   // Grid Engine has no afterok, so the second job runs in a copy, with the files of the first.
   const parent = await ada.run("sbatch --parsable -H --wrap 'echo 1 >a'")
   const child = await ada.run(`sbatch --parsable -d afterok:${parent} --wrap 'cat a a >b'`)
@@ -92,6 +89,46 @@ exit 99
   assert.equal([state, native], ['done', undefined])
   await eventually(() => ada.exists('b'))
   assert.equal(ada.read('b'), '1\n1\n')
+})
+
+t('[NATIVE-11] Grid Engine runs a Slurm array from 0, after its begin time', async () => {
+  const ada = nativeUser(campus, 'sge', 'slurm')
+  await ada.enter('array')
+  const script = 'echo $(id -un) $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID $SLURM_JOB_ID'
+  const submitted = Date.now()
+  const job = await ada.run(`sbatch --parsable -H -a 0-2 --begin now+20 --wrap '${script}'`)
+  await ada.run(`scancel ${job}_1`)
+  await ada.until(job, ({ tasksHeld }) => tasksHeld === 2)
+  const listed = await nativeUser(campus, 'sge', 'grid_engine').run('qstat -g d')
+  assert.equal(listed.match(new RegExp(`(?<=^ *${job} .* )\\d+(?= *$)`, 'gm')), ['0', '2'])
+  await ada.run(`scontrol release ${job}`)
+  const { taskRows, firstTaskNumber } = await ada.until(job, hasEnded)
+  assert.equal(
+    taskRows.map(({ task, state }) => `${task} ${state}`),
+    ['0 done', '1 cancelled', '2 done'],
+  )
+  assert.ok(taskRows[0]!.startedEpochMs! >= submitted + 19_000)
+  assert.equal(ada.read(`slurm-${job}_2.out`), `ada ${job} 2 ${firstTaskNumber! + 2}\n`)
+})
+
+t('[NATIVE-11] a PBS job runs in place on two Slurm nodes, after its begin time', async () => {
+  const ada = nativeUser(campus, 'slurm', 'posix')
+  await ada.enter('wide')
+  ada.write(
+    'job.sh',
+    `#!/bin/bash
+#PBS -N wide -l select=2:ncpus=2:mpiprocs=2:mem=100mb -l walltime=2:00
+echo $(cat $PBS_NODEFILE)
+srun sh -c 'echo $(hostname) $(id -un) $PBS_JOBID $PWD' | sort
+`,
+  )
+  const submitted = Date.now()
+  const job = numberIn(await ada.run(`qsub -a $(date -d '10 sec' +%Y%m%d%H%M.%S) job.sh`))
+  const { native, taskRows } = await ada.until(job, hasEnded)
+  assert.equal(native?.id, job)
+  assert.ok(taskRows[0]!.startedEpochMs! >= submitted + 9_000)
+  const step = `ada ${job} /home/ada/wide`
+  assert.equal(ada.read(`wide.o${job}`), `n1 n1 n2 n2\nn1 ${step}\nn2 ${step}\n`)
 })
 
 t('[NATIVE-11] [NATIVE-4] a translated job leaves a full cluster', async () => {

@@ -146,20 +146,32 @@ sleep 500 & wait
     assert.equal((await pbs.until(slow, hasEnded)).taskRows[0]?.reason, 'walltime')
   })
 
+  t('[NATIVE-11] a Slurm array waits for its begin time, and its tasks have IDs', async (ctx) => {
+    const { run, gridnode, read, until } = userOf(ctx, 'slurm')
+    const options = `-a 0,7 --begin now+10 -o '%A_%3a.%j' --wrap 'echo $SLURM_JOB_ID'`
+    const submitted = Date.now()
+    const id = await run(`sbatch --parsable ${options}`)
+    const { state, native, taskRows, firstTaskNumber } = await until(id, hasEnded)
+    assert.equal([state, native?.id], ['done', id])
+    assert.ok(taskRows.every(({ startedEpochMs }) => startedEpochMs! >= submitted + 9_000))
+    const own = firstTaskNumber! + 1
+    assert.equal([read(`${id}_007.${own}`), await gridnode(`logs ${own}`)], [`${own}\n`, `${own}`])
+  })
+
   t('[NATIVE-4] a job leaves a full pool, and its placeholder cannot run', async (ctx) => {
     const { run, read, exists, until } = userOf(ctx, 'slurm', 'pool.example,other.example')
     const description = 'executable=/bin/sleep\narguments=900\nrequest_cpus=2\ninitialdir=/\nqueue'
     const other = numberIn(await pool.command(['condor_submit', '-terse'], description))
     await eventually(async () => (await queued(other, 'JobStatus')) === '2')
-    const go = join(federation.directory, 'go')
-    const script = `until [ -e ${go} ]; do sleep 0.2; done; echo $GRIDNODE_SITE $SLURM_JOB_ID >site`
-    const id = await run(`sbatch --parsable --wrap '${script}'`)
-    await until(id, ({ tasks }) => tasks.running === 1)
-    assert.equal(await queued(id, 'JobStatus', 'GridnodeBegin > time()'), '5 true')
-    writeFileSync(go, '')
+    const id = await run(`sbatch --parsable --wrap 'echo $GRIDNODE_SITE $SLURM_JOB_ID >site'`)
+    const slow = await run(`sbatch --parsable --wrap 'sleep 900'`)
     assert.equal((await until(id, hasEnded)).sites, ['other.example'])
     await eventually(async () => exists('site') && (await queued(id, 'JobStatus')) === '')
     assert.equal(read('site'), `other.example ${id}\n`)
+    await until(slow, ({ tasks }) => tasks.running === 1)
+    assert.equal(await queued(slow, 'JobStatus', 'GridnodeBegin > time()'), '5 true')
+    await pool.command(['condor_rm', slow])
+    assert.equal((await until(slow, hasEnded)).state, 'cancelled')
     await pool.command(['condor_rm', other])
   })
 })

@@ -158,6 +158,25 @@ for (const own of schedulers) {
     assert.equal(read(`out.${task}`), `${id} ${task} 1\n`)
   })
 
+  t(`[NATIVE-11] ${scheduler}: Slurm jobs keep their nodes and indices`, async (ctx) => {
+    const { machine, run, until, read } = userAt(ctx.tmp(), 'slurm')
+    const sbatch = async (words: string) => (await run(`sbatch --parsable ${words}`)).trim()
+    const wide = await sbatch('-N 2 --wrap true')
+    // The fake LSF puts all slots on one node.
+    const { nodes, coresPerNode } = machine.jobs.get(Number(wide))!
+    assert.equal([(await until(wide, hasEnded)).state, nodes * coresPerNode], ['done', 2])
+    if (scheduler === 'torque') return
+    const script = 'echo $SLURM_ARRAY_TASK_ID $SLURM_JOB_ID; [ $SLURM_ARRAY_TASK_ID != 0 ]'
+    const id = await sbatch(`-H -a 0-1,5,9 --wrap '${script}'`)
+    await run(`scancel ${id}_5 && scontrol release ${id}`)
+    const { native, taskRows, firstTaskNumber } = await until(id, hasEnded)
+    assert.equal(
+      [native?.isByPosition, ...taskRows.map(({ task, state }) => `${task} ${state}`)],
+      [true, '0 failed', '1 done', '5 cancelled', '9 done'],
+    )
+    assert.equal(read(`slurm-${id}_9.out`), `9 ${firstTaskNumber! + 3}\n`)
+  })
+
   t(`[NATIVE-10] ${scheduler}: only a job without dependents leaves`, async () => {
     const { machine, submit, until } = user
     machine.mayStart = () => false

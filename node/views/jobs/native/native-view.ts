@@ -21,7 +21,7 @@ const userIfOpen = ({ native, state, user }: Job): string | undefined =>
 
 export function nativeSummary({ native }: Job): Pick<JobSummary, 'native'> {
   if (!native) return {}
-  const { id, scheduler, away, idAtHosts, isTranslated, staysBecause } = native
+  const { id, scheduler, away, idAtHosts, isTranslated, taskIndices, staysBecause } = native
   return {
     native: {
       id: String(id),
@@ -29,6 +29,7 @@ export function nativeSummary({ native }: Job): Pick<JobSummary, 'native'> {
       away: formatRanges(away),
       ...(idAtHosts && { idAtHosts }),
       ...(isTranslated && { isTranslated }),
+      ...(taskIndices !== undefined && { isByPosition: true }),
       ...(staysBecause !== undefined && { staysBecause }),
     },
   }
@@ -68,7 +69,7 @@ function mayLeave({ native, state }: Job): boolean {
 }
 
 function workOf(tables: Tables, job: Job): NativeWork {
-  const { id, here, ready, away, commands, unseenEpochMs } = job.native!
+  const { id, here, ready, away, commands, unseenEpochMs, taskIndices } = job.native!
   const isRunning = (task: number): boolean =>
     get(tables, 'homeTasks', taskKey(job.id, task))!.state === 'running'
   const nativeRunning = [...rangesValues(subtractRanges(here, ready))].filter(isRunning).length
@@ -77,6 +78,7 @@ function workOf(tables: Tables, job: Job): NativeWork {
     id,
     user: job.user,
     array: get(tables, 'jobNotes', job.id)!.document.array === 1,
+    ...(taskIndices !== undefined && { taskIndices }),
     submittedEpochMs: job.submittedEpochMs,
     here: formatRanges(here),
     ready: mayLeave(job) ? formatRanges(ready) : '',

@@ -5,9 +5,10 @@
 import { jobNumberMax } from '../../../base/decimal-id.ts'
 import { limits } from '../../../base/limits.ts'
 import type { View } from '../../../base/tables.ts'
+import type { EventOf } from '../../model/events.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
-import type { Turn } from '../../model/turn.ts'
+import { answer, type Turn } from '../../model/turn.ts'
 
 export type JobNumbers = Pick<Job, 'number' | 'firstTaskNumber'>
 
@@ -16,19 +17,31 @@ export const firstJobNumber = 100_000_001
 const [nextKey, usedKey] = ['nextJob', 'jobEpochMs']
 const restoreGap = { min: 1_000_000, perSecond: 10, max: 500_000_000 }
 
-/** @param given the id of the job in the site's own scheduler, which becomes its number */
+/** @param given the job's id in the site's own scheduler, and the numbers reserved for its tasks */
 export function assignNumbers(
-  { view, now }: Turn,
-  { arrayTasks, given }: { readonly arrayTasks: number; readonly given: number | undefined },
+  turn: Turn,
+  { arrayTasks, given }: { readonly arrayTasks: number; readonly given: JobNumbers },
 ): JobNumbers {
-  const count = (given === undefined ? 1 : 0) + arrayTasks
+  const { number, firstTaskNumber: reserved } = given
+  const isReserved = reserved !== undefined && reserved + arrayTasks - 1 <= jobNumberMax
+  const count = (number === undefined ? 1 : 0) + (isReserved ? 0 : arrayTasks)
+  const first = takeNumbers(turn, count)
+  return {
+    number: number ?? first,
+    ...(arrayTasks > 0 && { firstTaskNumber: isReserved ? reserved : first + count - arrayTasks }),
+  }
+}
+
+export function onTaskNumbersRequested(turn: Turn, event: EventOf<'taskNumbersRequested'>): void {
+  answer(turn, event.request, { kind: 'numbered', first: takeNumbers(turn, event.count) })
+}
+
+/** Returns the first of `count` consecutive numbers. */
+function takeNumbers({ view, now }: Turn, count: number): number {
   const next = view.get('offerSequence', nextKey) ?? firstJobNumber
   const first = next + count - 1 > jobNumberMax ? firstJobNumber : next
   if (count > 0) setCounter(view, { next: first + count, now })
-  return {
-    number: given ?? first,
-    ...(arrayTasks > 0 && { firstTaskNumber: first + count - arrayTasks }),
-  }
+  return first
 }
 
 /** Skips the numbers that the site may have assigned after its backup was taken. */

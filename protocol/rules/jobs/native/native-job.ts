@@ -60,6 +60,10 @@ export const nativeRegistrationShape = record({
   stays: optional(detail),
   /** 1: the script was written for another scheduler. */
   translated: optional(integer({ min: 1, max: 1 })),
+  /** [NATIVE-11] All indices of an array that the scheduler numbers by position instead. */
+  task_indices: optional(ranges),
+  /** The first of the numbers that were reserved for its tasks. */
+  first_task_number: optional(integer({ min: 1, max: jobNumberMax })),
 })
 export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
 

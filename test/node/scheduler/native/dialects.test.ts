@@ -2,7 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { resourceArguments } from '../../../../cli/compat/native/translated-arguments.ts'
+import {
+  ownArguments,
+  resourceArguments,
+} from '../../../../cli/compat/native/translated-arguments.ts'
 import { lsfAccounted, lsfListed, mayName } from '../../../../node/scheduler/native/lsf.ts'
 import type { NativeShell } from '../../../../node/scheduler/native/native-dialect.ts'
 import { pbsNative } from '../../../../node/scheduler/native/pbs.ts'
@@ -80,4 +83,10 @@ t("[NATIVE-11] only resource requests are taken from the daemon's arguments", ()
   assert.equal(resourceArguments('slurm', slurm), ['--mem=5M', '--time=2'])
   const torque = ['-S', 'x', '-l', 'mem=5mb', '-l', 'prologue=x', '-q', '-F', 'x', '-A']
   assert.equal(resourceArguments('torque', torque), ['-l', 'mem=5mb'])
+})
+
+t('[NATIVE-11] a begin time is rounded up, in the local time zone', () => {
+  const request = { name: 'a', beginEpochMs: new Date(2027, 0, 2, 3, 4, 5, 600).getTime() }
+  assert.match(ownArguments('pbs', request)!.join(' '), / -a 202701020304\.06$/)
+  assert.match(ownArguments('lsf', request)!.join(' '), / -b 2027:01:02:03:05$/)
 })
