@@ -12,12 +12,14 @@ import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
+import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
 import {
   overrideJobOptions,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure, hasCode } from '../../base/failure.ts'
+import type { Terminal } from '../../base/terminal.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { beginCopyBack, helperMayRun } from '../../results/copy-back-helper.ts'
 import { openRecords, type JobRecord } from '../../results/records.ts'
@@ -128,14 +130,25 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
 }
 
 /**
- * Checks the plan of a snapshot, before any file is read.
+ * Checks the plan of a snapshot for a job that works in place, before any file is read.
  *
  * @throws CommandFailure `stays_home`
  */
-export function requireNoObstacle(planned: JobShare): void {
-  const { draft } = planned
+export function requireNoObstacle(
+  planned: JobShare,
+  { script, env }: { readonly script: string; readonly env: Terminal['env'] },
+): void {
+  const { draft, options } = planned
   const [obstacle] = [...draft.obstacles, ...homeOnlyCommands(planned)]
   if (obstacle) throw failure('stays_home', obstacleText(draft, obstacle))
+  const { secret, unfit } = inheritedVariables({ options, env }).withheld
+  const words = new Set(script.match(/\w+/g))
+  const name = [...secret, ...unfit].find((one) => words.has(one))
+  if (name === undefined) return
+  throw failure(
+    'stays_home',
+    `it uses the variable ${name}, which is sent only if you name it in --export, -v or --env`,
+  )
 }
 
 /** A directory such as /tmp is a usage error, as is an entry of `--share` that does not exist. */

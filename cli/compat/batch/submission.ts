@@ -191,8 +191,8 @@ async function prepareOnce(
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
+  if (asOwner ?? deferred) requireNoObstacle(planned, { script: batch.script, env: terminal.env })
   deferred?.check(planned)
-  if (asOwner) requireNoObstacle(planned)
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   const line = liveLine(terminal)

@@ -19,7 +19,6 @@ import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
@@ -29,7 +28,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { signedConstraints } from '../../submit/constraints.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
-import { homeOnlyCommands, obstacleText } from '../../submit/share/share-text.ts'
+import { obstacleText } from '../../submit/share/share-text.ts'
 import { withheldLines } from '../../submit/variables.ts'
 import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
@@ -128,23 +127,14 @@ function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
   return prepareBatch(
     { ...context, terminal },
     { ...batch, options: { ...options, ...array, place: 'remote' }, waits: true },
-    { variables, check: (share) => requirePortable(share, plan) },
+    { variables, check: requireNoWarning },
   )
 }
 
-/** The job works at its home, so it leaves only if nothing is expected to be missing elsewhere. */
-function requirePortable(planned: JobShare, { batch, env }: TravelPlan): void {
-  const { draft, options } = planned
-  const [first] = [...draft.obstacles, ...draft.warnings, ...homeOnlyCommands(planned)]
+/** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
+function requireNoWarning({ draft }: JobShare): void {
+  const [first] = draft.warnings
   if (first) throw failure('not_portable', obstacleText(draft, first))
-  const { secret, unfit } = inheritedVariables({ options, env }).withheld
-  const words = new Set(batch.script.match(/\w+/g))
-  const name = [...secret, ...unfit].find((one) => words.has(one))
-  if (name === undefined) return
-  throw failure(
-    'not_portable',
-    `it uses the variable ${name}, which is sent only if you name it in --export, -v or --env`,
-  )
 }
 
 function requestOf({ document, constraints }: PreparedBatch): Request {

@@ -172,6 +172,20 @@ t('[OWNER-5] a directory that is too large keeps its job at a full home', async 
   }
 })
 
+t('[OWNER-5] a secret variable keeps its job at a full home, unless it is named', async (ctx) => {
+  const release = await occupy(ctx, 2)
+  const plain = newPlace()
+  const here = { ...plain, env: { ...plain.env, API_TOKEN: 'value' } }
+  const words = ['--wrap', 'echo $GRIDNODE_SITE $API_TOKEN']
+  const { out, err } = attempt(here, ['sbatch', '--parsable', ...words])
+  assert.match(err, /the job runs at this site: it uses the variable API_TOKEN/)
+  const named = sbatch(here, '--export=ALL,API_TOKEN', ...words)
+  await eventually(() => read(here, `slurm-${named}.out`).includes('b.example value\n'))
+  await release()
+  await ended(out.trim())
+  assert.equal(read(here, `slurm-${out.trim()}.out`), 'a.example value\n')
+})
+
 t('[OWNER-5] an array runs partly in place, and copy-back deletes nothing', async (ctx) => {
   await occupy(ctx, 1)
   const here = newPlace({ input: 'x\n' })
