@@ -27,7 +27,14 @@ import { isJobAction, signRequest, type JobRequest } from '../../protocol/rules/
 import type { Client } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { ConnectionLost } from '../base/exchange.ts'
-import { CommandFailure, exitCodes, failure, hasCode, usageFailure } from '../base/failure.ts'
+import {
+  CommandFailure,
+  exitCodes,
+  failure,
+  hasCode,
+  isUnreachable,
+  usageFailure,
+} from '../base/failure.ts'
 import { hasNativeJobs } from '../base/state-directory.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { jobName, type JobName } from './job-name.ts'
@@ -92,6 +99,8 @@ export async function homeOf(
   const client = context.client()
   const isHere = name.site === undefined || name.site === (await client.call('GET /v1/info')).site
   const here = isHere ? await unlessUnknown(localJob(client, name.id).status()) : undefined
+  const task = here && (await nativeTask(context, name, here))
+  if (task) return task
   if (here && !(here instanceof CommandFailure)) {
     return { ...localJob(client, here.job), ...foundJob(name, here), site: '' }
   }
@@ -101,6 +110,35 @@ export async function homeOf(
   const detail = await remoteJob(context, { site, job: id, isOperator }).status()
   const reader = remoteJob(context, { site, job: detail.job, isOperator })
   return { ...reader, ...foundJob(name, detail), site }
+}
+
+/** [JOB-20] Returns the array task that has this ID in the home's scheduler, unless it is a number. */
+async function nativeTask(
+  context: Context,
+  name: JobName,
+  here: JobDetail | CommandFailure,
+): Promise<JobHome | undefined> {
+  const id = parseJobNumber(name.id)
+  const other = here instanceof CommandFailure ? undefined : here
+  const isPrefix = other?.job.startsWith(name.id) && other.number !== id
+  if (id === undefined || name.tasks !== undefined || (other && !isPrefix)) return undefined
+  const client = context.client()
+  const found = await client
+    .call('GET /v1/native-jobs/task', { query: { id } })
+    .catch((error: unknown) => {
+      // An earlier version lacks the route, and a token may not use it.
+      if (error instanceof CommandFailure && !isUnreachable(error)) return undefined
+      throw error
+    })
+  if (!found) return undefined
+  const reader = localJob(client, found.job)
+  const detail = await reader.status()
+  if (other) {
+    const task = `${jobLabel(detail)}[${found.task}]`
+    throw failure('ambiguous', `job id ${id} is ambiguous; specify ${task} or ${other.job}`)
+  }
+  const named = { ...name, id: found.job, tasks: String(found.task) }
+  return { ...reader, name: named, job: found.job, label: jobLabel(detail), detail, site: '' }
 }
 
 /** [JOB-20] The number of an array task selects only that task. */

@@ -78,7 +78,7 @@ import type {
   SnapshotResponse,
 } from './ledger.ts'
 import type { LogLine } from './log-lines.ts'
-import type { NativeJobs, OutputRead } from './native/native-jobs.ts'
+import type { NativeJobs, NativeTask, OutputRead } from './native/native-jobs.ts'
 import type { PricesResponse } from './prices.ts'
 import type {
   PreflightNote,
@@ -303,6 +303,7 @@ export interface Routes {
     response: { readonly args?: readonly string[]; readonly firstTaskNumber?: number }
   }
   'GET /v1/native-jobs': { query: { user?: string }; response: NativeJobs }
+  'GET /v1/native-jobs/task': { query: { id: number }; response: NativeTask }
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }

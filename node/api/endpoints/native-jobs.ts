@@ -1,5 +1,6 @@
 // The endpoints for jobs that their owners submit to the home's scheduler.
 
+import { parseJobNumber } from '../../../protocol/base/decimal-id.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
@@ -13,16 +14,17 @@ import {
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { storeOutput } from '../../home/native/output-relay.ts'
 import { viewerOf, type Caller } from '../../http/caller.ts'
-import { json, query, stringParam } from '../../http/params.ts'
+import { json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
+import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
-import { isOwn } from '../../views/jobs/visibility.ts'
+import { isOwn, maySee } from '../../views/jobs/visibility.ts'
 import type { Services } from '../services.ts'
 import { driverArguments, reserveTaskNumbers } from '../submit/driver-arguments.ts'
 import { admitReplacement, submit } from '../submit/submission.ts'
-import { endpoint, isTrusted, ofJob, strictReaderOf } from './endpoint.ts'
+import { endpoint, isTrusted, ofJob, readerOf, strictReaderOf } from './endpoint.ts'
 
 const access = { socket: 'user', browser: 'none', remote: 'user' } as const
 /** Only a user on the home's own machines can submit to its scheduler. */
@@ -75,6 +77,19 @@ export const nativeJobEndpoints = [
         scheduler: node.info().scheduler,
         ...nativeJobsOf(node.tables, user, ownedBy(node, caller)),
       })
+    },
+  ),
+
+  /** [JOB-20] */
+  endpoint(
+    'GET /v1/native-jobs/task',
+    access,
+    query({ id: required("the scheduler's ID of an array task", parseJobNumber) }),
+    async (node, { id }, caller) => {
+      const found = await taskWithNativeId(node.tables, id)
+      return found && maySee(node.tables, found.job, readerOf(node, caller), 'summary')
+        ? ok(found)
+        : refused('not_found', `task ${id} not found, or not accessible to you`)
     },
   ),
 

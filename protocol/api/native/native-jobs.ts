@@ -36,6 +36,11 @@ export interface NativeWork {
   }[]
 }
 
+export interface NativeTask {
+  readonly job: string
+  readonly task: number
+}
+
 /** A request of the daemon for the output of a task. */
 export interface OutputRead {
   readonly n: number

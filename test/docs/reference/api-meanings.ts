@@ -50,6 +50,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'POST /v1/native-jobs': "Registers a job that its owner has submitted to the site's scheduler.",
   'POST /v1/native-jobs/arguments': "Returns the scheduler's arguments for the resources of a job of another dialect.",
   'GET /v1/native-jobs': "Lists the user's jobs in the scheduler, and what their background process must do.",
+  'GET /v1/native-jobs/task': 'Finds the array task that has this ID in the scheduler.',
   'GET /v1/native-jobs/reads': 'Waits for requests for the output of these jobs.',
   'PUT /v1/jobs/:id/native': 'Records that tasks leave the scheduler or return, or responds to a request.',
   'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',

@@ -76,6 +76,7 @@ sweoA ---- -  GET /v1/guests
 sweoA ---- -  POST /v1/native-jobs
 sweoA ---- -  POST /v1/native-jobs/arguments
 sweoA ---- -  GET /v1/native-jobs
+sweoA ---- -  GET /v1/native-jobs/task
 sweoA ---- -  GET /v1/native-jobs/reads
 sweoA -u-a -  POST /v1/jobs
 sweoA ---- -  GET /v1/jobs

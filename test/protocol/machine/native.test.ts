@@ -1,6 +1,7 @@
 // Tests jobs that their owners have submitted to the home's scheduler: their states, charges and
 // commands, and tasks that leave for another site.
 
+import { taskWithNativeId } from '../../../node/views/jobs/native/native-task.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import { needsHomeQueue } from '../../../protocol/machine/home/native/admission.ts'
@@ -240,4 +241,19 @@ t('[NATIVE-7] a dependency on a job that has run elsewhere is resolved as Slurm 
   assert.equal(outcome('aftercorr:12', partly), ['', [[2, 2]]])
   assert.equal(outcome('afterok:12?afterok:9', ok), ['', []])
   assert.equal(outcome('afterok:12?afterok:9', partly), ['afterok:9', []])
+})
+
+t("[JOB-20] the scheduler's ID of a task finds it, also in the archive", async () => {
+  const { world, home, job, observe, ran } = scene({
+    finishedJobsResident: 0,
+    keepResultsSeconds: 60,
+  })
+  const found = () => Promise.all([9, 90].map((id) => taskWithNativeId(home.tables, id)))
+  const expected = [{ job: job().id, task: 2 }, undefined]
+  observe([{ ...ran('2'), task_id: 9 }])
+  assert.equal(await found(), expected)
+  observe([ran('')])
+  pair.pass(world, 1_000)
+  assert.ok(pair.view(home).get('archivedJobs', job().id))
+  assert.equal(await found(), expected)
 })

@@ -6,7 +6,7 @@ import { jobNumberMax } from '../../../base/decimal-id.ts'
 import { limits } from '../../../base/limits.ts'
 import type { View } from '../../../base/tables.ts'
 import type { EventOf } from '../../model/events.ts'
-import type { Job } from '../../model/home-records.ts'
+import type { HomeTask, Job } from '../../model/home-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { answer, type Turn } from '../../model/turn.ts'
 
@@ -79,6 +79,11 @@ export function jobNumbers({ number, firstTaskNumber }: JobNumbers): JobNumbers 
 
 export function numberScope({ number }: Pick<Job, 'number'>): string | undefined {
   return number === undefined ? undefined : `j${number}`
+}
+
+/** The scheduler's IDs of array tasks are not consecutive, so each has an index entry. */
+export function nativeTaskScope({ nativeId }: Pick<HomeTask, 'nativeId'>): string | undefined {
+  return nativeId === undefined ? undefined : `r${nativeId}`
 }
 
 /**

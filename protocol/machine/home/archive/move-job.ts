@@ -17,7 +17,7 @@ import {
 import type { HomeTask, Job } from '../../model/home-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
-import { blockScope, numberScope } from './job-numbers.ts'
+import { blockScope, nativeTaskScope, numberScope } from './job-numbers.ts'
 import { recordKeysOf, tablesByJob, taskRecordsOf, trancheIdsOf } from './job-records.ts'
 import { hostTotalsOf, resultBytesOf, usedBy } from './task-totals.ts'
 import { profileTasksMin, tallyProfile } from './usage-profile.ts'
@@ -151,7 +151,16 @@ function lookupKeysOf(view: Turn['view'], job: Job): string[] {
   trees.delete('')
   const scopes = Array.from(trees, (tree) => indexScopes.inputs(user, tree))
   const numbers = [numberScope(job) ?? [], blockScope(job) ?? []].flat()
-  return [indexScopes.nonce(key, nonce), ...scopes, ...numbers].map((scope) => `${scope}/${id}`)
+  const all = [indexScopes.nonce(key, nonce), ...scopes, ...numbers, ...taskScopesOf(view, job)]
+  return all.map((scope) => `${scope}/${id}`)
+}
+
+function taskScopesOf(view: Turn['view'], { id, native }: Job): string[] {
+  if (!native) return []
+  return taskRecordsOf(view, id).flatMap((task) => {
+    const scope = nativeTaskScope(task)
+    return scope === undefined ? [] : `${scope}/${task.task}`
+  })
 }
 
 function addToHosts(view: Turn['view'], hosts: ArchivedJob['hosts'], by: 1 | -1): void {
