@@ -1,17 +1,20 @@
 // Observes and controls users' own Slurm jobs.
 
-import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
+import { formatRanges, rangesHave, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
+import { isEndedRow, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import {
   afterParent,
   afterStarts,
   awaitedStarts,
 } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { clock } from '../../system/clock.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { completionLog, parseBytes, parseCpuMs, usesDatabase } from '../slurm/accounting.ts'
 import { parseExit, parseSeconds, phaseOf, reasonOf } from '../slurm/output.ts'
 import {
   nativeRowOf,
+  type ListedJob,
   type ListedRow,
   type NativeDialect,
   type NativeShell,
@@ -24,12 +27,15 @@ const listFields = ['ArrayJobID', 'ArrayTaskID', 'UserName', 'State', 'StartTime
   .map((field) => `${field}:|`)
   .join(',')
 const historyFields = 'JobID,User,State,ExitCode,Start,End,NodeList,TotalCPU,MaxRSS,JobIDRaw'
+const sacct = ['sacct', '--allusers', '-nP', '--noconvert', `--format=${historyFields}`, '-j']
 /** Another site could not start the job either. */
 const blockedReason = /^(Dependency|BeginTime|JobArrayTaskLimit|Cleaning|Prolog)/
 const usualReason = /^(None|Priority|Resources|Nodes required)/
 const finishedText = /invalid job id|already (compl|finished)|job has finished/i
 /** An argument must stay below the kernel's limit of 128 KiB. */
 const idsPerCall = 5_000
+/** The controller sends its records to the database within a few seconds. */
+const accountingMsMax = 10_000
 
 export const slurmNative: NativeDialect = {
   environment: { LC_ALL: 'C', SLURM_TIME_FORMAT: '%s', SLURM_BITSTR_LEN: '0' },
@@ -42,15 +48,14 @@ export const slurmNative: NativeDialect = {
       if (result.code !== 0 && finishedText.test(result.stderr)) continue
       rows.push(parseQueue(requireSuccess('squeue', result)))
     }
-    return rows.flat()
+    return withUsage(shell, jobs, rows.flat(), signal)
   },
   async history(shell, jobs, signal) {
     const settings = await shell.output(['scontrol', 'show', 'config'], signal)
     if (!usesDatabase(settings)) return parseLog(await completionLog(settings))
     const rows: ListedRow[][] = []
     for (const ids of idLists(jobs)) {
-      const options = ['--allusers', '-nP', '--noconvert', `--format=${historyFields}`]
-      rows.push(parseHistory(await shell.output(['sacct', ...options, '-j', ids], signal)))
+      rows.push(parseHistory(await shell.output([...sacct, ids], signal)))
     }
     return rows.flat()
   },
@@ -94,6 +99,49 @@ export const slurmNative: NativeDialect = {
     await errorOf(shell, ['scontrol', 'update', `JobId=${nameOf(job)}`, 'MailType=NONE'], signal)
     await runOrThrow(shell, ['scancel', nameOf(job)], signal)
   },
+}
+
+/** Only the accounting has the CPU time and memory of the tasks that have just ended. */
+async function withUsage(
+  shell: NativeShell,
+  jobs: readonly ListedJob[],
+  rows: ListedRow[],
+  signal: AbortSignal,
+): Promise<ListedRow[]> {
+  const watched = new Map(jobs.map(({ id, tasks }) => [id, tasks]))
+  const nameIn = ({ id, row }: ListedRow): string =>
+    row.tasks === '' ? `${id}` : `${id}_${row.tasks}`
+  const hasRun = ({ row }: ListedRow): boolean => isEndedRow(row) && row.started_ms !== undefined
+  const ended = rows
+    .filter((one) => hasRun(one) && rangesHave(watched.get(one.id) ?? [], Number(one.row.tasks)))
+    .slice(0, idsPerCall)
+  if (ended.length === 0) return rows
+  const deadline = AbortSignal.any([signal, clock.deadline(accountingMsMax)])
+  const text = await shell
+    .output([...sacct, ended.map(nameIn).join(',')], deadline)
+    .catch(() => undefined)
+  // Without a database, or while it is down, the outcome is still known.
+  if (text === undefined) return rows
+  const recorded = new Map(
+    parseHistory(text)
+      .filter(hasRun)
+      .map((one) => [nameIn(one), one.row]),
+  )
+  const asked = new Set(ended)
+  return rows.map((one) =>
+    asked.has(one) ? { ...one, row: measured(one.row, recorded.get(nameIn(one))) } : one,
+  )
+}
+
+/** A task counts as running until its record arrives, but only for a short time. */
+function measured(row: NativeRow, recorded: NativeRow | undefined): NativeRow {
+  const { tasks, started_ms: started, ended_ms: ended = 0 } = row
+  if (recorded && recorded.started_ms === started) {
+    const { cpu_ms, memory_kib } = recorded
+    return { ...row, ...(cpu_ms && { cpu_ms }), ...(memory_kib && { memory_kib }) }
+  }
+  const isRecent = Math.abs(clock.now() - ended) < accountingMsMax
+  return isRecent ? { tasks, state: 'running', started_ms: started! } : row
 }
 
 function idLists(jobs: readonly { readonly id: number }[]): string[] {
