@@ -301,6 +301,7 @@ export interface MoneyResponse {
 
 export interface LostRow {
   readonly job: string
+  readonly number?: number
   readonly name: string
   readonly tasks: number
   readonly failed: number

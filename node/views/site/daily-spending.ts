@@ -79,6 +79,7 @@ export function spentDays(
       return {
         ...(cause !== undefined && { cause }),
         ...row,
+        ...(known?.number !== undefined && { number: known.number }),
         spent: String(of),
         lost: String(money),
         ...(known && { note: jobSummary(tables, known).note }),

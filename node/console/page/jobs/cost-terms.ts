@@ -17,7 +17,10 @@ export interface CostTerm {
   readonly amount: bigint
 }
 
-type CostedJob = Pick<JobDetail, 'contracts' | 'cores' | 'memoryMib' | 'gpus'>
+type CostedJob = Pick<
+  JobDetail,
+  'contracts' | 'native' | 'spent' | 'sites' | 'cores' | 'memoryMib' | 'gpus'
+>
 
 /** Smaller differences between the calculation and the payment are due to rounding. */
 const roundingMax = 5_000n
@@ -27,13 +30,24 @@ export function costTerms(job: CostedJob): readonly CostTerm[] {
     job.contracts,
     ({ site, charges = [] }) => `${site} ${charges.map(({ price }) => price).join()}`,
   )
-  return [...byPrices].flatMap(([key, contracts]) =>
+  const terms = [...byPrices].flatMap(([key, contracts]) =>
     termsOf(job, contracts).map((term) => ({
       ...term,
       key: `${key} ${term.item}`,
       site: contracts[0]!.site,
     })),
   )
+  return [...nativeTerms(job), ...terms]
+}
+
+/** The tasks in the home's own scheduler are charged without a contract. */
+function nativeTerms({ native, spent, sites, contracts }: CostedJob): CostTerm[] {
+  if (!native) return []
+  const amount = BigInt(spent) - sum(contracts.map(({ accepted }) => accepted))
+  const calculation = "The home's price for its own users, for the tasks in its scheduler"
+  return amount > 0n
+    ? [{ key: 'native', item: 'All', site: sites[0] ?? '', calculation, amount }]
+    : []
 }
 
 /** The contracts have the same prices. */

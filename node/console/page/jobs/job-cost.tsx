@@ -82,8 +82,10 @@ export function JobCost({ job }: { job: JobDetail }): Rendered {
             keyOf={({ contract }) => contract}
           />
         ) : (
-          <Empty title="No charges" icon="card">
-            No task has been awarded to a site.
+          <Empty title={job.native ? 'No charges by other sites' : 'No charges'} icon="card">
+            {job.native
+              ? "No task has left the home's scheduler."
+              : 'No task has been awarded to a site.'}
           </Empty>
         )}
       </Card>

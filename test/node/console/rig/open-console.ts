@@ -16,7 +16,7 @@ const axe = readFileSync(
 /** Starts `gridnode open`, and returns the link that it prints. */
 export async function openConsole(
   ctx: Context,
-  site: Site,
+  site: Pick<Site, 'program' | 'directory'>,
   folder: string,
   words: readonly string[],
 ): Promise<string> {

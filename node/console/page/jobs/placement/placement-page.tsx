@@ -38,9 +38,11 @@ export function Why({ job }: { job: JobDetail }): Rendered {
       <Empty title="No bids have been requested" icon="clock">
         {value.scheduling
           ? `${capitalized(noRoundYetText)}.`
-          : job.endedEpochMs === undefined
-            ? 'The job is pending only for the reason shown above.'
-            : 'The job ended before it was offered to any site.'}
+          : job.native
+            ? "The job was submitted to the home's scheduler, and no task has left it."
+            : job.endedEpochMs === undefined
+              ? 'The job is pending only for the reason shown above.'
+              : 'The job ended before it was offered to any site.'}
       </Empty>
     )
   }

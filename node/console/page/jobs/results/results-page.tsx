@@ -88,6 +88,12 @@ function ReturnedFiles({ job, query }: Props): Rendered {
   return (
     <>
       {problem && <Refusal error={problem} />}
+      {job.native && (
+        <p class="note">
+          Tasks in the home's scheduler write their files to the job's own directory. Only the end
+          of their output is listed here.
+        </p>
+      )}
       {shown && (
         <div class="result-preview" key={shown.path} ref={preview} tabIndex={-1}>
           <Card

@@ -1,0 +1,90 @@
+// Tests that a finished job of the home's own scheduler is in the usage reports and in the console,
+// and that the scheduler's ID of an array task finds that task.
+
+import { copyFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ReportResponse } from '../../../protocol/api/report.ts'
+import { program } from '../../e2e/site.ts'
+import { assert, suite } from '../../harness.ts'
+import { openChromium } from '../../node/console/rig/browser.ts'
+import { hasNoFaults, openConsole } from '../../node/console/rig/open-console.ts'
+import { openCampus, type Campus } from '../campus.ts'
+import { hasEnded, inPlace, nativeUser, type NativeUser } from './native-site.ts'
+
+let campus: Campus
+let ada: NativeUser
+let job = ''
+
+const t = suite('campus: finished jobs of the scheduler')
+t.before(async (ctx) => {
+  const prices = { 'users.local_price_factor': '1.0', 'tariff.core_hour': '"3600 cr"' }
+  campus = await openCampus(ctx, {
+    sites: {
+      slurm: {
+        modules: 'none',
+        slurm: { accounting: true, configuration: ['JobAcctGatherType=jobacct_gather/linux'] },
+      },
+    },
+    set: { ...inPlace, ...prices },
+  })
+  ada = nativeUser(campus, 'slurm', 'slurm')
+  await ada.enter('work')
+  const script =
+    'sleep 2; head -c 50M /dev/zero | md5sum >/dev/null; echo id $SLURM_JOB_ID; [ $SLURM_ARRAY_TASK_ID = 1 ]'
+  job = await ada.run(
+    `sbatch --parsable -J study -A physics  -c 2 -t 1 --mem 50 -a 1-2 --wrap '${script}'`,
+  )
+  assert.equal((await ada.until(job, hasEnded)).native?.id, job)
+})
+
+t("[JOB-20] logs accepts the scheduler's ID of an array task", async () => {
+  const output = ada.read(`slurm-${job}_1.out`).trim()
+  const id = output.slice('id '.length)
+  assert.ok(id !== job)
+  assert.equal(await ada.run(`gridnode logs ${id}`), output)
+})
+
+t('the usage reports have its user, project, CPU time and cost', async () => {
+  const { job: id, spent, used } = await ada.status(job)
+  const line = 'gridnode billing report --by user,project,site,job -f json'
+  const { rows } = JSON.parse(await ada.run(line)) as ReportResponse
+  assert.equal(
+    rows.map(({ of, tasks, failed, amount }) => [of, tasks, failed, amount]),
+    [[['ada', id, 'study', 'physics', 'slurm.example'], 2, 1, spent]],
+  )
+  // A core costs 1 cr per second.
+  assert.ok(rows[0]!.coreSeconds >= 8)
+  assert.equal(spent, `${rows[0]!.coreSeconds}000000`)
+  assert.ok(used?.tasks === 2 && used.cpuMs > 50)
+  assert.match(await ada.run('gridnode report --for here'), /^total +2 +1 +\S+ +\d+ %/m)
+  assert.match(await ada.run('gridnode billing report -f apel'), /<urf:JobName>study</)
+})
+
+t('the console shows the job, its output and its cost', async (ctx) => {
+  const page = await (await openChromium(ctx)).newPage()
+  const errors: string[] = []
+  page.on('pageerror', (error) => errors.push(error.message))
+  const user = campus.site('slurm').user('ada')
+  const folder = ctx.tmp()
+  copyFileSync(user.path('.config/gridnode/user.key'), join(folder, 'ada'))
+  const site = { program, directory: user.path('/srv/gridnode') }
+  await page.goto(await openConsole(ctx, site, folder, []))
+  const open = (name: string) => page.getByRole('link', { name, exact: true }).first().click()
+  const shows = (text: string) => page.getByText(text).first().waitFor()
+  const cost = `${BigInt((await ada.status(job)).spent) / 1_000_000n}.00`
+  await open('study')
+  await shows(`job ${job} of the home's scheduler`)
+  await open('Log')
+  await shows(ada.read(`slurm-${job}_2.out`).trim())
+  await open('Placement')
+  await shows('no task has left it')
+  await open('Results')
+  await shows("write their files to the job's own directory")
+  await open('Cost')
+  await page.waitForSelector(`tr:has-text("tasks in its scheduler"):has-text("${cost}")`)
+  await hasNoFaults(page)
+  await open('Usage')
+  await page.waitForSelector(`.stat:has-text("Spent this month"):has-text("${cost}")`)
+  await page.waitForSelector(`tr:has-text("Exit code 1") .id:text-is("${job}")`)
+  assert.equal(errors, [])
+})
