@@ -99,8 +99,8 @@ function search(way: Way, { gpusMin }: { readonly gpusMin: number }): Target | u
       const lacksMemory = capacity.queues.some(
         (one) => one.name === selected.value.queue && one.lacksMemory,
       )
-      const { nodeCores: cores, nodeMemory: memoryMib } = sizeOf(resources)
-      const request = { tasks: 1, cores, memoryMib, needsOwnJob: true }
+      const { nodeCores: cores, nodeMemory: memoryMib, nodeGpus: gpus } = sizeOf(resources)
+      const request = { tasks: 1, cores, memoryMib, gpus, needsOwnJob: true }
       const coresCharged = allocatedFor(request, selected.value.unit)?.cores ?? cores
       return { name, resources, lacksMemory, coresCharged, ...(queue !== undefined && { queue }) }
     }

@@ -73,6 +73,12 @@ t('each GPU model has its route, and a route with GPUs is also tested with one',
   ])
 })
 
+t('[UNIT-1] the cores that come with a GPU count as charged', () => {
+  const capacity = cluster({ unit: { cores: 1, cores_per_gpu: 4 } }, { gpusTotal: 1 })
+  const charged = targetsOf(capacity, []).map(({ coresCharged }) => coresCharged)
+  assert.equal(charged, [1, 4])
+})
+
 t('a route that no task can take is reported', () => {
   const absent = { ...cluster(), queues: [], reasons: ['Slurm has no partition x'] }
   const [, shadowed, missing] = routed([[]], [[{ quantity: 'cores', min: 2 }]], [[], absent])
