@@ -39,11 +39,11 @@ export async function submitOrExplain(
     const withoutWorklife = { ...parts, config: { ...config, worklifeSeconds: 0 } }
     return await submitOrExplain(withoutWorklife, submission, signal)
   }
-  if (!parts.scheduler.dialect.test || (refusal.reason === 'tooLarge' && !isArray)) return outcome
+  if (!parts.scheduler.dialect.test || (refusal.reason !== 'refused' && !isArray)) return outcome
   const request = requestOf(submission)
   const alone = await testOnce(parts, request, signal)
   if (alone.kind === 'accepted' && isArray) return refuse({ ...refusal, isArrayLimit: true })
-  if (alone.kind !== 'rejected' || refusal.reason === 'tooLarge') return outcome
+  if (alone.kind !== 'rejected' || refusal.reason !== 'refused') return outcome
   const control = await testControl(parts, request, signal)
   return control.kind === 'accepted' ? refuse({ ...refusal, reason: 'rejected' }) : outcome
 }
