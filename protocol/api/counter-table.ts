@@ -29,6 +29,10 @@ export const counterGroups: readonly CounterGroup[] = [
       notices_dropped: 'notifications dropped because 10,000 were pending',
       result_failed: 'failed attempts to fetch a result',
       tasks_preempted: 'interruptible tasks that their host preempted',
+      faulty_sites: 'verdicts that tasks fail at a site while they work elsewhere',
+      faulty_nodes: 'verdicts that tasks fail on a node while they work elsewhere',
+      hosts_suspended: 'suspensions of hosts at which the tasks of several users fail',
+      tasks_repeated: 'failed tasks that were placed again because their site or node is suspect',
       results_given_up: 'results abandoned after several attempts',
     },
   },
@@ -36,6 +40,7 @@ export const counterGroups: readonly CounterGroup[] = [
     about: 'Work for other sites',
     counters: {
       announce_malformed: 'malformed calls for bids',
+      setups_failed: 'tasks whose command could not be started',
       bids_made: 'calls on which this site bid',
       'call_refused_…': 'calls that this site refused',
       bidder_failed: 'calls for which the pricing program gave no valid response',

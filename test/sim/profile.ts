@@ -4,12 +4,11 @@
 import { microcredits, type Microcredits } from '../../protocol/base/units.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
-import { withDefects } from './actors/defective-hosts.ts'
 import type { Strategy } from './actors/strategies.ts'
 import { askedKinds, kinds, rentalKinds, type Faults } from './kinds.ts'
 import { seededRandom } from './random.ts'
 import type { Outcome, Size } from './site/batch-scheduler.ts'
-import type { Cluster } from './site/defects.ts'
+import type { Cluster, Defect } from './site/defects.ts'
 
 export interface SiteProfile {
   readonly size: Size
@@ -237,6 +236,35 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     : kind.name === 'allowances'
       ? withAllowances(profile)
       : profile
+}
+
+/** Tasks fail only by a defect or by their job's name, and none is lost or requeued. */
+function withDefects(profile: Profile): Profile {
+  const nodes = 4
+  const random = seededRandom(profile.seed, 'defects')
+  const broken = random.int(profile.sites.length)
+  const defect: Defect = {
+    kind: random.pick(['setup', 'command', 'command']),
+    ...(random.bernoulli(500) && { node: 'n1' }),
+    ...(random.bernoulli(250) && { afterStarts: random.between(1, 20) }),
+  }
+  const durationMs = random.pick([1_500, 15_000])
+  return {
+    ...profile,
+    minutes: 2,
+    verbs: 0,
+    tasksMax: 40,
+    leaseSeconds: 300,
+    outcome: { durationMs, exitCode: 0, missing: [], lostAfterMs: undefined },
+    sites: profile.sites.map((site, at) => ({
+      ...site,
+      size: { ...site.size, cores: 2 * nodes, memoryMib: 16_384 },
+      cluster: {
+        ...((defect.node !== undefined || random.bernoulli(500)) && { nodes }),
+        ...(at === broken && { defect }),
+      },
+    })),
+  }
 }
 
 /** Most clocks agree within the 5 s of RENT-10, and most sites give credit. */
