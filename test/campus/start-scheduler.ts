@@ -2,9 +2,9 @@
 // daemons end with the site. The argument is a SchedulerPlan as JSON.
 
 import { appendFileSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { slurmBin, slurmPrefix } from '../real/debian/slurm-installation.ts'
 import { startGridEngine, type GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import { startSlurmCluster, type SlurmClusterOptions } from '../real/slurm-cluster.ts'
-import { slurmBin, slurmPrefix } from '../real/slurm-installation.ts'
 
 export type SchedulerPlan =
   | { readonly kind: 'slurm'; readonly options: SlurmClusterOptions }

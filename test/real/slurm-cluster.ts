@@ -11,6 +11,13 @@ import { run } from '../../node/scheduler/processes/exec.ts'
 import { readProcess, sendSignal } from '../../node/scheduler/processes/process-table.ts'
 import { entropy } from '../../node/system/entropy.ts'
 import { eventually } from '../harness.ts'
+import {
+  pluginDirectory,
+  slurmBin,
+  slurmMajorVersion,
+  slurmPath,
+  slurmPrefix,
+} from './debian/slurm-installation.ts'
 import { freePorts } from './free-ports.ts'
 import {
   databasePrograms,
@@ -19,13 +26,6 @@ import {
   type SlurmDatabase,
   type StartDaemon,
 } from './slurm-database.ts'
-import {
-  pluginDirectory,
-  slurmBin,
-  slurmMajorVersion,
-  slurmPath,
-  slurmPrefix,
-} from './slurm-installation.ts'
 
 export { slurmBin }
 

@@ -8,8 +8,8 @@ import { connect } from 'node:net'
 import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { eventually } from '../harness.ts'
+import { pluginDirectory } from './debian/slurm-installation.ts'
 import { freePorts } from './free-ports.ts'
-import { pluginDirectory } from './slurm-installation.ts'
 
 /** Runs a program that daemonizes and writes its pid to the file. */
 export type StartDaemon = (

@@ -30,7 +30,7 @@ export function packagesFor(root: string, paths: readonly string[]): string[] {
     if (!path.startsWith('test/') || !existsSync(join(root, path))) continue
     const text = readFileSync(join(root, path), 'utf8')
     if (!ignored.test(path)) texts.push(text)
-    for (const [, target] of text.matchAll(/(?:from |import\()'(\.[^']+)'/g)) {
+    for (const [, target] of text.matchAll(/(?:from |import[ (])'(\.[^']+)'/g)) {
       modules.add(join(dirname(path), target!))
     }
   }

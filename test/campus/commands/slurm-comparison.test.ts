@@ -1,6 +1,8 @@
 // Runs one list of commands against Slurm and against its replacements, and compares the output.
 // The replacements run at the Slurm site, for jobs that gridnode runs, and without Slurm at another.
+// They imitate Slurm 22.05, so that version is the reference.
 
+import '../../real/debian/use-system-slurm.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'
 import type { User, UserRunOptions } from '../site.ts'
