@@ -42,6 +42,8 @@ export const counterGroups: readonly CounterGroup[] = [
       announce_malformed: 'malformed calls for bids',
       setups_failed: 'tasks whose command could not be started',
       bids_made: 'calls on which this site bid',
+      request_tests: 'requests that the scheduler was asked to test',
+      request_tests_skipped: 'calls that were not tested because the budget of tests was used up',
       'call_refused_…': 'calls that this site refused',
       bidder_failed: 'calls for which the pricing program gave no valid response',
       contract_not_agreed: 'contracts that match no bid',
