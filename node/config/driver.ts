@@ -90,7 +90,7 @@ export function driverFor(config: Config, site: DriverSite): Driver {
   }
 }
 
-/** Without a map, jobs run as the daemon's user. With `{user}`, they may run as anybody. */
+/** Without a map, jobs run as the daemon's user. With `{user}`, they may run as any user. */
 function jobUsersOf({ accounts }: Config): Pick<SlurmDriverConfig, 'jobUsers'> {
   if (accounts.map.length === 0) return {}
   const isOpen = accounts.map.some(({ account }) => account.includes('{'))

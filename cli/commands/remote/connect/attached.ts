@@ -142,7 +142,7 @@ async function invite(context: Context, wire: Wire, site: string): Promise<void>
 function unlessEnded<T>(promise: Promise<T>, { signal }: AbortController): Promise<T> {
   signal.throwIfAborted()
   return new Promise((resolve, reject) => {
-    signal.addEventListener('abort', () => reject(signal.reason), { once: true })
+    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
     promise.then(resolve, reject)
   })
 }

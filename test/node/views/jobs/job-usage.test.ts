@@ -81,6 +81,8 @@ function finish(runOf: (task: number) => Run, request: Partial<JobDocument> = {}
     walltime_seconds: 43_200,
     budget: plenty,
     place: 'remote',
+    // A quick failure is then final at once [FAIL-4].
+    rerun: 0,
     ...request,
   })
   submitJob(world, home, job)

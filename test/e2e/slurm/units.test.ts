@@ -3,10 +3,10 @@
 
 import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { withGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
-import { gridnodeAs } from './command.ts'
+import { withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../../real/slurm-cluster.ts'
+import { gridnodeAs } from '../command.ts'
 import {
   ended,
   entriesOf,
@@ -15,8 +15,8 @@ import {
   settled,
   verifyLedgers,
   type Federation,
-} from './federation.ts'
-import { submit, type Work } from './jobs.ts'
+} from '../federation.ts'
+import { submit, type Work } from '../jobs.ts'
 
 const t = suite('charges by the unit of allocation in Slurm')
 const options = {

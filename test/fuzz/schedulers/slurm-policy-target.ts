@@ -1,15 +1,15 @@
 // Fuzzes the listings from which the limits of Slurm's partitions, QOS and associations are read.
 
-import { parseNodes } from '../../node/scheduler/slurm/capacity.ts'
-import { withPolicy } from '../../node/scheduler/slurm/policy.ts'
+import { parseNodes } from '../../../node/scheduler/slurm/capacity.ts'
+import { withPolicy } from '../../../node/scheduler/slurm/policy.ts'
 import {
   associationFields,
   fieldsOf,
   parseRecords,
   qosFields,
-} from '../../node/scheduler/slurm/settings.ts'
-import { requireThat } from './require-that.ts'
-import type { Target } from './target.ts'
+} from '../../../node/scheduler/slurm/settings.ts'
+import { requireThat } from '../require-that.ts'
+import type { Target } from '../target.ts'
 
 const [queue] = parseNodes('n1|main*|idle|0/8/0/8|1000|0|1:00:00|\n')!.queues
 
