@@ -17,6 +17,7 @@ const allowed = {
     'onStarted',
     'openQueue',
     'resumeSingletons',
+    'resumeFailures',
     'countQueues',
     'countTokens',
     'countSpending',

@@ -159,6 +159,7 @@ spool_max = "512MiB"
     confPath: '/etc/slurm/slurm.conf',
     binDirectory: undefined,
     partition: 'batch',
+    routes: [],
     extraArguments: ['--account=grid'],
     memoryEnforced: true,
     worklifeSeconds: 60,
