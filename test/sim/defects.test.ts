@@ -15,7 +15,7 @@ import { checkBooks } from './checks/accounting.ts'
 import { checkDefects, runsOf } from './checks/defects.ts'
 import { noFaults, profileOf, type SiteProfile } from './profile.ts'
 import { enrolledMs, jobAt, rest, run } from './run.ts'
-import { faultyName, type Cluster } from './site/defects.ts'
+import { faultyName, partlyFaultyName, type Cluster } from './site/defects.ts'
 import { crash } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
@@ -214,6 +214,20 @@ t('[FAIL-5] a script that fails everywhere is not multiplied, and blames no plac
     assert.equal(job.failed, 200)
     assert.ok(job.state.kind === 'ended' && job.state.epochMs - job.submittedEpochMs < 120_000)
   }
+})
+
+t('[FAIL-5] a verdict that the repeated tasks refute does not count against the host', () => {
+  const world = open([{}, { cores: 32 }], 300_000)
+  const work = { tasks: '1-12', array: 1, name: partlyFaultyName, policy: 'cheapest' } as const
+  for (const user of ['ada', 'bob']) {
+    const signed = submit(world, { ...work, user, walltime_seconds: 600 })
+    passMs(world, 120_000)
+    assert.equal([recordOf(world, signed).failed, runsOf(world, signed.id).length], [8, 20])
+  }
+  const [home, { name }] = [siteAt(world, 0), siteAt(world, 1)]
+  const { missed, failures } = home.view.get('startRecords', name)!
+  const { findings, periods, suspendedUntilEpochMs } = failures!
+  assert.equal([missed, findings, periods, suspendedUntilEpochMs], [0, [], [], 0])
 })
 
 t('[FAIL-5] of single jobs that fail everywhere, few are repeated', () => {

@@ -53,9 +53,11 @@ export function noteStartKept(turn: Turn, host: SiteName, isKept: boolean): void
   turn.view.put('startRecords', host, { ...known, [field]: known[field] + 1_000 })
 }
 
+/** A negative number withdraws starts. */
 export function noteMissedStarts(turn: Turn, host: SiteName, starts: number): void {
   const known = startsOf(turn, host)
-  turn.view.put('startRecords', host, { ...known, missed: known.missed + starts * 1_000 })
+  const missed = Math.max(0, known.missed + starts * 1_000)
+  turn.view.put('startRecords', host, { ...known, missed })
 }
 
 export function startsOf({ view, now }: Pick<Reader, 'view' | 'now'>, host: SiteName): StartRecord {

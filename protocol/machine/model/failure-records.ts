@@ -69,6 +69,8 @@ export interface HostFailures {
     readonly epochMs: number
     readonly untilEpochMs: number
     readonly detail: string
+    /** The user had no recent finding, so this one has lowered the reputation. */
+    readonly isFirst?: boolean
   }[]
   /** Claims of these periods do not raise the reputation. */
   readonly periods: readonly { readonly fromEpochMs: number; readonly untilEpochMs: number }[]

@@ -292,7 +292,8 @@ export function batchScheduler(options: {
     running++
     task.callOff?.()
     task.status = { kind: 'running', startedEpochMs: clock(), ...(node && { node }) }
-    const failure = cluster && failureOf(cluster, submission.job!, { node, starts: starts.size })
+    const run = { node, starts: starts.size, task: task.task }
+    const failure = cluster && failureOf(cluster, submission.job!, run)
     task.started = { submission, task: task.task, startedEpochMs: clock(), node, failure }
     history.push(task.started)
     options.log(`task ${key} starts`)

@@ -19,6 +19,8 @@ export interface Cluster {
 
 /** A job with this name fails wherever it runs. */
 export const faultyName = 'faulty'
+/** The first eight tasks of an array with this name fail wherever they run. */
+export const partlyFaultyName = 'partly-faulty'
 export const quickFailureMs = 700
 
 export interface Owned {
@@ -48,12 +50,13 @@ export function freeNode(
 export function failureOf(
   { defect }: Cluster,
   { user, name }: Owned,
-  { node, starts }: { readonly node: string | undefined; readonly starts: number },
+  { node, starts, task }: Readonly<{ node: string | undefined; starts: number; task: number }>,
 ): Defect['kind'] | undefined {
   const applies =
     defect !== undefined &&
     (defect.node ?? node) === node &&
     (defect.user ?? user) === user &&
     starts > (defect.afterStarts ?? 0)
-  return applies ? defect.kind : name === faultyName ? 'command' : undefined
+  const isFaulty = name === faultyName || (name === partlyFaultyName && task <= 8)
+  return applies ? defect.kind : isFaulty ? 'command' : undefined
 }

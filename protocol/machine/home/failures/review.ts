@@ -20,6 +20,7 @@ import { ownTasksLeft, placeAgain } from '../records.ts'
 import { conclude } from '../results.ts'
 import { eligibilityJudge } from '../shortlist.ts'
 import { usableSites } from './avoidance.ts'
+import { withdrawFaultyHost } from './hosts.ts'
 import { clearByWork, convict, leave, noteLoss } from './outcomes.ts'
 import {
   isAvoided,
@@ -136,6 +137,7 @@ function judge(review: Review, streak: Streak): void {
   const series = seriesIn(review)
   if (isRefuted(series)) {
     withdrawFailedAt(turn, job.id)
+    if (streak.node === undefined) withdrawFaultyHost(turn, job.user, streak)
     return setVerdict(review, streak, 'cleared')
   }
   if (streak.verdict === 'faulty') return
