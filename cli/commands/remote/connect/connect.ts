@@ -32,6 +32,8 @@ interface Session {
   readonly context: Context
   readonly board: Switchboard
   readonly signal: AbortSignal
+  /** Resolves when the logins that have been requested so far are over. */
+  logins: Promise<void>
 }
 
 interface Ending {
@@ -50,37 +52,29 @@ async function runConnect(context: Context): Promise<number> {
   if (hosts.length === 0) throw usageFailure('expected the ssh hosts of your clusters')
   const stopping = new AbortController()
   const undoStop = context.terminal.onStop(() => stopping.abort())
-  const session = { context, board: openSwitchboard(), signal: stopping.signal }
-  const kept: Promise<void>[] = []
+  const { signal } = stopping
+  const session = { context, board: openSwitchboard(), signal, logins: Promise.resolve() }
   let fault: string | undefined
-  for (const host of hosts) {
-    // One login at a time, so that the prompts for passwords do not mix.
-    const loggedIn = Promise.withResolvers<void>()
-    kept.push(
-      keepConnected(session, host, loggedIn.resolve).then((why) => {
-        fault ??= why
-        stopping.abort()
-        loggedIn.resolve()
-      }),
-    )
-    await loggedIn.promise
-  }
-  await Promise.all(kept)
+  await Promise.all(
+    hosts.map(async (host) => {
+      const why = await keepConnected(session, host)
+      fault ??= why
+      stopping.abort()
+    }),
+  )
   undoStop()
   if (fault !== undefined) throw failure('not_set_up', fault)
   return exitCodes.done
 }
 
 /** Returns why the host is not set up, or undefined once the command is stopped. */
-async function keepConnected(
-  session: Session,
-  host: string,
-  onLogin: () => void,
-): Promise<string | undefined> {
+async function keepConnected(session: Session, host: string): Promise<string | undefined> {
   const { context, signal } = session
   let seconds = 0
   let wasUp = false
   while (!signal.aborted) {
+    const onLogin = await turnToLogIn(session)
+    if (signal.aborted) break
     const startedEpochMs = context.terminal.nowEpochMs()
     const { why, kind } = await connectOnce(session, host, { onLogin, onUp: () => (wasUp = true) })
     if (signal.aborted) break
@@ -94,6 +88,23 @@ async function keepConnected(
     await delay(seconds * 1000, undefined, { signal }).catch(() => undefined)
   }
   return undefined
+}
+
+/**
+ * One host logs in at a time, so that a password cannot go to the prompt of another cluster.
+ * Returns the function that ends the turn. Stopping the command ends it too.
+ */
+async function turnToLogIn(session: Session): Promise<() => void> {
+  const { signal, logins: earlier } = session
+  const { promise, resolve } = Promise.withResolvers<void>()
+  const end = (): void => {
+    signal.removeEventListener('abort', end)
+    resolve()
+  }
+  signal.addEventListener('abort', end)
+  session.logins = promise
+  await earlier
+  return end
 }
 
 /** Resolves when ssh has exited. */
@@ -127,7 +138,6 @@ async function connectOnce(
       const why = board.add(message, wire!)
       if (why !== undefined) return end('final', why)
       site = message.site
-      onLogin()
       if (message.federation === undefined && board.sitesUp().length === 0)
         report(session, host, 'waiting', `${site} joins as soon as ${message.ownSites[0]} is up`)
     }
@@ -145,6 +155,7 @@ async function connectOnce(
     if (ending || !text.includes(marker)) return
     socket.off('data', readMarker)
     clearTimeout(deadline)
+    onLogin()
     wire = openWire(socket, {
       onMessage,
       onChannel: (to, frame) => site !== undefined && board.forward(site, to, frame),
