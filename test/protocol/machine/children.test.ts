@@ -4,9 +4,11 @@
 import { taskTokenIssuer } from '../../../node/home/task-tokens.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import { isRepeatable } from '../../../protocol/machine/home/failures/series.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { tokensOfJob } from '../../../protocol/machine/home/users/tokens.ts'
 import { vouchesFor } from '../../../protocol/machine/home/users/vouches.ts'
+import type { Turn } from '../../../protocol/machine/model/turn.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import {
@@ -97,6 +99,22 @@ t('[CHILD-1] a --may-submit job requires --sites, and runs only at hosts that su
   add(portal)
   const byToken = submit({ key: portal, place: 'home' }, { may_submit: budget })
   assert.match(byToken.response, 'a job of a token cannot have --may-submit')
+})
+
+t('[FAIL-4] the failed task of a --may-submit job is not repeated', () => {
+  const { home, host, parent, submit } = open()
+  const { job: plain } = submit({ sites: [host.name] })
+  const turn = { view: view(home) } as Turn
+  const tasks = [...turn.view.entries('homeTasks')].map(([, one]) => one)
+  assert.equal(
+    [parent, plain].map(({ id }) =>
+      isRepeatable(
+        turn,
+        tasks.find(({ job }) => job === id)!,
+      ),
+    ),
+    [false, true],
+  )
 })
 
 t(

@@ -7,6 +7,7 @@ import type { FailedAt, Place, Series, Streak } from '../../model/failure-record
 import type { HomeTask, Job } from '../../model/home-records.ts'
 import { change, setTimer, type Turn } from '../../model/turn.ts'
 import { changeJob, documentOf } from '../records.ts'
+import { childBudgetOf } from '../users/children.ts'
 
 const seriesMax = 256
 const streaksMax = 256
@@ -128,9 +129,9 @@ export function isComparable(streak: Streak, { submittedEpochMs }: Job): boolean
   )
 }
 
-/** [FAIL-4] */
+/** [FAIL-4] The children of a failed run would be submitted again. */
 export function isRepeatable(turn: Turn, { job, inPlace }: HomeTask): boolean {
-  return !inPlace && documentOf(turn, job).rerun !== 0
+  return !inPlace && documentOf(turn, job).rerun !== 0 && !childBudgetOf(turn.view, job)
 }
 
 /** Adds failed tasks to the job's list of places. */
