@@ -7,7 +7,8 @@ import { readArguments } from '../../../protocol/scripts/directives.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
-import { submitAgain, type Repeated } from './submit-native.ts'
+import type { BatchScript } from '../batch/script.ts'
+import { submitAgain, submitForeign, type Repeated } from './submit-native.ts'
 
 type Submitted = { readonly response: SubmitResponse; readonly document: JobDocument }
 
@@ -23,12 +24,30 @@ export async function repeatNative(
     dialect === 'slurm' ? sbatchOptions(changes) : Object.keys(changes).length === 0 && []
   if (!added) return undefined
   const operands = (line.ok ? line.value : line.refusal.understood)?.operands ?? []
-  let submitted: Submitted | undefined
-  const onRegistered = (response: SubmitResponse, document: JobDocument): void =>
-    void (submitted = { response, document })
   const all = args.toSpliced(args.length - operands.length, 0, ...added)
-  const code = await submitAgain(context, dialect, all, { ...repeated, onRegistered })
-  if (submitted || code === undefined) return submitted
+  return registered((onRegistered) =>
+    submitAgain(context, dialect, all, { ...repeated, onRegistered }),
+  )
+}
+
+/** [NATIVE-11] Returns undefined if the job cannot be translated. */
+export function repeatTranslated(
+  context: Context,
+  batch: BatchScript,
+  repeated: Pick<Repeated, 'rerunOf' | 'invocation'>,
+): Promise<Submitted | undefined> {
+  return registered((onRegistered) =>
+    submitForeign(context, batch, { ...repeated, piped: undefined, onRegistered }),
+  )
+}
+
+/** @param submit returns undefined if it has not used the scheduler */
+async function registered(
+  submit: (onRegistered: Repeated['onRegistered']) => Promise<unknown>,
+): Promise<Submitted | undefined> {
+  let submitted: Submitted | undefined
+  const result = await submit((response, document) => void (submitted = { response, document }))
+  if (submitted || result === undefined) return submitted
   throw failure('not_submitted', 'the scheduler has no new job that gridnode could follow')
 }
 

@@ -109,8 +109,12 @@ export async function submitAgain(
   return await submitRead(context, { dialect, home, repeated }, reading)
 }
 
-/** [NATIVE-11] */
-async function submitForeign(context: Context, batch: BatchScript): Promise<string | undefined> {
+/** [NATIVE-11] Returns the job's ID, or undefined if it must be submitted to the daemon instead. */
+export async function submitForeign(
+  context: Context,
+  batch: BatchScript,
+  repeated?: Repeated,
+): Promise<string | undefined> {
   const { dialect } = batch.job
   const installed = translatingCommands.flatMap((command) => {
     const path = command === submitCommands[dialect] ? undefined : realPath(context, command)
@@ -120,8 +124,8 @@ async function submitForeign(context: Context, batch: BatchScript): Promise<stri
   const { submitTranslated } = await import('./submit-translated.ts')
   return submitTranslated(context, batch, {
     installed,
-    admit: (home, reading) => admit(context, { dialect, home }, reading),
-    track: (job) => track(context, { ...job, dialect }),
+    admit: (home, reading) => admit(context, { dialect, home, repeated }, reading),
+    track: (job) => track(context, { ...job, dialect, repeated }),
   })
 }
 

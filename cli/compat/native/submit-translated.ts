@@ -193,9 +193,11 @@ async function submit(
     ...(begins > terminal.nowEpochMs() && { beginEpochMs: begins }),
   }
   const own = ownArguments(scheduler, ownRequest)
-  if (!document || !conditions || !own) return undefined
+  if (!document) return undefined
+  if (!conditions) return noteCopy(context, `${name} cannot express its dependency`)
+  if (!own) return noteCopy(context, `${name} cannot express its array`)
   const offered = await requestResources(context, document)
-  if (!offered) return undefined
+  if (!offered) return noteCopy(context, `${name} cannot request its resources at this site`)
   const { args, firstTaskNumber } = offered
   const numbering = { isByPosition: isByPosition(scheduler, options), firstTaskNumber }
   const hostPath = `${dirname(home.path)}:/usr/local/bin:/usr/bin:/bin`
@@ -232,9 +234,11 @@ async function submit(
     throw failure('not_submitted', `${name} has not confirmed the job: ${shown}`)
   }
   removeScript(stored?.path)
-  await terminal.err.write(
-    `gridnode: the job runs in a copy, because ${name} rejects it: ${shown}\n`,
-  )
+  return noteCopy(context, `${name} rejects it: ${shown}`)
+}
+
+async function noteCopy({ terminal }: Context, reason: string): Promise<undefined> {
+  await terminal.err.write(`gridnode: the job runs in a copy, because ${reason}\n`)
   return undefined
 }
 

@@ -158,6 +158,23 @@ sleep 500 & wait
     assert.equal([read(`${id}_007.${own}`), await gridnode(`logs ${own}`)], [`${own}\n`, `${own}`])
   })
 
+  t('[NATIVE-11] resubmit repeats the failed tasks in place', async (ctx) => {
+    const { run, gridnode, read, until } = userOf(ctx, 'slurm')
+    const script = 'echo $SLURM_ARRAY_TASK_COUNT; [ $SLURM_ARRAY_TASK_ID = 0 ] || [ -e ok ]'
+    const id = await run(`sbatch --parsable -a 0-1 --wrap '${script}'`)
+    await until(id, hasEnded)
+    await run('touch ok')
+    const again = await until(await gridnode(`resubmit --quiet ${id}`), hasEnded)
+    assert.equal([outcomes(again), read(`slurm-${again.native?.id}_1.out`)], [['1 done'], '2\n'])
+  })
+
+  t('[NATIVE-11] the user is told why a job runs in a copy', async (ctx) => {
+    const { attempt, run } = userOf(ctx, 'slurm')
+    const { out, err } = await attempt('sbatch --parsable -H -a 1-4%2 --wrap true')
+    assert.match(err, 'runs in a copy, because condor_submit cannot express its array')
+    await run(`scancel ${out.trim()}`)
+  })
+
   t('[NATIVE-4] a job leaves a full pool, and its placeholder cannot run', async (ctx) => {
     const { run, read, exists, until } = userOf(ctx, 'slurm', 'pool.example,other.example')
     const description = 'executable=/bin/sleep\narguments=900\nrequest_cpus=2\ninitialdir=/\nqueue'

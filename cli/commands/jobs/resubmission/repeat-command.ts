@@ -2,6 +2,7 @@
 // variables, but with the script and the input files as they are now.
 
 import { relative } from 'node:path'
+import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { NumberedJob } from '../../../../protocol/base/decimal-id.ts'
 import { formatRanges } from '../../../../protocol/base/ranges.ts'
@@ -12,7 +13,7 @@ import type { Context } from '../../../base/command.ts'
 import { usageFailure } from '../../../base/failure.ts'
 import { readBatchScript } from '../../../compat/batch/script.ts'
 import { submitBatch } from '../../../compat/batch/submission.ts'
-import { repeatNative } from '../../../compat/native/repeat-native.ts'
+import { repeatNative, repeatTranslated } from '../../../compat/native/repeat-native.ts'
 import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
 import { finishCopyBack } from '../../../results/root-results.ts'
 import {
@@ -81,7 +82,8 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
     throw usageFailure(`--${unsupported} does not apply to a job from sbatch, qsub or bsub`)
   const { overrides } = commandLineOptions({ given })
   const piped = record.script?.kind === 'piped' ? text : undefined
-  const native = await repeatThroughScheduler(earlier, repetition, { record, piped, overrides })
+  const first = await context.client().call('GET /v1/jobs/:id', { id: rerunOf })
+  const native = await repeatThroughScheduler(earlier, first, { record, piped, overrides })
   if (native) {
     await printSubmitted(context, native.response, native.document)
     await onSubmitted(native.response, native.document)
@@ -103,14 +105,16 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
     command.dialect,
     eachMatches,
   )
+  const repeated = { invocation: record, rerunOf }
+  const translated =
+    first.native?.isTranslated &&
+    (await repeatTranslated(earlier, { job: { ...job, options }, directives }, repeated))
   // The user writes no further files for this job, so it needs no rescan.
-  const { response, document } = await submitBatch(earlier, {
-    ...job,
-    options,
-    invocation: record,
-    rerunOf,
-    waits: true,
-  })
+  const { response, document } =
+    translated || (await submitBatch(earlier, { ...job, options, ...repeated, waits: true }))
+  if (first.native && !translated && !document.as_owner && !args.flag('quiet') && !context.json) {
+    await printNote(context.terminal, '  unlike the earlier job, this one runs in a copy')
+  }
   await printSubmitted(context, response, document)
   await onSubmitted(response, document)
   return waitOnRequest(context, response, finishCopyBack)
@@ -119,7 +123,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
 /** A job that was in the home's scheduler goes there again. */
 async function repeatThroughScheduler(
   context: Context,
-  { rerunOf }: Repetition,
+  { job: rerunOf, native, taskNumbers }: JobDetail,
   {
     record,
     piped,
@@ -127,7 +131,6 @@ async function repeatThroughScheduler(
   }: { record: SubmissionRecord; piped: ScriptText | undefined; overrides: JobOptions },
 ): ReturnType<typeof repeatNative> {
   const { command, tasks } = record
-  const { native, taskNumbers } = await context.client().call('GET /v1/jobs/:id', { id: rerunOf })
   if (!native || command.kind !== 'batch') return undefined
   // The scheduler would give some of the tasks another SLURM_ARRAY_TASK_COUNT.
   if (tasks && formatRanges(tasks) !== taskNumbers) return undefined
