@@ -81,7 +81,10 @@ export function streaksAround(series: Series | undefined, place: Place): Streak[
 
 export function putStreak(turn: Turn, key: string, streak: Streak): void {
   const others = turn.view.get('series', key)!.streaks.filter((one) => !isSamePlace(one, streak))
-  change(turn, 'series', key, { streaks: [...others, streak].slice(-streaksMax) })
+  // A record has no undefined values.
+  const { onlyNode, ...rest } = streak
+  const own = onlyNode === undefined ? rest : streak
+  change(turn, 'series', key, { streaks: [...others, own].slice(-streaksMax) })
 }
 
 /** Returns the streak after a task has worked at its place. */
