@@ -223,7 +223,8 @@ function abilitiesOf(config: HtcondorConfig): Abilities {
 
 function withoutNodes(requirement: string, { excludedNodes }: Submission['resources']): string {
   const terms = excludedNodes?.map((node) => `TARGET.Machine != "${node}"`)
-  return terms ? [`(${requirement})`, ...terms].join(' && ') : requirement
+  // HTCondor accepts a job that no other machine can run, so the exclusion expires.
+  return terms ? `(${requirement}) && (${terms.join(' && ')} || time() > QDate + 600)` : requirement
 }
 
 export function submitFile(

@@ -104,5 +104,8 @@ t('[FAIL-11] a submission excludes nodes in the terms of its scheduler', () => {
   })
   assert.match(texts[0]!, '-l h=!(n1|n2),')
   assert.match(texts[1]!, "select[(hname!='n1') && (hname!='n2')]")
-  assert.match(texts[2]!, ') && TARGET.Machine != "n1" && TARGET.Machine != "n2"\n')
+  assert.match(
+    texts[2]!,
+    ') && (TARGET.Machine != "n1" && TARGET.Machine != "n2" || time() > QDate + 600)\n',
+  )
 })
