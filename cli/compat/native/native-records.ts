@@ -40,6 +40,13 @@ export interface NativeRecord {
   readonly scriptPath?: string
 }
 
+/** What a job waits for that its scheduler cannot express. */
+export interface AwaitedParents {
+  readonly id: number
+  readonly parents: readonly { readonly job: string; readonly kind: string }[]
+  readonly beginEpochMs: number
+}
+
 export interface HeldTasks {
   readonly id: number
   readonly array: boolean
@@ -73,6 +80,8 @@ export interface NativeRecords {
   readonly jobs: Table<NativeRecord>
   /** By job id: the placeholders in the scheduler. */
   readonly held: Table<HeldTasks>
+  /** By job id: the jobs that are ineligible until their parents have ended. */
+  readonly awaiting: Table<AwaitedParents>
   /** By job id. The entries outlive their jobs, up to a limit. */
   readonly outputs: Table<OutputNames>
   /** `scheduler`: the kind of scheduler that took the last job, for when the daemon is down. */
@@ -117,6 +126,7 @@ export function openNativeRecords({ terminal, directory }: Context): NativeRecor
   return {
     jobs: table('native'),
     held: table('native-held'),
+    awaiting: table('native-awaiting'),
     outputs: table('native-outputs', outputsMax),
     site: table('native-sites'),
   }

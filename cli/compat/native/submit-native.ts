@@ -296,6 +296,7 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
       ...(stays === undefined && { plan: planOf(context, reading, options) }),
       ...(translation?.scriptPath && { scriptPath: translation.scriptPath }),
     }
+    if (translation?.awaited) openNativeRecords(context).awaiting.put(job, translation.awaited)
     const { invocation = reading.invocation } = accepted.repeated ?? {}
     recordSubmission(terminal, job, invocation, { options, data: undefined })
     openNativeRecords(context).outputs.put(job, outputNamesOf(context, accepted, document))

@@ -8,6 +8,7 @@ import { userInfo } from 'node:os'
 import { dirname } from 'node:path'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { awaitingEpochMs } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
 import {
   overrideJobOptions,
@@ -18,14 +19,16 @@ import { failure, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { captureRealCommand } from '../../base/real-command.ts'
 import { requestValue } from '../../jobs/job-home.ts'
+import { helperMayRun } from '../../results/copy-back-helper.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { readId, rowsOfIds } from '../batch/job-ids.ts'
 import type { BatchScript } from '../batch/script.ts'
 import type { BatchJob } from '../batch/submission.ts'
 import { variableOptions } from '../batch/variables.ts'
+import { satisfies } from './awaited-parents.ts'
 import { travelOptions, type NativeReading } from './native-job.ts'
-import { openNativeRecords } from './native-records.ts'
+import { openNativeRecords, type AwaitedParents } from './native-records.ts'
 import { removeScript, storeScript } from './stored-script.ts'
 import { callersEnvironment, type SubmitCommand } from './submit-commands.ts'
 import {
@@ -42,6 +45,7 @@ export interface Translation {
   readonly scriptPath: string | undefined
   readonly isByPosition: boolean
   readonly firstTaskNumber: number | undefined
+  readonly awaited: AwaitedParents | undefined
 }
 
 interface Submitted {
@@ -185,12 +189,16 @@ async function submit(
   const { job, options } = request
   const { scheduler, name, submitted, needsStoredScript = false } = home.command
   const document = documentOf(context, request)
-  const conditions = await dependencyArguments(context, scheduler, options)
+  const parents = await openParents(context, options)
+  const awaits = !!parents?.length && scheduler === 'htcondor' && helperMayRun(terminal)
+  const conditions =
+    parents && (awaits || parents.length === 0 ? [] : conditionArguments(scheduler, parents))
   const begins = beginEpochMs(options.begin, terminal.nowEpochMs()) ?? 0
   const ownRequest = {
     ...options,
     name: request.light.name,
     ...(begins > terminal.nowEpochMs() && { beginEpochMs: begins }),
+    ...(awaits && { beginEpochMs: awaitingEpochMs }),
   }
   const own = ownArguments(scheduler, ownRequest)
   if (!document) return undefined
@@ -225,8 +233,10 @@ async function submit(
     stored?.description ?? (await translatedScript(translated)),
   )
   const id = submitted.exec(out.toString())?.slice(1).find(Boolean)
-  if (id !== undefined)
-    return { id: Number(id), translation: { ...numbering, scriptPath: stored?.path } }
+  if (id !== undefined) {
+    const awaited = awaits ? { id: Number(id), parents, beginEpochMs: begins } : undefined
+    return { id: Number(id), translation: { ...numbering, scriptPath: stored?.path, awaited } }
+  }
   const message = Buffer.concat([err, out]).toString().trim()
   const { isRejection } = await import('../../../node/scheduler/native/observe.ts')
   const shown = printable(message.split('\n', 1)[0]!)
@@ -287,30 +297,29 @@ function documentOf(
   return described.ok && !hasMark ? described.value : undefined
 }
 
-/** Returns undefined unless the scheduler can wait for the parents as the job's dialect does. */
-async function dependencyArguments(
+/** Returns the unfinished parents, or undefined if only the daemon can apply the dependency. */
+async function openParents(
   context: Context,
-  scheduler: string,
   { dependencies }: JobOptions,
-): Promise<string[] | undefined> {
+): Promise<(Condition & { readonly job: string })[] | undefined> {
   if (!dependencies) return []
   const { any, list } = dependencies
   if (any || list.some(({ job }) => readId(job) === undefined)) return undefined
   const ids = list.map(({ job }) => job)
   const { rows, named } = await rowsOfIds(context, ids)
   const { held } = openNativeRecords(context)
-  const open: Condition[] = []
+  const open: (Condition & { readonly job: string })[] = []
   for (const { kind, job } of list) {
     const meant = named.get(job)
     const row = rows.find((one) => one.job === meant?.job)
     if (!row?.native || meant!.tasks || !/^after(ok|notok|any)$/.test(kind)) return undefined
-    if (row.endedEpochMs === undefined) open.push({ kind, id: String(Number(row.native.id)) })
+    if (row.endedEpochMs === undefined)
+      open.push({ kind, job: row.job, id: String(Number(row.native.id)) })
     // The results of a parent that has left may still be on their way.
     else if (held.get(row.job)) return undefined
-    else if (kind !== 'afterany' && (row.state === 'done') !== (kind === 'afterok'))
-      return undefined
+    else if (!satisfies(row, kind)) return undefined
   }
-  return open.length === 0 ? [] : conditionArguments(scheduler, open)
+  return open
 }
 
 /** The daemon sends the mail that the script requests. */

@@ -29,6 +29,7 @@ import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
+import { reviewDependents } from './awaited-parents.ts'
 import { depart, tasksUnderLimit, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
@@ -155,6 +156,7 @@ async function move(tending: Tending): Promise<void> {
   const listed = await nativeJobs(context)
   const open = new Set(listed.open)
   for (const job of known.filter((one) => !open.has(one))) await close(tending, job)
+  await reviewDependents(context, listed.scheduler)
   const held = records.held.keys()
   if (held.length === 0 && listed.work.every(({ ready }) => ready === '')) return
   const scheduler = await openOwnerScheduler(context, listed.scheduler)
@@ -201,6 +203,7 @@ async function close({ context, records, attempts }: Tending, job: string): Prom
     if (row) await storeOutputs(context, row).catch(unlessRefused)
     // A job that the daemon has lost may still need its script.
     if (row) removeScript(record?.scriptPath)
+    if (row) records.awaiting.remove(job)
     return records.jobs.remove(job)
   }
   await register(context, job, record).catch((error: unknown) => {

@@ -4,6 +4,7 @@
 // commands select them by constraint. The schedd evaluates a constraint and acts in one step.
 
 import type { Ranges } from '../../../protocol/base/ranges.ts'
+import { awaitingEpochMs } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { clock } from '../../system/clock.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import {
@@ -123,7 +124,11 @@ export function htcondorListed(text: string, nowEpochMs: number): ListedRow[] {
     if (!progress || !isIndex(id) || !isIndex(task) || typeof user !== 'string') return []
     const isEarly = progress.phase === 'queued' && isIndex(begin) && begin * 1_000 > nowEpochMs
     const row = isEarly
-      ? nativeRowOf({ ...progress, reason: 'BeginTime' }, String(task), 'blocked')
+      ? nativeRowOf(
+          { ...progress, reason: begin * 1_000 === awaitingEpochMs ? 'Dependency' : 'BeginTime' },
+          String(task),
+          'blocked',
+        )
       : nativeRowOf(progress, String(task), unmatched.has(id) ? 'ready' : 'new')
     return { id, user, row }
   })

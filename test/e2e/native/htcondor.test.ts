@@ -168,6 +168,22 @@ sleep 500 & wait
     assert.equal([outcomes(again), read(`slurm-${again.native?.id}_1.out`)], [['1 done'], '2\n'])
   })
 
+  t('[NATIVE-11] a dependent job runs in place after its parent, or is cancelled', async (ctx) => {
+    const { run, attempt, gridnode, read, until } = userOf(ctx, 'slurm')
+    const parent = await run(`sbatch --parsable -H --wrap 'echo first >log'`)
+    const child = await run(`sbatch --parsable -d afterok:${parent} --wrap 'echo second >>log'`)
+    const never = await run(`sbatch --parsable -d afternotok:${parent} --wrap 'rm log'`)
+    await eventually(async () => (await gridnode(`status ${child}`)).includes('Dependency'))
+    await run(`scontrol release ${parent}`)
+    const [done, cancelled] = [await until(child, hasEnded), await until(never, hasEnded)]
+    assert.equal([done.state, done.native?.id, cancelled.state], ['done', child, 'cancelled'])
+    assert.equal(read('log'), 'first\nsecond\n')
+    let notes = ''
+    await eventually(async () =>
+      (notes += (await attempt('squeue -h')).err).includes(`job ${never} was cancelled`),
+    )
+  })
+
   t('[NATIVE-11] the user is told why a job runs in a copy', async (ctx) => {
     const { attempt, run } = userOf(ctx, 'slurm')
     const { out, err } = await attempt('sbatch --parsable -H -a 1-4%2 --wrap true')

@@ -108,3 +108,6 @@ export const nativeUpdateShape = record({
   outputs: optional(list(taskOutputShape, { max: outputTasksMax })),
 })
 export type NativeUpdate = Shaped<typeof nativeUpdateShape>
+
+/** [NATIVE-11] The begin time of a job whose dependency the owner's process applies. */
+export const awaitingEpochMs = 4_000_000_000_000
