@@ -285,4 +285,105 @@ export const profiles: readonly Profile[] = [
     sbatch: mem,
     routes: [],
   },
+  {
+    // Parallel jobs get whole nodes, which differ in memory, for 8 hours. Small jobs share nodes
+    // for up to a week.
+    name: 'DKRZ Levante',
+    sources: ['https://docs.dkrz.de/doc/levante/running-jobs/partitions-and-limits.html'],
+    assumed: 'the account is required; two threads per core; one node and MaxMemPerCPU in `shared`',
+    nodes: {
+      c: { count: 4, cpus: 8, threads: 2 },
+      m: { count: 1, cpus: 8, threads: 2, memoryMib: 16_384 },
+      s: { count: 3, cpus: 8, threads: 2 },
+      g: { count: 1, cpus: 8, threads: 2, gpus: 4, gpuModel: 'a100_80' },
+    },
+    partitions: [
+      'compute Nodes=c[1-4],m1 OverSubscribe=EXCLUSIVE MaxTime=8:00:00',
+      'shared Nodes=s[1-3] MaxNodes=1 MaxTime=7-0 MaxMemPerCPU=1024',
+      'gpu Nodes=g1 MaxTime=12:00:00',
+    ],
+    filter: needsAccount,
+    forbidden: ['-p shared', '-A project -p compute -t 9:00:00', '-A project -p shared -N 2'],
+    sbatch(job) {
+      const bySize = job.nodes > 1 || job.memoryMib > 8_192 ? 'compute' : 'shared'
+      return `-A project ${mem(job)} -p ${job.gpus > 0 ? 'gpu' : bySize}`
+    },
+    routes: [
+      '{ gpus_min = 1, queue = "gpu", account = "project" }',
+      '{ queue = "shared", account = "project" }',
+      '{ queue = "compute", account = "project" }',
+    ],
+  },
+  {
+    // Two generations of nodes have the same memory but different numbers of cores. Jobs on one
+    // node share it, get further cores for their memory, and run for 168 hours. Jobs on several
+    // nodes get them whole, for 96 hours.
+    name: 'OSC Pitzer',
+    sources: [
+      'https://www.osc.edu/resources/technical_support/supercomputers/pitzer/batch_limit_rules',
+      'https://www.osc.edu/supercomputing/batch-processing-at-osc/scheduling-policies-and-limits',
+    ],
+    assumed: 'the account is required; the partitions; one memory ratio for both generations',
+    nodes: {
+      s: { count: 3, cpus: 5 },
+      k: { count: 3, cpus: 6 },
+      m: { count: 1, memoryMib: 32_768 },
+      g: { count: 1, cpus: 5, memoryMib: 16_384, gpus: 2 },
+    },
+    partitions: [
+      'serial Nodes=s[1-3],k[1-3] Default=YES MaxNodes=1 MaxTime=7-0 MaxMemPerCPU=1600',
+      'parallel Nodes=s[1-3],k[1-3] MinNodes=2 MaxTime=4-0 OverSubscribe=EXCLUSIVE',
+      'largemem Nodes=m1 MaxTime=7-0 MaxMemPerCPU=8192',
+      'gpuserial Nodes=g1 MaxTime=7-0 MaxMemPerCPU=3200',
+    ],
+    filter: needsAccount,
+    forbidden: ['-p serial', '-A project -p serial -N 2', '-A project -p parallel -N 2 -t 5-0'],
+    sbatch(job) {
+      const bySize = job.nodes > 1 ? 'parallel' : job.memoryMib > 8_192 ? 'largemem' : 'serial'
+      return `-A project ${mem(job)} -p ${job.gpus > 0 ? 'gpuserial' : bySize}`
+    },
+    routes: [
+      '{ gpus_min = 1, queue = "gpuserial", account = "project" }',
+      '{ queue = "serial,parallel", account = "project" }',
+      '{ memory_min = "8193MiB", queue = "largemem", account = "project" }',
+    ],
+  },
+  {
+    // Each partition limits the running cores and memory of a user, and `gpu` also those of a job.
+    // `highmem` has a minimum of memory.
+    name: 'UC Riverside',
+    sources: [
+      'https://github.com/ucr-hpcc/ucr-hpcc.github.io: content/en/Manuals/hpc_cluster/queue.md, jobs.md',
+    ],
+    assumed: 'the QOS of the partitions enforce the limits; no limit per group',
+    nodes: {
+      c: { count: 5 },
+      m: { count: 1, memoryMib: 32_768 },
+      g: { count: 1, cpus: 8, gpus: 2 },
+    },
+    partitions: [
+      'intel Nodes=c[1-5] Default=YES MaxTime=30-0 QOS=intel',
+      'short Nodes=c[1-5] MaxTime=2:00:00 QOS=short',
+      'highmem Nodes=m1 MaxTime=30-0 QOS=highmem',
+      'gpu Nodes=g1 MaxTime=7-0 QOS=gpu',
+    ],
+    qos: {
+      normal: '',
+      intel: 'MaxTRESPU=cpu=16,mem=32G',
+      short: 'MaxTRESPU=cpu=16,mem=32G',
+      highmem: 'MaxTRESPU=cpu=2 MinTRESPerJob=mem=9G Flags=DenyOnLimit',
+      gpu: 'MaxTRES=cpu=2 MaxTRESPU=cpu=6,gres/gpu=2 Flags=DenyOnLimit',
+    },
+    forbidden: ['-p gpu --gres=gpu:1 -c 3', '-p highmem --mem=1G', '-p short -t 121'],
+    sbatch(job) {
+      const byTime = job.minutes > 2 * hour ? 'intel' : 'short'
+      return `${mem(job)} -p ${job.gpus > 0 ? 'gpu' : job.memoryMib > 8_192 ? 'highmem' : byTime}`
+    },
+    routes: [
+      '{ gpus_min = 1, queue = "gpu" }',
+      '{ queue = "short" }',
+      '{ queue = "intel" }',
+      '{ queue = "highmem" }',
+    ],
+  },
 ]
