@@ -50,6 +50,7 @@ function routedDialect(make: MakeDialect, { queue, queues, routes }: Routing): S
         `route ${route.position + 1} is not used, because [scheduler] restricts the site to ` +
         `${base.queue}; remove that setting or the route`,
     )
+  if (!all.some(isAllowed)) return withReasons(base, excluded)
   const dialectOf = (route: Route | undefined): SchedulerDialect =>
     all.find((one) => one.route.position === route?.position)?.dialect ?? base
   /** Covers the queues of all routes, whose nodes may overlap. */
@@ -95,6 +96,16 @@ function routedDialect(make: MakeDialect, { queue, queues, routes }: Routing): S
         routes: seen,
         reasons: [...new Set([...excluded, ...seen.flatMap(({ reasons = [] }) => reasons)])],
       }
+    },
+  }
+}
+
+function withReasons(dialect: SchedulerDialect, reasons: readonly string[]): SchedulerDialect {
+  return {
+    ...dialect,
+    async capacity(shell, signal) {
+      const seen = await dialect.capacity(shell, signal)
+      return { ...seen, reasons: [...(seen.reasons ?? []), ...reasons] }
     },
   }
 }

@@ -113,6 +113,10 @@ for (const [kind, dialect, schedulerDialect, driverOf, options] of kinds) {
       reasons![0]!,
       /^route 1 is not used, because \[scheduler\] restricts the site to short/,
     )
+
+    const unrouted = await open({ queue: 'short', routes: routes.slice(2) })
+    assert.match((await unrouted.submitCommand(submissionOf(60), never))!.join(' '), / -q short/)
+    assert.match((await unrouted.capacity(never)).reasons![0]!, /^route 3 is not used/)
   })
 }
 
