@@ -5,8 +5,9 @@
 
 import type { Quantity, RouteOption } from '../../../protocol/rules/market/routes.ts'
 import type { BatchShell } from '../batch/dialect.ts'
+import { SchedulerFailure } from '../driver.ts'
 import { routeOptions } from '../routes.ts'
-import { parseNodes } from './capacity.ts'
+import { parseNodeRows, parseNodes } from './capacity.ts'
 import { nodesArguments } from './commands.ts'
 import { admits, defaultQosOf, listOf, withPolicy } from './policy.ts'
 import { openSettings, type Fields, type SlurmSettings } from './settings.ts'
@@ -37,8 +38,14 @@ export async function draftSlurmRoutes(
   const settings = await openSettings().read(shell, signal)
   const nodes = await shell.output(['sinfo', ...nodesArguments()], signal)
   const candidates = candidatesOf(settings, nodes)
-  const routes: DraftRoute[] = []
-  for (const candidate of candidates) routes.push(await acceptedForm(shell, candidate, signal))
+  const routes = candidates.map(({ route }) => route)
+  try {
+    for (const [at, one] of candidates.entries())
+      routes[at] = await acceptedForm(shell, one, signal)
+  } catch (error) {
+    // Slurm has responded, so it remains the site's scheduler. The probe tests the remaining routes.
+    if (signal.aborted || !(error instanceof SchedulerFailure)) throw error
+  }
   const isUsual = routes.length === 1 && Object.keys(routes[0]!).length === 1
   return isUsual && candidates[0]!.isDefault ? [] : routes
 }
@@ -46,6 +53,7 @@ export async function draftSlurmRoutes(
 /** @param nodes the output of `sinfo -N` */
 export function candidatesOf(settings: SlurmSettings, nodes: string): Candidate[] {
   const byDefault = settings.partitions.find((one) => one.get('Default') === 'YES')
+  const withoutGpus = (parseNodeRows(nodes) ?? []).filter((row) => row.usable && row.gpus === 0)
   const all = settings.partitions
     .filter((one) => one === byDefault || isOpen(one, byDefault))
     .flatMap((partition) => {
@@ -53,11 +61,14 @@ export function candidatesOf(settings: SlurmSettings, nodes: string): Candidate[
       const seen = parseNodes(nodes, queue)
       if (!seen?.queues[0] || seen.coresTotal === 0) return []
       const isDefault = partition === byDefault
+      const isForGpus =
+        !isDefault &&
+        (byDefault !== undefined || withoutGpus.length > 0) &&
+        !withoutGpus.some((row) => row.partition === queue)
       return qosOf(settings, partition).map(({ qos, isDefaultQos }): Candidate => {
         const limited = withPolicy(seen.queues[0]!, settings, { qos })
         const capacity = { ...seen, queues: [limited], tasksQueued: 0, tasksRunning: 0 }
         const [option] = routeOptions({ ...capacity, routes: [capacity] })
-        const isForGpus = seen.gpusTotal > 0 && !isDefault && byDefault !== undefined
         const route = {
           ...(isForGpus && { gpus_min: 1 }),
           queue,
