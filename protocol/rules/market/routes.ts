@@ -130,6 +130,23 @@ export function selectRoute(
   return refuse({ reason: refusals.at(-1)!.reason, detail: details.join('; ') })
 }
 
+/** Returns whether an option may accept a task that is larger, and like this one has GPUs or none. */
+export function acceptsLarger(options: readonly RouteOption[], size: TaskSize): boolean {
+  const isPassable = ({ quantity }: TaskLimit): boolean =>
+    size.gpus > 0 || quantities[quantity].reason !== 'gpus'
+  // More cores lower the memory per core.
+  const relaxed = (limits: readonly TaskLimit[]): TaskLimit[] =>
+    limits
+      .filter(({ quantity }) => quantity !== 'coreMemory')
+      .map((one) => (isPassable(one) ? { ...one, min: 0 } : one))
+  const widened = options.map((one) => ({
+    ...one,
+    conditions: relaxed(one.conditions),
+    limits: relaxed(one.limits),
+  }))
+  return selectRoute(widened, size).ok
+}
+
 export function withCoresPerGpu(size: TaskSize, coresPerGpu = 0): TaskSize {
   const nodeCores = Math.max(size.nodeCores, size.nodeGpus * coresPerGpu)
   if (nodeCores === size.nodeCores) return size

@@ -8,8 +8,9 @@ import {
   type AllocationUnit,
 } from '../../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
-import type { BidCapacity, CallRefusal } from '../../../rules/market/bid.ts'
+import { rejectionRefusal, type BidCapacity, type CallRefusal } from '../../../rules/market/bid.ts'
 import {
+  acceptsLarger,
   selectRoute,
   taskSizeOf,
   tasksStartingBy,
@@ -49,9 +50,13 @@ export function routeFor(
 ): Outcome<RouteOption | undefined, CallRefusal> {
   const routes = optionsIn({ view }, queue)
   if (routes.length === 0) return ok(undefined)
-  const selected = selectRoute(routes, sizeOf(call))
+  const size = sizeOf(call)
+  const selected = selectRoute(routes, size)
   if (selected.ok) return selected
-  return refuse({ ...selected.refusal, detail: clip(selected.refusal.detail, 500) })
+  const { reason } = selected.refusal
+  const detail = clip(selected.refusal.detail, 480)
+  // [QUEUE-10] After any other refusal, the home assumes that larger tasks are refused too.
+  return refuse(acceptsLarger(routes, size) ? rejectionRefusal(detail) : { reason, detail })
 }
 
 function optionsIn(

@@ -25,9 +25,9 @@ const routes: RouteOption[] = [
   },
 ]
 
-function routed() {
+function routed(offered = routes) {
   const [world, home, host] = federation(2)
-  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ routes }) })
+  dispatch(world, host!, { kind: 'capacityObserved', capacity: capacity({ routes: offered }) })
   return [world, [home!, host!]] as const
 }
 
@@ -35,6 +35,20 @@ t('[SELECT-1] a call that no route accepts is refused with the limit', () => {
   const refusal = ask(...routed(), { cores: 3, walltime_seconds: 61 }, 0)
   assert.equal(refusal, 'cores: a task requests 3 cores, but QOS long allows at most 2 cores')
 })
+
+t(
+  '[SELECT-1] a task below a minimum is rejected, so that the home still offers larger ones',
+  () => {
+    const limits = [
+      { quantity: 'walltime', min: 120, source: 'QOS long' },
+      { quantity: 'cores', max: 2, source: 'QOS long' },
+    ] as const
+    const sites = routed([{ ...route, queue: 'long', limits }])
+    const refusalOf = (cores: number) => String(ask(...sites, { cores, walltime_seconds: 60 }, 0))
+    assert.match(refusalOf(1), /^ability: rejected: .* QOS long requires at least 2m$/)
+    assert.match(refusalOf(3), /^walltime: /)
+  },
+)
 
 t('[SELECT-1] [SELECT-3] a bid has only the slots that its route can start', () => {
   const sites = routed()
