@@ -24,6 +24,7 @@ import {
   pass,
   restart,
   runAll,
+  runOpen,
   submitJob,
   takeAll,
   tell,
@@ -253,6 +254,25 @@ t(
     assert.equal(placements(home, jobs[0]!).length, 1)
   },
 )
+
+t('[QUEUE-12] a job that a host refuses stops waiting for capacity once that is free', () => {
+  const [world, home, host] = federation(2, [fair])
+  const limits = [{ quantity: 'walltime', max: 300, source: 'QOS short' }] as const
+  const routes = [{ queue: 'a', conditions: [], limits, nodeLimits: [], coresFree: 8, gpusFree: 0 }]
+  setFree(world, host!, 8, { routes })
+  const job = submitted(world, home!)
+  pass(world, 1_000)
+  submitted(world, home!, { tasks: '1-60', array: 1, walltime_seconds: 300 })
+  const reasonAfter = (ms: number) => {
+    pass(world, ms)
+    return jobOf(home!, job).wait?.reason
+  }
+  setFree(world, host!, 0, { routes })
+  const whileBusy = reasonAfter(70_000)
+  while (hostTranches(host!).some(({ open }) => open > 0)) runOpen(world, host!)
+  setFree(world, host!, 8, { routes })
+  assert.equal([whileBusy, reasonAfter(70_000)], ['resources', 'walltime'])
+})
 
 t('[QUEUE-10] an array that has used all its slots at a host asks that host for a new bid', () => {
   const [world, home, host] = withFullHost()

@@ -29,6 +29,7 @@ import {
   doubtRefusals,
   wakeAll,
   wakeByChanges,
+  wasRefused,
   wasRefusedAsBusy,
 } from './parking.ts'
 import {
@@ -377,7 +378,11 @@ function whyNoMoreTasks(turn: Turn, job: Job): Why {
 /** Parks a class that waits for capacity. An event wakes it, so it is rarely retried. */
 function park(turn: Turn, jobClass: JobClass, why: Why): void {
   const { key, retries, first } = jobClass
-  const awaitsEvent = why.wait.reason !== 'allowance' && !wasRefusedAsBusy(turn, jobClass)
+  // Free capacity does not wake a class that the site has refused, whose reason would stay `why`.
+  const awaitsEvent =
+    why.wait.reason !== 'allowance' &&
+    !wasRefusedAsBusy(turn, jobClass) &&
+    !wasRefused(turn, jobClass.family, jobClass)
   change(turn, 'jobClasses', key, {
     isDue: false,
     isRetryDeferred: false,

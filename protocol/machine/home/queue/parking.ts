@@ -147,8 +147,13 @@ export function wakeClass(turn: Turn, { key }: JobClass): void {
 }
 
 /** A pricing program also refuses as `busy`, and no event shows when it would accept. */
-export function wasRefusedAsBusy({ view }: Turn, size: TaskSize): boolean {
-  return [...view.entries('siteStates')].some(([, state]) => hasRefused(state, 'queue', size))
+export function wasRefusedAsBusy(turn: Turn, size: TaskSize): boolean {
+  return wasRefused(turn, 'queue', size)
+}
+
+/** Returns whether any site has refused a task that is no larger. */
+export function wasRefused({ view }: Turn, scope: string, size: TaskSize): boolean {
+  return [...view.entries('siteStates')].some(([, state]) => hasRefused(state, scope, size))
 }
 
 /** Forgets that these sites had no free slot. Returns false if none was known to lack one. */
