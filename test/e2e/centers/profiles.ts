@@ -323,16 +323,16 @@ export const profiles: readonly Profile[] = [
       'https://www.osc.edu/resources/technical_support/supercomputers/pitzer/batch_limit_rules',
       'https://www.osc.edu/supercomputing/batch-processing-at-osc/scheduling-policies-and-limits',
     ],
-    assumed: 'the account is required; the partitions; one memory ratio for both generations',
+    assumed: 'the account is required; the partitions and features; one memory ratio for all',
     nodes: {
-      s: { count: 3, cpus: 5 },
-      k: { count: 3, cpus: 6 },
+      s: { count: 4, cpus: 5, features: '40core' },
+      k: { count: 4, cpus: 6, features: '48core' },
       m: { count: 1, memoryMib: 32_768 },
       g: { count: 1, cpus: 5, memoryMib: 16_384, gpus: 2 },
     },
     partitions: [
-      'serial Nodes=s[1-3],k[1-3] Default=YES MaxNodes=1 MaxTime=7-0 MaxMemPerCPU=1600',
-      'parallel Nodes=s[1-3],k[1-3] MinNodes=2 MaxTime=4-0 OverSubscribe=EXCLUSIVE',
+      'serial Nodes=s[1-4],k[1-4] Default=YES MaxNodes=1 MaxTime=7-0 MaxMemPerCPU=1600',
+      'parallel Nodes=s[1-4],k[1-4] MinNodes=2 MaxTime=4-0 OverSubscribe=EXCLUSIVE',
       'largemem Nodes=m1 MaxTime=7-0 MaxMemPerCPU=8192',
       'gpuserial Nodes=g1 MaxTime=7-0 MaxMemPerCPU=3200',
     ],
@@ -344,7 +344,10 @@ export const profiles: readonly Profile[] = [
     },
     routes: [
       '{ gpus_min = 1, queue = "gpuserial", account = "project" }',
-      '{ queue = "serial,parallel", account = "project" }',
+      '{ queue = "serial", account = "project" }',
+      // A bid assumes the smallest node. With one route for both sizes, the site bills 7% too little.
+      '{ queue = "parallel", constraint = "48core", account = "project" }',
+      '{ queue = "parallel", constraint = "40core", account = "project" }',
       '{ memory_min = "8193MiB", queue = "largemem", account = "project" }',
     ],
   },
