@@ -24,6 +24,8 @@ export interface SubmitCommand {
   readonly needsParentsHere?: true
   /** The command reads a description, which names the file of the script. */
   readonly needsStoredScript?: true
+  /** [NATIVE-11] The user's background process applies the dependencies of a translated job. */
+  readonly lacksDependencies?: true
 }
 
 const pbsQsub = {
@@ -65,6 +67,7 @@ export const translatingCommands: readonly SubmitCommand[] = [
     name: 'condor_submit',
     submitted: /^(\d+)\.\d+ - \d+\.\d+$/m,
     needsStoredScript: true,
+    lacksDependencies: true,
   },
 ]
 

@@ -190,7 +190,7 @@ async function submit(
   const { scheduler, name, submitted, needsStoredScript = false } = home.command
   const document = documentOf(context, request)
   const parents = await openParents(context, options)
-  const awaits = !!parents?.length && scheduler === 'htcondor' && helperMayRun(terminal)
+  const awaits = !!parents?.length && !!home.command.lacksDependencies && helperMayRun(terminal)
   const conditions =
     parents && (awaits || parents.length === 0 ? [] : conditionArguments(scheduler, parents))
   const begins = beginEpochMs(options.begin, terminal.nowEpochMs()) ?? 0

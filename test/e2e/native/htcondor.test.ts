@@ -184,7 +184,7 @@ sleep 500 & wait
     )
   })
 
-  t('[NATIVE-11] the user is told why a job runs in a copy', async (ctx) => {
+  t('[NATIVE-11] the user is notified why a job runs in a copy', async (ctx) => {
     const { attempt, run } = userOf(ctx, 'slurm')
     const { out, err } = await attempt('sbatch --parsable -H -a 1-4%2 --wrap true')
     assert.match(err, 'runs in a copy, because condor_submit cannot express its array')
