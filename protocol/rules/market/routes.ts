@@ -105,10 +105,11 @@ export function checkLimits(
 }
 
 const detailsMax = 3
+const isNoGpus = ({ quantity, max }: TaskLimit): boolean => quantity === 'gpus' && max === 0
 
 /**
  * Returns the first option that accepts the task. A refusal explains the options whose conditions
- * hold, or all if there are none.
+ * hold, or all if there are none. Of these, it prefers the ones that have the task's GPUs.
  *
  * @param options not empty
  */
@@ -116,16 +117,21 @@ export function selectRoute(
   options: readonly RouteOption[],
   size: TaskSize,
 ): Outcome<RouteOption, RouteRefusal> {
-  const [unmet, exceeded]: [RouteRefusal[], RouteRefusal[]] = [[], []]
+  const [unmet, withoutGpus, exceeded]: [RouteRefusal[], RouteRefusal[], RouteRefusal[]] = [
+    [],
+    [],
+    [],
+  ]
   for (const option of options) {
     const condition = checkLimits(size, option.conditions)
     const requested = withCoresPerGpu(size, option.coresPerGpu)
     const limit = checkLimits(requested, option.limits) ?? checkNodes(requested, option)
     if (condition) unmet.push(condition)
-    else if (limit) exceeded.push(limit)
-    else return ok(option)
+    else if (!limit) return ok(option)
+    else if (size.gpus > 0 && option.nodeLimits.some(isNoGpus)) withoutGpus.push(limit)
+    else exceeded.push(limit)
   }
-  const refusals = exceeded.length > 0 ? exceeded : unmet
+  const refusals = [exceeded, withoutGpus].find(({ length }) => length > 0) ?? unmet
   const details = [...new Set(refusals.map(({ detail }) => detail))].slice(-detailsMax)
   return refuse({ reason: refusals.at(-1)!.reason, detail: details.join('; ') })
 }

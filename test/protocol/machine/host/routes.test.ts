@@ -1,7 +1,11 @@
 // Tests how routes restrict the bids of a host.
 
 import type { Bid } from '../../../../protocol/rules/market/bid.ts'
-import type { RouteOption } from '../../../../protocol/rules/market/routes.ts'
+import {
+  selectRoute,
+  taskSizeOf,
+  type RouteOption,
+} from '../../../../protocol/rules/market/routes.ts'
 import { assert, suite } from '../../../harness.ts'
 import { capacity, dispatch, federation } from '../pair.ts'
 import { ask, bidFor } from './calls.ts'
@@ -49,6 +53,23 @@ t(
     assert.match(refusalOf(3), /^walltime: /)
   },
 )
+
+t('[SELECT-1] the refusal of a GPU task names the limit of the queue that has GPUs', () => {
+  const withoutGpus: RouteOption = {
+    ...route,
+    queue: 'highmem',
+    limits: [{ quantity: 'memory', min: 9_000, source: 'QOS highmem' }],
+    nodeLimits: [{ quantity: 'gpus', max: 0, source: 'queue highmem' }],
+  }
+  const size = taskSizeOf([{ nodes: 1, cores: 4, memoryMib: 100, gpus: 1 }], 60)
+  assert.equal(selectRoute([routes[1]!, withoutGpus], size), {
+    ok: false,
+    refusal: {
+      reason: 'cores',
+      detail: 'a task requests 4 cores, but QOS long allows at most 2 cores',
+    },
+  })
+})
 
 t('[SELECT-1] [SELECT-3] a bid has only the slots that its route can start', () => {
   const sites = routed()
