@@ -88,7 +88,7 @@ async function optionsAt(
   const limit = `TimeLimit=${new Date(walltimeSeconds * 1_000).toISOString().slice(11, 19)}`
   const jobs = await cluster.command(['scontrol', '-o', 'show', 'job'])
   const fields =
-    /(?<= (?:Account|QOS|Partition|Features)=)\w+|(?<= )(?:MinMemory\w+=[1-9]\w*|MemPerTres=\S+)/g
+    /(?<= (?:Account|QOS|Partition|Features)=)\w+|(?<= )(?:MinMemory(?:CPU|Node)=[1-9]\w*|MemPerTres=\S+)/g
   return jobs
     .split('\n')
     .find((one) => one.includes(limit))!
