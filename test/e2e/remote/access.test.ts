@@ -258,6 +258,7 @@ function callsOf(
     }
   }
   const queries: Record<string, string> = {
+    '/v1/native-jobs/task': '?id=1',
     '/v1/jobs': '?state=all',
     '/v1/batch': '?state=all',
     '/v1/view/jobs': `?whose=all&shown=${all.join()}`,
