@@ -175,13 +175,16 @@ echo $SLURM_JOB_ID >id.$SLURM_ARRAY_TASK_ID
 t("[NATIVE-4] an array's limit covers its tasks at all sites", async () => {
   await ada.enter('throttled')
   const empty = await fill(8)
-  const job = await submit("-a 1-5%3 -t 9 --wrap 'sleep 500'")
+  const job = await submit("-a 1-5%3 -t 9 --wrap 'echo began; sleep 500'")
   await ada.until(job, ({ tasks }) => tasks.running === 2)
   await empty()
   await ada.until(job, ({ tasks }) => tasks.running === 3)
   assert.match(await realState(job), 'PENDING JobArrayTaskLimit')
   await ada.run(`gridnode cancel '${job}[5]'`)
   await eventually(async () => (await ada.plain(`squeue -h -t R -j ${job} | wc -l`)) === '2')
+  // A script that is being launched can miss SIGTERM, and KillWait is longer than this test waits.
+  const outputs = `squeue -h -t R -j ${job} -o slurm-%i.out | xargs cat 2>&1; true`
+  await eventually(async () => (await ada.plain(outputs)) === 'began\nbegan')
   await ada.run(`gridnode cancel ${job}`)
   await eventually(async () => (await ada.plain('squeue -h --me')) === '')
 })
