@@ -11,6 +11,21 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { openNativeRecords, type AwaitedParents } from './native-records.ts'
 
+export interface Surroundings {
+  readonly nowEpochMs: number
+  /** The parents that the daemon has. */
+  readonly rows: ReadonlyMap<string, Pick<BatchRow, 'state' | 'endedEpochMs'>>
+  isCopyingBack(parent: string): boolean
+  /** These return the scheduler's error message, if any. */
+  start(): Promise<string | undefined>
+  cancel(): Promise<string | undefined>
+  notify(outcome: string): void
+}
+
+/** The daemon may lack a parent only for a while, as during a restore. */
+const lostMsMax = 24 * 3_600_000
+const retryMs = 60_000
+
 /** @param kind `afterok`, `afternotok` or `afterany` */
 export function satisfies(ended: Pick<BatchRow, 'state'>, kind: string): boolean {
   return kind === 'afterany' || (ended.state === 'done') === (kind === 'afterok')
@@ -25,42 +40,71 @@ export async function reviewDependents(context: Context, scheduler: string): Pro
   if (all.length === 0) return
   const parents = new Set(all.flatMap(({ awaited }) => awaited.parents.map(({ job }) => job)))
   const rows = new Map((await rowsOf(context, [...parents])).map((row) => [row.job, row]))
+  const copies = openRecords(context.terminal)
   for (const { job, awaited } of all) {
-    const verdict = verdictOf(context, awaited, rows)
-    if (verdict === 'wait') continue
-    const { dialect, shell, signal } = await openOwnerScheduler(context, scheduler)
     const target = { id: awaited.id, tasks: undefined }
-    const error =
-      verdict === 'start'
-        ? await dialect.defer!(shell, target, false, signal)
-        : await dialect.control(shell, { ...target, verb: 'cancel', signal: '' }, signal)
-    const outcome =
-      error === undefined
-        ? verdict === 'never' && 'was cancelled, because its dependency can never be satisfied'
-        : `will not start, because its dependency cannot be applied: ${printable(error)}`
-    if (outcome) {
-      openRecords(context.terminal).addNotes(
-        expiredJobs,
-        `gridnode: job ${awaited.id} ${outcome}\n`,
-      )
-    }
-    awaiting.remove(job)
+    const next = await review(awaited, {
+      nowEpochMs: context.terminal.nowEpochMs(),
+      rows,
+      isCopyingBack: (parent) => copies.get(parent)?.whole === false,
+      async start() {
+        const { dialect, shell, signal } = await openOwnerScheduler(context, scheduler)
+        return dialect.defer!(shell, target, false, signal)
+      },
+      async cancel() {
+        const { dialect, shell, signal } = await openOwnerScheduler(context, scheduler)
+        return dialect.control(shell, { ...target, verb: 'cancel', signal: '' }, signal)
+      },
+      notify: (outcome) => copies.addNotes(expiredJobs, `gridnode: job ${awaited.id} ${outcome}\n`),
+    })
+    if (!next) awaiting.remove(job)
+    else if (next !== awaited) awaiting.put(job, next)
   }
 }
 
+/**
+ * Returns the record to keep, or undefined once the dependency has been applied. A call that the
+ * scheduler refuses is repeated for as long as the job exists.
+ */
+export async function review(
+  awaited: AwaitedParents,
+  around: Surroundings,
+): Promise<AwaitedParents | undefined> {
+  const { nowEpochMs, notify } = around
+  const { lostEpochMs, refusedEpochMs } = awaited
+  const verdict = verdictOf(awaited, around)
+  if (verdict !== 'lost' && lostEpochMs !== undefined) return { ...awaited, lostEpochMs: undefined }
+  if (verdict === 'wait' || nowEpochMs < (refusedEpochMs ?? -Infinity) + retryMs) return awaited
+  if (verdict === 'lost' && lostEpochMs === undefined) {
+    notify(
+      'depends on a job that the site no longer has; it is cancelled in 24 hours if that lasts',
+    )
+    return { ...awaited, lostEpochMs: nowEpochMs }
+  }
+  if (verdict === 'lost' && nowEpochMs < lostEpochMs! + lostMsMax) return awaited
+  const error = await (verdict === 'start' ? around.start() : around.cancel())
+  if (error === undefined) {
+    if (verdict !== 'start') notify('was cancelled, because its dependency can never be satisfied')
+    return undefined
+  }
+  if (refusedEpochMs === undefined) {
+    const action = verdict === 'start' ? 'released' : 'cancelled'
+    notify(`cannot be ${action} yet; this is retried every minute: ${printable(error)}`)
+  }
+  return { ...awaited, refusedEpochMs: nowEpochMs }
+}
+
 function verdictOf(
-  context: Context,
   { parents, beginEpochMs }: AwaitedParents,
-  rows: ReadonlyMap<string, BatchRow>,
-): 'wait' | 'start' | 'never' {
-  const copies = openRecords(context.terminal)
-  let isDue = beginEpochMs <= context.terminal.nowEpochMs()
+  { nowEpochMs, rows, isCopyingBack }: Surroundings,
+): 'wait' | 'start' | 'never' | 'lost' {
+  let isDue = beginEpochMs <= nowEpochMs
   for (const { job, kind } of parents) {
     const row = rows.get(job)
-    // The daemon may have lost the parent only for now, as during a restore.
     if (row?.endedEpochMs === undefined) isDue = false
     else if (!satisfies(row, kind)) return 'never'
-    else if (copies.get(job)?.whole === false) isDue = false
+    else if (isCopyingBack(job)) isDue = false
   }
+  if (parents.some(({ job }) => !rows.has(job))) return 'lost'
   return isDue ? 'start' : 'wait'
 }

@@ -45,6 +45,10 @@ export interface AwaitedParents {
   readonly id: number
   readonly parents: readonly { readonly job: string; readonly kind: string }[]
   readonly beginEpochMs: number
+  /** Since when the daemon has lacked a parent. */
+  readonly lostEpochMs?: number | undefined
+  /** When the scheduler last refused to release or cancel the job. */
+  readonly refusedEpochMs?: number
 }
 
 export interface HeldTasks {
