@@ -54,21 +54,31 @@ export const associationFields = [
   'MaxJobs',
 ]
 
-/** Returns a reader that asks Slurm at most every two minutes, and after `clear`. */
+/**
+ * Returns a reader that asks Slurm at most every two minutes, and after `clear`. A caller waits only
+ * for the first answer and the one after `clear`, because the polling of tasks shares its loop.
+ */
 export function openSettings(users: readonly string[] = [userInfo().username]): SettingsReader {
   let [last, readMs] = [unknown, -Infinity]
+  let reading: Promise<void> | undefined
+  const refresh = async (shell: BatchShell, signal: AbortSignal): Promise<void> => {
+    try {
+      const cluster = await readCluster(shell, signal)
+      last = { ...last, ...cluster }
+      const limited = AbortSignal.any([signal, clock.deadline(databaseMs)])
+      last = { ...cluster, ...(await readDatabase(shell, { ...cluster, users }, limited)) }
+    } catch (error) {
+      if (signal.aborted || !(error instanceof SchedulerFailure)) throw error
+    }
+    readMs = clock.monotonicMs()
+  }
   return {
     async read(shell, signal) {
       if (clock.monotonicMs() - readMs < validMs) return last
-      try {
-        const cluster = await readCluster(shell, signal)
-        last = { ...last, ...cluster }
-        const limited = AbortSignal.any([signal, clock.deadline(databaseMs)])
-        last = { ...cluster, ...(await readDatabase(shell, { ...cluster, users }, limited)) }
-      } catch (error) {
-        if (signal.aborted || !(error instanceof SchedulerFailure)) throw error
-      }
-      readMs = clock.monotonicMs()
+      reading ??= refresh(shell, signal).finally(() => (reading = undefined))
+      if (readMs === -Infinity) await reading
+      // The next caller repeats a read that was aborted or failed unexpectedly, and gets its error.
+      else reading.catch(() => (readMs = -Infinity))
       return last
     },
     clear() {
