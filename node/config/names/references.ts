@@ -4,6 +4,7 @@
 
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { namedAccounts, type MapRule } from '../../../protocol/rules/jobs/users/account-map.ts'
+import { optionIn } from '../../scheduler/slurm/commands.ts'
 import type { Config } from '../config.ts'
 
 export type NameKind =
@@ -100,10 +101,10 @@ function* ruleReferences({ site, accounts, billing }: Config): Iterable<Referenc
 
 function* slurmReferences({ scheduler, prices, billing }: Config): Iterable<Reference> {
   if (scheduler.kind !== 'slurm') return
-  const argument = (option: RegExp): string[] | undefined =>
-    option.exec(` ${scheduler.extraArguments.join(' ')}`)?.[1]?.split(',')
+  const argument = (long: string, short: string): string[] | undefined =>
+    optionIn(scheduler.extraArguments, long, short)?.split(',')
   yield* named('partition', 'scheduler.partition', scheduler.partition?.split(','))
-  yield* named('partition', 'scheduler.arguments', argument(/ (?:--partition[= ]|-p ?)(\S+)/))
+  yield* named('partition', 'scheduler.arguments', argument('partition', 'p'))
   for (const { queue, account } of scheduler.routes) {
     yield* named('partition', 'scheduler.routes', queue?.split(','))
     yield* named('scheduler account', 'scheduler.routes', [account ?? ''])
@@ -111,7 +112,7 @@ function* slurmReferences({ scheduler, prices, billing }: Config): Iterable<Refe
   for (const { name, queue = '' } of prices.rows) {
     yield* named('partition', `price.${name}.queue`, [queue])
   }
-  yield* named('scheduler account', 'scheduler.arguments', argument(/ (?:--account[= ]|-A ?)(\S+)/))
+  yield* named('scheduler account', 'scheduler.arguments', argument('account', 'A'))
   for (const { account } of billing.schedulerAccounts) {
     if (account === 'none' || account.includes('{')) continue
     yield* named('scheduler account', 'billing.scheduler_accounts', [account])

@@ -47,7 +47,7 @@ export const routesKey = fields.key(
     'gpus_max, memory_min and memory_max (per node), and gpu_model. Options: queue (the ' +
     'partition), qos, account, constraint (in the syntax of the scheduler), arguments, cores_per_gpu (the least to request), memory ' +
     '(request it per "node", "core" or "gpu", or "none"), and omit_queue = true if a submit ' +
-    "filter selects the queue. If the section also sets a partition or queue, only routes to it apply. 'gridnode init' drafts the routes of Slurm.",
+    "filter selects the queue. If the section also sets a partition or queue, only routes to it apply; if none leads to it, it is used as without routes. 'gridnode init' drafts the routes of Slurm.",
   v.pipe(
     v.array(v.unknown(), 'expected a list of tables such as [{ queue = "long" }]'),
     // Messages number the routes from 1.
