@@ -40,6 +40,8 @@ export interface QueueCapacity {
   readonly part?: Pick<Capacity, 'nodesTotal' | 'gpusTotal' | 'gpusFree' | 'gpuModels'>
   /** The scheduler does not know the memory of the nodes, and rejects a request for any. */
   readonly lacksMemory?: true
+  /** The scheduler's settings leave the lower priority of guest jobs without effect. */
+  readonly ignoresNice?: true
   /** [UNIT-1] Omitted if a job gets exactly the cores that it requests. */
   readonly unit?: AllocationUnit
 }

@@ -145,6 +145,7 @@ export interface ProbeCheck {
     | 'gpus'
     | 'memory'
     | 'node_memory'
+    | 'priority'
     | 'cores'
     | 'clock'
   /** `note`: jobs run, but a setting could be better. `problem`: some jobs fail. */

@@ -25,7 +25,9 @@ t.before(async (ctx) => {
     { name: 'n1', cpus: 4 },
     { name: 'n2', cpus: 8 },
   ]
-  const slurm = { nodes, accounting: true, configuration: ['AccountingStorageEnforce=limits'] }
+  // With the default plugin and no weights, guest jobs would not yield to local ones.
+  const configuration = ['AccountingStorageEnforce=limits', 'PriorityType=priority/basic']
+  const slurm = { nodes, accounting: true, configuration }
   // With a work life, the job of an array's first task would also run its tail.
   const set = { 'scheduler.poll_interval': '"5s"', 'scheduler.job_worklife': '"0s"' }
   campus = await openCampus(ctx, {

@@ -325,6 +325,14 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     )
   },
 
+  priority({ target }) {
+    if (!target.ignoresNice) return undefined
+    return note(
+      'guest jobs do not yield to local jobs, because all priority weights of Slurm are 0',
+      'set PriorityType=priority/basic or a weight such as PriorityWeightFairshare in slurm.conf',
+    )
+  },
+
   cores({ report, target }) {
     const requested = chunksOf(target.resources)[0]!.coresPerNode
     const usable = numberOf(report, 'cores_usable')

@@ -20,6 +20,7 @@ export interface Target {
   readonly resources: Resources
   /** The scheduler does not know the memory of the nodes. */
   readonly lacksMemory: boolean
+  readonly ignoresNice?: boolean
   /** [UNIT-1] The cores per node that a bid for this request assumes. */
   readonly coresCharged: number
   /** Why no task can take this way. */
@@ -102,7 +103,15 @@ function search(way: Way, { gpusMin }: { readonly gpusMin: number }): Target | u
       const { nodeCores: cores, nodeMemory: memoryMib, nodeGpus: gpus } = sizeOf(resources)
       const request = { tasks: 1, cores, memoryMib, gpus, needsOwnJob: true }
       const coresCharged = allocatedFor(request, selected.value.unit)?.cores ?? cores
-      return { name, resources, lacksMemory, coresCharged, ...(queue !== undefined && { queue }) }
+      const ignoresNice = capacity.queues.some((one) => one.ignoresNice)
+      return {
+        name,
+        resources,
+        lacksMemory,
+        ignoresNice,
+        coresCharged,
+        ...(queue !== undefined && { queue }),
+      }
     }
   }
   return undefined

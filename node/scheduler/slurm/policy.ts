@@ -58,7 +58,14 @@ export function withPolicy(
     ),
     ...(limits.length > 0 && { limits }),
     ...(Object.keys(running).length > 0 && { running }),
+    ...(ignoresNice(settings.config) && { ignoresNice: true }),
   }
+}
+
+/** Without any weight, every job has the priority 1, which `--nice` cannot lower. */
+function ignoresNice(config: string): boolean {
+  const isMultifactor = settingOf(config, 'PriorityType') === 'priority/multifactor'
+  return isMultifactor && !/^PriorityWeight\w+ *=.*[1-9]/m.test(config)
 }
 
 interface Candidate {

@@ -101,6 +101,7 @@ const site: Promises = {
 }
 const [plain, withGpu] = targetsOf(cluster({}, { gpusTotal: 1 }), [])
 const [unknownMemory] = targetsOf(cluster({ lacksMemory: true }), [])
+const [unweighted] = targetsOf(cluster({ ignoresNice: true }), [])
 const unit = { cores: 1, nodes: [{ cores: 64, memory_mib: 256 * 1024 }] }
 const [wholeNodes] = targetsOf(cluster({ unit }), [])
 const account = { name: 'grid1', uid: 2001, gid: 2001, home: '/', groups: [] }
@@ -135,6 +136,7 @@ const cases: readonly (readonly [string, string, RegExp, Partial<Promises>?, Tar
   ['memory', 'memory_limit 68719476736', /^note .*enforced = false/, { memoryEnforced: true }],
   ['memory', 'ulimit_kib 1024', /^problem .*may use 1 MiB/],
   ['node_memory', 'node_kib 1024000', /^note .*RealMemory=950/, {}, unknownMemory!],
+  ['priority', '', /^note .*do not yield.*priority\/basic/, {}, unweighted!],
   ['cores', 'cores_allocated 128\ncores_usable 128', /^note .*allocated 128, but .* charges 1 /],
   ['cores', 'cores_allocated 64', /^ok .*allocated 64, charges 64/, {}, wholeNodes!],
   ['clock', 'clock 1500', /^ok/],

@@ -85,3 +85,17 @@ t('nodes without RealMemory are offered, and a constraint selects the offered no
     'no node in Slurm partition main has the features c',
   ])
 })
+
+t('a nice value has no effect with the multifactor plugin and no weights', () => {
+  const multifactor =
+    'PriorityType = priority/multifactor\nPriorityWeightAge = 0\nPriorityWeightTRES ='
+  const configs = [
+    `${multifactor} (null)`,
+    `${multifactor} CPU=10`,
+    'PriorityType = priority/basic',
+  ]
+  assert.equal(
+    configs.map((config) => queueWith({ config }).ignoresNice),
+    [true, undefined, undefined],
+  )
+})
