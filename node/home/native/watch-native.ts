@@ -5,11 +5,19 @@
 // seen its job before, or nobody has looked for a month.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
-import { addRanges, formatRanges } from '../../../protocol/base/ranges.ts'
+import {
+  addRanges,
+  commonRanges,
+  formatRanges,
+  rangesOf,
+  rangesValues,
+  subtractRanges,
+} from '../../../protocol/base/ranges.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Loop } from '../../loop/loop.ts'
-import { viewOf } from '../../loop/tables.ts'
+import { get, viewOf } from '../../loop/tables.ts'
 import { BatchDriver } from '../../scheduler/batch/driver.ts'
 import type { Driver, Submission } from '../../scheduler/driver.ts'
 import {
@@ -138,7 +146,8 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
     }
     for (const [at, job] of jobs.entries()) {
       const memory = memories.get(job.id)!
-      const report = reportOf(job, all[at]!, memory, { nowMs, readsHistory })
+      const observed = readsHistory && memory.wasSeen ? withCancelled(job, all[at]!) : all[at]!
+      const report = reportOf(job, observed, memory, { nowMs, readsHistory })
       // Tasks that return from other sites have rows that were reported before.
       const text = JSON.stringify([report, job.native!.here])
       if (text === memory.reported) continue
@@ -146,6 +155,21 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
       pauseMs = pauseMsMin
       loop.push({ kind: 'nativeObserved', job: job.id, ...report })
     }
+  }
+
+  /** Grid Engine has no record of a task that was cancelled before it started, so none is awaited. */
+  function withCancelled({ id, state, native }: Job, { rows, missing }: Observed): Observed {
+    if (missing.length === 0 || native!.commands.length > 0) return { rows, missing }
+    const { dropped = [] } = get(loop.tables, 'jobOrders', id) ?? {}
+    const here = commonRanges(missing, native!.here)
+    const cancelled = rangesOf(
+      [...rangesValues(state.kind === 'cancelling' ? here : commonRanges(here, dropped))].filter(
+        (task) => get(loop.tables, 'homeTasks', taskKey(id, task))!.state === 'queued',
+      ),
+    )
+    if (cancelled.length === 0) return { rows, missing }
+    const row = { tasks: formatRanges(cancelled), state: 'cancelled' } as const
+    return { rows: [row, ...rows], missing: subtractRanges(missing, cancelled) }
   }
 
   schedule()

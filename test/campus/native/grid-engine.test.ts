@@ -47,7 +47,9 @@ t('[NATIVE-3] each task of an array has its outcome, also after qdel', async () 
     (await ada.until(job, hasEnded)).taskRows.map(({ task, state }) => `${task} ${state}`),
     ['2 done', '4 failed', '6 cancelled', '8 cancelled'],
   )
-  assert.equal((await ada.until(pending, hasEnded)).state, 'cancelled')
+  // It has not waited for a record that the accounting never gets.
+  const { state, taskRows } = await ada.until(pending, hasEnded)
+  assert.equal([state, taskRows[0]?.detail ?? ''], ['cancelled', ''])
 })
 
 t('[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow', async () => {

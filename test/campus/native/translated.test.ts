@@ -98,7 +98,7 @@ t('[NATIVE-11] Grid Engine runs a Slurm array from 0, after its begin time', asy
   const submitted = Date.now()
   const job = await ada.run(`sbatch --parsable -H -a 0-2 --begin now+20 --wrap '${script}'`)
   await ada.run(`scancel ${job}_1`)
-  await ada.until(job, ({ tasksHeld }) => tasksHeld === 2)
+  await ada.until(job, ({ tasks, tasksHeld }) => tasksHeld === 2 && tasks.cancelled === 1)
   const listed = await nativeUser(campus, 'sge', 'grid_engine').run('qstat -g d')
   assert.equal(listed.match(new RegExp(`(?<=^ *${job} .* )\\d+(?= *$)`, 'gm')), ['0', '2'])
   await ada.run(`scontrol release ${job}`)
