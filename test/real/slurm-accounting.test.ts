@@ -9,7 +9,7 @@ import type { Driver, EndedTask, Submission, TaskStatus } from '../../node/sched
 import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { openBench, readOutput, type Bench } from './batch-rig.ts'
-import { slurmMissing, startSlurmCluster, type SlurmCluster } from './slurm-cluster.ts'
+import { slurmBin, slurmMissing, startSlurmCluster, type SlurmCluster } from './slurm-cluster.ts'
 
 const never = new AbortController().signal
 const options = {
@@ -50,7 +50,7 @@ function siteOf(ctx: Context): Site {
   assert.ok(shared)
   const cluster = shared
   const programs = ['sbatch', 'squeue', 'scancel', 'sinfo', 'scontrol', 'sacct']
-  const bench = openBench(ctx.tmp(), '/usr/bin', programs)
+  const bench = openBench(ctx.tmp(), slurmBin, programs)
   return {
     cluster,
     bench,
