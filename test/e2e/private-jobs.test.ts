@@ -236,6 +236,7 @@ function callsOf(method: string, path: string, user: string): Call[] {
   const queries: Record<string, string> = {
     '/v1/jobs': '?state=all',
     '/v1/batch': '?state=all',
+    '/v1/native-jobs/task': '?id=7',
     '/v1/view/jobs': '?whose=all',
     '/v1/view/jobs/csv': '?whose=all',
     '/v1/view/jobs/values': '?whose=all',
