@@ -172,6 +172,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
     'node/system/real-program.ts',
+    'node/system/program-file.ts',
     'node/system/entropy.ts',
     'node/system/failure.ts',
     'node/system/machine-identity.ts',

@@ -7,11 +7,14 @@
 //   node/console/page/            static files of the web console
 //   cli/compat/drmaa/             source of a library that is compiled on the target
 //
+// The programs that `readProgram` reads become strings in lib/.
 // Native packages are not bundled. They are loaded from the nearest `node_modules`.
 
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { readProgram } from '../../node/system/program-file.ts'
 import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
 
@@ -138,7 +141,7 @@ function sourceRelativePaths(root: string): Plugin {
     setup(bundle) {
       bundle.onLoad({ filter: /\/(cli|node)\/.*\.ts$/ }, ({ path }) => {
         if (path.includes('/node_modules/')) return undefined
-        const contents = readFileSync(path, 'utf8')
+        const contents = withPrograms(path)
           .replaceAll(
             /new URL\('([^']+)\.ts', import\.meta\.url\)/g,
             (_, name: string) => `new URL('lib/${basename(name)}.js', programRoot)`,
@@ -152,6 +155,19 @@ function sourceRelativePaths(root: string): Plugin {
       })
     },
   }
+}
+
+/** Returns a source file in which each call of `readProgram` is replaced by its result. */
+function withPrograms(path: string): string {
+  return readFileSync(path, 'utf8').replaceAll(
+    /(?<!function )\breadProgram\((\s*'([^']+)',\s*import\.meta\.url,?\s*\))?/g,
+    (_call, _arguments, name: string | undefined) => {
+      if (name === undefined) {
+        throw new Error(`${path}: readProgram needs a literal path and import.meta.url`)
+      }
+      return JSON.stringify(readProgram(name, pathToFileURL(path).href))
+    },
+  )
 }
 
 if (import.meta.main) {

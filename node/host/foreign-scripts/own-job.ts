@@ -7,9 +7,7 @@
 import { shownId, shownTaskId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { OwnCommands } from './own-commands.ts'
-import { gridEngineCommands, lsfCommands, pbsCommands } from './own-job-others.ts'
-import { slurmCommands } from './own-job-slurm.ts'
+import { readProgram } from '../../system/program-file.ts'
 
 /** Names of the marker files in `.gridnode/`. Each is the final state that it requests. */
 export const endMarkers = ['cancelled', 'requeued'] as const
@@ -21,12 +19,32 @@ interface OwnJob extends NumberedJob {
   readonly restarts?: number | undefined
 }
 
+/** Command names, and a shell function `command_NAME` for each. */
+interface OwnCommands {
+  readonly names: readonly string[]
+  readonly functions: string
+}
+
+const pbsCommands: OwnCommands = {
+  names: ['qstat', 'qrerun', 'qdel'],
+  functions: readProgram('./programs/own-job-pbs.sh', import.meta.url),
+}
+
 const commandsOf: Readonly<Record<Dialect, OwnCommands>> = {
-  slurm: slurmCommands,
+  slurm: {
+    names: ['scontrol', 'squeue', 'scancel', 'sacct', 'sstat', 'seff'],
+    functions: readProgram('./programs/own-job-slurm.sh', import.meta.url),
+  },
   pbs: pbsCommands,
   torque: pbsCommands,
-  lsf: lsfCommands,
-  grid_engine: gridEngineCommands,
+  lsf: {
+    names: ['bjobs', 'brequeue', 'bkill'],
+    functions: readProgram('./programs/own-job-lsf.sh', import.meta.url),
+  },
+  grid_engine: {
+    names: ['qstat', 'qmod', 'qdel'],
+    functions: readProgram('./programs/own-job-grid-engine.sh', import.meta.url),
+  },
 }
 
 const submitCommands = ['sbatch', 'salloc', 'qsub', 'qresub', 'bsub', 'condor_submit']
@@ -36,53 +54,7 @@ export const noSubmission =
   'long run, requeue the job (scontrol requeue), or submit a chain beforehand ' +
   '(sbatch --dependency=singleton)'
 
-const common = `fail() { printf '%s: error: %s\\n' "$gn_command" "$1" >&2; exit 1; }
-gn_now=$(date +%s)
-gn_used=$((gn_now - gn_started))
-gn_left=$((gn_used < gn_walltime ? gn_walltime - gn_used : 0))
-# Inside a step, the host's scheduler has set its own id.
-require_own() {
-  case $1 in
-    '') fail 'no job id given' ;;
-    "$gn_id" | "$gn_raw_id" | "$gn_id"[_.]"$gn_task" | "$gn_id[$gn_task]") ;;
-    "$SLURM_JOB_ID" | "$PBS_JOBID" | "$LSB_JOBID" | "$JOB_ID") ;;
-    *) fail "job $1 is not this job ($gn_id); a gridnode job can query and control only itself" ;;
-  esac
-}
-clock() { printf '%02d:%02d:%02d' $(($1 / 3600)) $(($1 / 60 % 60)) $(($1 % 60)); }
-# Lists the script and its descendants, excluding this command.
-processes() {
-  cat /proc/[0-9]*/stat 2>/dev/null | awk -v top="$gn_pid" -v self=$$ '
-    { pid = $1; sub(/.*\\) /, ""); parent[pid] = $2 }
-    END {
-      for (pid in parent) {
-        for (at = pid; at + 0 > 1 && at != top && at != self; ) at = parent[at]
-        if (at == top) print pid
-      }
-    }'
-}
-is_first_node() { [ "$(uname -n)" = "$gn_node" ]; }
-end_job() {
-  [ ! -e "$gn_own/$1" ] || exit 0
-  : >"$gn_own/$1" || exit 1
-  is_first_node || {
-    echo "$gn_command: this takes effect when the job's script ends" >&2
-    exit 0
-  }
-  others=$(processes)
-  (
-    trap '' TERM
-    for second in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$gn_pid" && sleep 1 || exit; done
-    kill -s KILL $(processes)
-  ) </dev/null >/dev/null 2>&1 &
-  kill -s TERM "$gn_pid" $others 2>/dev/null
-  exit 0
-}
-requeue() {
-  [ -z "$gn_no_requeue" ] || fail "$gn_no_requeue"
-  end_job requeued
-}
-command_submit() { fail ${quotedWord(noSubmission)}; }`
+const common = readProgram('./programs/own-job.sh', import.meta.url)
 
 /** Shell code that rejects submissions, for a task without a preface on a host with a scheduler. */
 export const refuseSubmissions = `mkdir -p .gridnode/bin
@@ -116,6 +88,7 @@ export function ownJobCommands(own: OwnJob): string {
     memory_mib: String(document.memory_mib),
     restarts: String(restarts ?? 0),
     no_requeue: requeueBlocker(own),
+    no_submission: noSubmission,
   }
   const lines = Object.entries(facts).map(([name, value]) => `gn_${name}=${quotedWord(value)}`)
   const handlers = [

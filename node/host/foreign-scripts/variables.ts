@@ -8,14 +8,12 @@ import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
-import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
-import { jsrunProgram } from './jsrun.ts'
+import { aprunProgram, jsrunProgram, srunProgram } from './launcher.ts'
 import { joined, manyNames, nodeFile, nodesSetup, slotsSetup } from './node-list.ts'
 import { ownId, ownJobCommands } from './own-job.ts'
 import { processSetup } from './process-setup.ts'
 import { tasksPerNode } from './processes.ts'
-import { srunProgram } from './srun.ts'
 
 interface TaskFacts extends NumberedJob {
   readonly document: JobDocument

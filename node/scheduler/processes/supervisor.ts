@@ -13,63 +13,13 @@
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
+import { readProgram } from '../../system/program-file.ts'
 import { inputListName, lacksInputs } from './input-check.ts'
 import { findByOpenFile, type ProcessInfo } from './process-table.ts'
 
-// The supervisor reads its program and its requests as a single script, because dash reads scripts
-// in blocks whereas read(1) makes a system call per byte. The command runs in the foreground,
-// through vfork(2) in dash; an intermediate process would slow down a short task by a third. The
-// command is therefore in the supervisor's process group, and its signals to that group must not
-// terminate the supervisor.
-const program = `
-records=$2 task= up=
-ulimit -c 0
-trap : HUP INT QUIT ALRM TERM USR1 USR2 PIPE
-# Kill leftover processes on exit, unless a failed fork ends the shell in the middle of a task.
-trap '[ -n "$task" ] || kill -s KILL 0' EXIT
-pick_born() { born=\${20}; }
-read -r stat </proc/$$/stat
-pick_born \${stat##*) }
-read -r boot </proc/sys/kernel/random/boot_id
-supervise() {
-  base=$records/$tag.$task
-  # Reading is slow (byte by byte), so reuse the end time of the previous task.
-  [ -n "$up" ] || read -r up idle </proc/uptime
-  set -C
-  { echo "start $$ $born $boot"; times; } >"$base.start" || exit 120
-  set +C
-  group=$groups/$tag.$task
-  [ -n "$groups" ] && [ -d "$group" ] || group=
-  how=exited code=126
-  if ! cd "$directory"; then :
-  elif ${lacksInputs}; then code=${inputsMissingCode}
-  # A request to stop may have arrived during that check.
-  elif [ -f .gridnode/${inputListName} ] && [ -e "$base.halt" ]; then code=143
-  elif [ -z "$group" ]; then
-    { command_of_task ''; } </dev/null >>"$out" 2>>"$error"
-    code=$?
-  else
-    (
-      echo 0 >"$group/cgroup.procs" || exit 126
-      command_of_task exec
-    ) </dev/null >>"$out" 2>>"$error"
-    code=$?
-    while read -r word count; do
-      case "$word $count" in "oom_kill "[1-9]*) how=memory code=137 ;; esac
-    done <"$group/$events"
-  fi
-  read -r down idle </proc/uptime
-  elapsed=$((\${down%.*}\${down#*.} - \${up%.*}\${up#*.}))
-  [ ! -e "$base.halt" ] || read -r how <"$base.halt"
-  until { echo "end $how $code $elapsed"; times; echo done; } >"$base.end"; do
-    # Retry while the disk is full. If the directory was removed, no record is needed.
-    [ -d "$records" ] || exit 121
-    sleep 5
-    down=
-  done
-  up=$down task=
-  echo
-}
+export const supervisorProgram = `gn_input_list=${inputListName} gn_inputs_missing_code=${inputsMissingCode}
+gn_lacks_inputs() { ${lacksInputs}; }
+${readProgram('./supervisor.sh', import.meta.url)}
 `
 
 /** A wrapper gets `<base>.sandbox` as this descriptor, for the status of bubblewrap. */
@@ -108,8 +58,6 @@ export interface SupervisedTask {
 export function supervisorArgv(records: string): string[] {
   return ['sh', '-s', 'gridnode-task', records]
 }
-
-export const supervisorProgram = program
 
 /** Builds the request for a supervisor's first task. */
 export function firstTask(settings: Settings, task: SupervisedTask): string {

@@ -1,14 +1,10 @@
-// Emulates `aprun` for a PBS script on a host that is not a Cray with ALPS (launcher.ts). Starts
-// the number of processes given by -n, or one per slot of the job (-B). The host decides their
-// binding and placement. Multiple programs in one command are rejected.
+# Parses the options of the emulated `aprun`, for a PBS script on a host that is not a Cray with
+# ALPS (launcher.ts). The emulation starts the number of processes given by -n, or one per slot of
+# the job (-B). The host decides their binding and placement. Multiple programs in one command are
+# rejected.
+# shellcheck shell=sh
 
-import { launcherProgram } from './launcher.ts'
-
-export const aprunProgram = launcherProgram({
-  name: 'aprun',
-  missing: 'aprun',
-  numbers: 'export ALPS_APP_PE="$task"',
-  read: `depth=1 here= hosts=$(awk 'END { print NR }' "$gn/hosts")
+depth=1 here= hosts=$(awk 'END { print NR }' "$gn/hosts")
 slots=$(awk 'NR == 1 { print $2 }' "$gn/hosts")
 option() {
   case $1 in
@@ -22,14 +18,14 @@ option() {
 while [ $# -gt 0 ]; do
   case $1 in
     --) shift; break ;;
-    --*=*) option "\${1%%=*}" "\${1#*=}" ;;
-    -[BCTbq] | -ss | --batch-args | --bypass-app-transfer | --quiet | --reconnect | \\
+    --*=*) option "${1%%=*}" "${1#*=}" ;;
+    -[BCTbq] | -ss | --batch-args | --bypass-app-transfer | --quiet | --reconnect | \
     --strict-memory-containment | --sync-output) option "$1" '' ;;
     --* | -[A-Za-z] | -c[cp] | -s[ln])
       [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
-    -?*) value=\${1#-?}; option "\${1%"$value"}" "$value" ;;
+    -?*) value=${1#-?}; option "${1%"$value"}" "$value" ;;
     *) break ;;
   esac
   shift
@@ -37,12 +33,11 @@ done
 for word; do
   [ "$word" != : ] || fail 'multiple programs separated by : are not supported here'
 done
-GN_TASKS=\${GN_TASKS:-1}
-for number in "$GN_TASKS" "$depth" "\${here:-1}"; do
+GN_TASKS=${GN_TASKS:-1}
+for number in "$GN_TASKS" "$depth" "${here:-1}"; do
   case $number in '' | *[!0-9]* | 0) fail "expected a number, got '$number'" ;; esac
 done
 export ALPS_APP_DEPTH="$depth"
 [ -n "$here" ] || here=$((slots > depth ? slots / depth : 1))
 nodes=$(((GN_TASKS + here - 1) / here))
-[ "$nodes" -le "$hosts" ] || nodes=$hosts`,
-})
+[ "$nodes" -le "$hosts" ] || nodes=$hosts

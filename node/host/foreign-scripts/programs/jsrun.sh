@@ -1,18 +1,10 @@
-// Emulates `jsrun` for an LSF script on a host without IBM's Job Step Manager (launcher.ts).
-// Resource sets become tasks: -n sets, or as many as fit, with -a tasks each or -p tasks in total.
-// The host decides their binding and placement. Options that name the cores of a specific machine
-// are rejected.
+# Parses the options of the emulated `jsrun`, for an LSF script on a host without IBM's Job Step
+# Manager (launcher.ts). Resource sets become tasks: -n sets, or as many as fit, with -a tasks each
+# or -p tasks in total. The host decides their binding and placement. Options that name the cores of
+# a specific machine are rejected.
+# shellcheck shell=sh
 
-import { launcherProgram } from './launcher.ts'
-
-export const jsrunProgram = launcherProgram({
-  name: 'jsrun',
-  missing: 'jsrun',
-  numbers:
-    'export JSM_NAMESPACE_RANK="$task" JSM_NAMESPACE_LOCAL_RANK="$task" PMIX_RANK="$task"\n' +
-    '  export OMPI_COMM_WORLD_RANK="$task" OMPI_COMM_WORLD_LOCAL_RANK="$task"\n' +
-    '  export JSM_NAMESPACE_SIZE="$GN_TASKS" OMPI_COMM_WORLD_SIZE="$GN_TASKS"',
-  read: `sets= each=1 cores=1 here=
+sets= each=1 cores=1 here=
 hosts=$(awk 'END { print NR }' "$gn/hosts") slots=$(awk 'NR == 1 { print $2 }' "$gn/hosts")
 option() {
   case $1 in
@@ -29,7 +21,7 @@ option() {
     -k | --stdio_stderr) GN_ERR=$2 ;;
     -t | --stdio_input) exec <"$2" || exit 1 ;;
     -i | --immediate) fail "$1 is not supported here: end the command with &, and wait" ;;
-    -A | --allocate_only | -F | --env_eval | -f | --appfile | -J | --use_reservation | \\
+    -A | --allocate_only | -F | --env_eval | -f | --appfile | -J | --use_reservation | \
     -S | --save_resources | -U | --use_resources | --erf_input)
       fail "$1 is not supported here" ;;
   esac
@@ -37,20 +29,20 @@ option() {
 while [ $# -gt 0 ]; do
   case $1 in
     --) shift; break ;;
-    --*=*) option "\${1%%=*}" "\${1#*=}" ;;
+    --*=*) option "${1%%=*}" "${1#*=}" ;;
     -i | --immediate) option "$1" '' ;;
     --* | -[A-Za-z])
       [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
-    -?*) value=\${1#-?}; option "\${1%"$value"}" "$value" ;;
+    -?*) value=${1#-?}; option "${1%"$value"}" "$value" ;;
     *) break ;;
   esac
   shift
 done
 [ "$cores" != ALL_CPUS ] || cores=$slots
 case $GN_GPUS in 0 | ALL_GPUS) GN_GPUS= ;; esac
-for number in "\${sets:-1}" "$each" "$cores" "\${here:-1}" "\${GN_GPUS:-1}"; do
+for number in "${sets:-1}" "$each" "$cores" "${here:-1}" "${GN_GPUS:-1}"; do
   case $number in
     ALL_HOSTS) ;;
     '' | *[!0-9]* | 0) fail "expected a number, got '$number'" ;;
@@ -58,8 +50,7 @@ for number in "\${sets:-1}" "$each" "$cores" "\${here:-1}" "\${GN_GPUS:-1}"; do
 done
 [ -n "$here" ] || here=$((slots > cores ? slots / cores : 1))
 [ "$sets" != ALL_HOSTS ] || sets=$hosts here=1
-[ -n "$sets" ] || sets=\${GN_TASKS:-$((here * hosts))}
+[ -n "$sets" ] || sets=${GN_TASKS:-$((here * hosts))}
 nodes=$(((sets + here - 1) / here)) GN_SHARE=$each
 [ "$nodes" -le "$hosts" ] || nodes=$hosts
-GN_TASKS=\${GN_TASKS:-$((sets * each))}`,
-})
+GN_TASKS=${GN_TASKS:-$((sets * each))}

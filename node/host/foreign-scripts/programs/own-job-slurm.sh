@@ -1,10 +1,8 @@
-// Implements the Slurm commands inside a task, as shell functions for own-job.ts: `scontrol`,
-// `squeue` and `scancel` for the task's own job, and `scontrol show hostnames` for hosts without
-// Slurm.
+# Implements the Slurm commands inside a task: `scontrol`, `squeue` and `scancel` for the task's own
+# job, and `scontrol show hostnames` for hosts without Slurm. It follows own-job.sh.
+# shellcheck shell=sh
 
-import type { OwnCommands } from './own-commands.ts'
-
-const times = `instant() { date -d "@$1" +%Y-%m-%dT%H:%M:%S; }
+instant() { date -d "@$1" +%Y-%m-%dT%H:%M:%S; }
 # Formats a duration like scontrol (span) and like squeue (short_span).
 span() {
   [ "$1" -lt 86400 ] || printf '%d-' $(($1 / 86400))
@@ -14,13 +12,13 @@ short_span() {
   if [ "$1" -ge 86400 ]; then span "$1"
   elif [ "$1" -ge 3600 ]; then printf '%d:%02d:%02d' $(($1 / 3600)) $(($1 / 60 % 60)) $(($1 % 60))
   else printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); fi
-}`
+}
 
-const hostnames = `hostnames() {
-  list=\${1-$SLURM_JOB_NODELIST}
+# Expands n[1-3,07]x to n1x n2x n3x n07x. Further brackets are expanded recursively.
+hostnames() {
+  list=${1-$SLURM_JOB_NODELIST}
   [ -n "$list" ] || fail 'host list is empty'
-  printf '%s\\n' "$list" | awk '
-    # Expands n[1-3,07]x to n1x n2x n3x n07x. Further brackets are expanded recursively.
+  printf '%s\n' "$list" | awk '
     function expand(word, from, to, parts, count, part, ends, at) {
       from = index(word, "[")
       if (!from) { if (word != "") print word; return }
@@ -29,7 +27,7 @@ const hostnames = `hostnames() {
       for (part = 1; part <= count; part++) {
         if (split(parts[part], ends, "-") < 2) ends[2] = ends[1]
         for (at = ends[1] + 0; at <= ends[2] + 0; at++)
-          expand(substr(word, 1, from - 1) sprintf("%0" length(ends[1]) "d", at) \\
+          expand(substr(word, 1, from - 1) sprintf("%0" length(ends[1]) "d", at) \
             substr(word, to + 1))
       }
     }
@@ -43,14 +41,14 @@ const hostnames = `hostnames() {
       }
       expand(word)
     }'
-}`
+}
 
-const scontrol = `show_job() {
+show_job() {
   requeue=1
   [ -z "$gn_no_requeue" ] || requeue=0
   cat <<END
-JobId=$gn_raw_id\${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn_name
-   UserId=$gn_user($(id -u)) Account=\${gn_project:-(null)}
+JobId=$gn_raw_id${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn_name
+   UserId=$gn_user($(id -u)) Account=${gn_project:-(null)}
    JobState=RUNNING Reason=None Dependency=(null)
    Requeue=$requeue Restarts=$gn_restarts BatchFlag=1 Reboot=0 ExitCode=0:0
    RunTime=$(span "$gn_used") TimeLimit=$(span "$gn_walltime") TimeMin=N/A
@@ -58,9 +56,9 @@ JobId=$gn_raw_id\${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn
    Partition=$gn_queue
    NodeList=$SLURM_JOB_NODELIST
    BatchHost=$gn_node
-   NumNodes=$SLURM_JOB_NUM_NODES NumCPUs=$gn_cores NumTasks=\${SLURM_NTASKS:-1} \\
-CPUs/Task=\${SLURM_CPUS_PER_TASK:-1}
-   TRES=cpu=$gn_cores,mem=\${gn_memory_mib}M,node=$SLURM_JOB_NUM_NODES
+   NumNodes=$SLURM_JOB_NUM_NODES NumCPUs=$gn_cores NumTasks=${SLURM_NTASKS:-1} \
+CPUs/Task=${SLURM_CPUS_PER_TASK:-1}
+   TRES=cpu=$gn_cores,mem=${gn_memory_mib}M,node=$SLURM_JOB_NUM_NODES
    Command=$gn_directory/.gridnode/script
    WorkDir=$gn_directory
 
@@ -77,28 +75,28 @@ command_scontrol() {
     esac
   done
   case "$1 $2" in
-    'requeue '*) require_own "\${2#[Jj]ob[Ii][Dd]=}"; requeue ;;
+    'requeue '*) require_own "${2#[Jj]ob[Ii][Dd]=}"; requeue ;;
     'show job' | 'show jobid' | 'show jobs' | 'show job='* | 'show jobid='*)
-      case $2 in *=*) require_own "\${2#*=}" ;; *) require_own "\${3:-$gn_id}" ;; esac
-      if [ -n "$oneliner" ]; then show_job | tr -s '\\n ' '  '; echo; else show_job; fi ;;
+      case $2 in *=*) require_own "${2#*=}" ;; *) require_own "${3:-$gn_id}" ;; esac
+      if [ -n "$oneliner" ]; then show_job | tr -s '\n ' '  '; echo; else show_job; fi ;;
     'show hostname' | 'show hostnames') shift 2; hostnames "$@" ;;
     'show '* | '--version ' | '-V ' | 'version ')
-      [ -z "$gn_scontrol" ] || exec "$gn_scontrol" \${oneliner:+-o} "$@"
-      case $2 in hostlist*) printf '%s\\n' "$3"; exit ;; esac
+      [ -z "$gn_scontrol" ] || exec "$gn_scontrol" ${oneliner:+-o} "$@"
+      case $2 in hostlist*) printf '%s\n' "$3"; exit ;; esac
       fail "this host has no Slurm: only 'show job', 'show hostnames' and 'show hostlist' work" ;;
     *) fail "'$1' is not available inside a gridnode job, only 'show' and 'requeue'" ;;
   esac
-}`
+}
 
-const squeue = `field() {
+field() {
   case $1 in
-    i | jobarrayid) title=JOBID value=$gn_id\${gn_task:+_$gn_task} ;;
+    i | jobarrayid) title=JOBID value=$gn_id${gn_task:+_$gn_task} ;;
     A | jobid) title=JOBID value=$gn_raw_id ;;
     F | arrayjobid) title=ARRAY_JOB_ID value=$gn_id ;;
-    K | arraytaskid) title=ARRAY_TASK_ID value=\${gn_task:-N/A} ;;
+    K | arraytaskid) title=ARRAY_TASK_ID value=${gn_task:-N/A} ;;
     j | name) title=NAME value=$gn_name ;;
     u | username) title=USER value=$gn_user ;;
-    a | account) title=ACCOUNT value=\${gn_project:-(null)} ;;
+    a | account) title=ACCOUNT value=${gn_project:-(null)} ;;
     P | partition) title=PARTITION value=$gn_queue ;;
     T | state) title=STATE value=RUNNING ;;
     t | statecompact) title=ST value=R ;;
@@ -110,7 +108,7 @@ const squeue = `field() {
     e | endtime) title=END_TIME value=$(instant $((gn_started + gn_walltime))) ;;
     C | numcpus) title=CPUS value=$gn_cores ;;
     D | numnodes) title=NODES value=$SLURM_JOB_NUM_NODES ;;
-    m | minmemory) title=MIN_MEMORY value=\${SLURM_MEM_PER_NODE:-$gn_memory_mib}M ;;
+    m | minmemory) title=MIN_MEMORY value=${SLURM_MEM_PER_NODE:-$gn_memory_mib}M ;;
     N | nodelist) title=NODELIST value=$SLURM_JOB_NODELIST ;;
     R | reasonlist) title='NODELIST(REASON)' value=$SLURM_JOB_NODELIST ;;
     B | batchhost) title=EXEC_HOST value=$gn_node ;;
@@ -122,7 +120,7 @@ const squeue = `field() {
 # Appends a column. The arguments are the field and its width: empty, 8, or .8 to right-align.
 column() {
   field "$1"
-  case $2 in '' | . | 0) shape=%s ;; .*) shape=%\${2#.}$2s ;; *) shape=%-$2.$2s ;; esac
+  case $2 in '' | . | 0) shape=%s ;; .*) shape=%${2#.}$2s ;; *) shape=%-$2.$2s ;; esac
   head=$head$(printf "$shape" "$title") row=$row$(printf "$shape" "$value")
 }
 command_squeue() {
@@ -130,10 +128,10 @@ command_squeue() {
   while [ $# -gt 0 ]; do
     case $1 in
       -h | --noheader) header= ;;
-      -h?*) header=; word=-\${1#-h}; shift; set -- "$word" "$@"; continue ;;
-      --*=*) word=$1; shift; set -- "\${word%%=*}" "\${word#*=}" "$@"; continue ;;
-      -[joOutnp]?*) word=$1 rest=\${1#-?}; shift
-        set -- "\${word%"$rest"}" "$rest" "$@"; continue ;;
+      -h?*) header=; word=-${1#-h}; shift; set -- "$word" "$@"; continue ;;
+      --*=*) word=$1; shift; set -- "${word%%=*}" "${word#*=}" "$@"; continue ;;
+      -[joOutnp]?*) word=$1 rest=${1#-?}; shift
+        set -- "${word%"$rest"}" "$rest" "$@"; continue ;;
       -j | --job | --jobs) require_own "$2"; shift ;;
       -o | --format) format=$2 long=; shift ;;
       -O | --Format) long=$2 format=; shift ;;
@@ -143,27 +141,27 @@ command_squeue() {
     shift
   done
   for word in $(printf %s "$long" | tr 'A-Z,' 'a-z '); do
-    case $word in *:*) size=\${word#*:} ;; *) size=20 ;; esac
-    column "\${word%%:*}" "\${size%%[!.0-9]*}"
+    case $word in *:*) size=${word#*:} ;; *) size=20 ;; esac
+    column "${word%%:*}" "${size%%[!.0-9]*}"
   done
   while [ -n "$format" ]; do
-    text=\${format%%\\%*}
-    head=$head$text row=$row$text format=\${format#"$text"}
+    text=${format%%\%*}
+    head=$head$text row=$row$text format=${format#"$text"}
     [ -n "$format" ] || break
-    format=\${format#?} size=\${format%%[!.0-9]*} format=\${format#"$size"} rest=\${format#?}
-    column "\${format%"$rest"}" "$size"
+    format=${format#?} size=${format%%[!.0-9]*} format=${format#"$size"} rest=${format#?}
+    column "${format%"$rest"}" "$size"
     format=$rest
   done
-  [ -z "$header" ] || printf '%s\\n' "$head"
-  printf '%s\\n' "$row"
-}`
+  [ -z "$header" ] || printf '%s\n' "$head"
+  printf '%s\n' "$row"
+}
 
-const scancel = `command_scancel() {
+command_scancel() {
   signal= to=steps
   while :; do
     case $1 in
       -s | --signal) signal=$2; shift ;;
-      --signal=*) signal=\${1#*=} ;;
+      --signal=*) signal=${1#*=} ;;
       -b | --batch) to=script ;;
       -f | --full) to=all ;;
       -Q | --quiet) ;;
@@ -173,24 +171,19 @@ const scancel = `command_scancel() {
     shift
   done
   require_own "$1"
-  case \${signal#SIG} in '' | KILL | 9) end_job cancelled ;; esac
+  case ${signal#SIG} in '' | KILL | 9) end_job cancelled ;; esac
   is_first_node || fail 'signals can be sent only from the node of the script'
   case $to in
     script) others=$gn_pid ;;
     all) others=$(processes) ;;
     *) others=$(cat "$gn_own/steps" 2>/dev/null) ;;
   esac
-  kill "-\${signal#SIG}" $others 2>/dev/null || :
-}`
+  kill "-${signal#SIG}" $others 2>/dev/null || :
+}
 
-/** Scripts often end with one of these commands, which therefore must not fail. */
-const accounting = `command_sacct() {
+# Scripts often end with one of these commands, which therefore must not fail.
+command_sacct() {
   echo "$gn_command: not available inside a gridnode job; run sacct where you submitted it" >&2
 }
 command_sstat() { command_sacct; }
-command_seff() { command_sacct; }`
-
-export const slurmCommands: OwnCommands = {
-  names: ['scontrol', 'squeue', 'scancel', 'sacct', 'sstat', 'seff'],
-  functions: [times, hostnames, scontrol, squeue, scancel, accounting].join('\n'),
-}
+command_seff() { command_sacct; }

@@ -1,0 +1,58 @@
+# The first part of an emulated launcher (launcher.ts). It follows exec-command.sh.
+#
+# Parameters: `gn_launcher`, its name, and the function `gn_numbers`, which exports the variables of
+# task number `$task` of `$GN_TASKS`.
+# shellcheck shell=sh
+
+# The shell variables of the emulations. If the job exports one, the command gets the job's value.
+gn_restore=
+for gn_name in task tasks line from to gn mpi nodes file signal code got value each depth \
+  here hosts slots word number sets cores; do
+  eval "[ -n \"\${$gn_name+set}\" ] && gn_was_$gn_name=\$$gn_name" &&
+    gn_restore="$gn_restore $gn_name=\$gn_was_$gn_name"
+done
+fail() {
+  printf '%s: error: %s\n' "$gn_launcher" "$1" >&2
+  exit 1
+}
+# Runs one task. The arguments are its number and the command.
+one() {
+  task=$1
+  shift
+  gn_numbers
+  if [ -n "$GN_PROGRAMS" ]; then
+    line=$(awk -v task="$task" '!/^[ \t]*(#|$)/ {
+      for (i = split($1, part, ","); i > 0; i--) {
+        many = split(part[i], end, "-")
+        if (part[i] != "*" && (task < end[1] + 0 || task > end[many] + 0)) continue
+        offset = task - (part[i] == "*" ? 0 : end[1])
+        sub(/^[ \t]*[^ \t]+[ \t]+/, ""); gsub(/%t/, task); gsub(/%o/, offset); print; exit
+      }
+    }' "$1")
+    [ -n "$line" ] || fail "$1 specifies no program for task $task"
+    eval "set -- $line"
+  fi
+  if [ -n "$GN_GPUS" ] && [ -n "$CUDA_VISIBLE_DEVICES" ]; then
+    from=$((task / ${GN_SHARE:-1} * GN_GPUS + 1))
+    to=$((from + GN_GPUS - 1))
+    CUDA_VISIBLE_DEVICES=$(printf %s "$CUDA_VISIBLE_DEVICES" | cut -d, -f "$from-$to")
+  fi
+  [ -z "$GN_OUT" ] || exec >>"$(named "$GN_OUT")" || exit 1
+  if [ -n "$GN_ERR" ]; then exec 2>>"$(named "$GN_ERR")" || exit 1
+  elif [ -n "$GN_OUT" ]; then exec 2>&1; fi
+  unset GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
+  eval "$gn_restore"
+  gn_exec "$@"
+}
+named() {
+  printf %s "$1" | sed -e "s/%[0-9]*t/$task/g" -e "s/%[0-9]*[jA]/$SLURM_JOB_ID$LSB_JOBID/g" \
+    -e "s/%[0-9]*a/$SLURM_ARRAY_TASK_ID/g" -e 's/^none$/\/dev\/null/'
+}
+if [ -n "$GN_STEP" ]; then
+  unset GN_STEP
+  one "${OMPI_COMM_WORLD_RANK:-${PMI_RANK:-${PMIX_RANK:-0}}}" "$@"
+fi
+gn=${0%/bin/*}
+# Records this process, so that signals can be sent to all steps.
+echo $$ >>"$gn/steps"
+GN_TASKS= GN_PROGRAMS= GN_GPUS= GN_SHARE= GN_OUT= GN_ERR= mpi= nodes=

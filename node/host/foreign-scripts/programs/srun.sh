@@ -1,0 +1,47 @@
+# Parses the options of the emulated `srun`, for a Slurm script on a host without Slurm
+# (launcher.ts). The emulation supports the options that are meaningful on a single node and rejects
+# the others, as srun does.
+# shellcheck shell=sh
+
+GN_GPUS=${SLURM_GPUS_PER_TASK##*:} nodes=$SLURM_NNODES each=
+option() {
+  case $1 in
+    -n | --ntasks) GN_TASKS=$2 ;;
+    -N | --nodes) nodes=${2%%-*} ;;
+    --ntasks-per-node | --tasks-per-node) each=$2 ;;
+    -c | --cpus-per-task) export SLURM_CPUS_PER_TASK="$2" ;;
+    --gpus-per-task) GN_GPUS=${2##*:} ;;
+    -D | --chdir) cd "$2" || exit 1 ;;
+    -o | --output) GN_OUT=$2 ;;
+    -e | --error) GN_ERR=$2 ;;
+    --mpi) mpi=$2 ;;
+    --multi-prog) GN_PROGRAMS=yes ;;
+    -i | --input) [ "$2" = none ] || fail "$1 is not supported here: redirect it in the command" ;;
+    --export) case ,$2, in
+      *,NONE,*) fail '--export=NONE is not supported here' ;;
+      *=*) fail "$1 with values is not supported here: export them before srun" ;;
+    esac ;;
+    --jobid) [ "$2" = "$SLURM_JOB_ID" ] || fail "$1 must be the id of this job" ;;
+    --het-group | --pack-group) fail "$1 requires Slurm, which this host does not have" ;;
+  esac
+}
+while [ $# -gt 0 ]; do
+  case $1 in
+    --) shift; break ;;
+    --*=*) option "${1%%=*}" "${1#*=}" ;;
+    --bcast | --contiguous | --disable-status | --exact | --exclusive | --immediate | \
+    --interactive | --kill-on-bad-exit | --label | --multi-prog | --nice | --no-kill | \
+    --overcommit | --overlap | --oversubscribe | --preserve-env | --propagate | --pty | --quiet | \
+    --quit-on-interrupt | --resv-ports | --spread-job | --unbuffered | --use-min-nodes | \
+    --verbose | --whole) option "$1" '' ;;
+    --* | -[ABCDGJLMNRSTUWacdeimnopqrtwx])
+      [ $# -gt 1 ] || fail "$1 requires a value"
+      option "$1" "$2"
+      shift ;;
+    -[EHIKOQXZklsuv]*) ;;
+    -?*) value=${1#-?}; option "${1%"$value"}" "$value" ;;
+    *) break ;;
+  esac
+  shift
+done
+GN_TASKS=${GN_TASKS:-${each:-${SLURM_NTASKS:-1}}}

@@ -1,0 +1,38 @@
+# The body of `.gridnode/step` (step.ts). It follows exec-command.sh.
+#
+# Parameters: `gn_shell`, `gn_seen`, `gn_real`, `gn_view_program` and the function `gn_identity`.
+# shellcheck shell=sh
+
+if [ "$1" = --entered ]; then
+  shift
+  [ -z "$GRIDNODE_STEP_LOCK" ] || echo $$ >"$GRIDNODE_STEP_LOCK/pid"
+  unset GRIDNODE_STEP_LOCK GRIDNODE_USERNS_FD
+elif [ "$gn_seen" != "$gn_real" ]; then
+  cd "$gn_real" || exit 126
+  gn_path=$PATH PATH=$GRIDNODE_HOST_PATH
+  # The processes of a step on one node share a user namespace. Otherwise the kernel does not let
+  # them read each other's memory, which MPI libraries do. The first process creates the namespace.
+  gn_lock=.gridnode/shared/$SLURMD_NODENAME.$SLURM_STEP_ID.$SLURM_SRUN_COMM_PORT
+  if [ "${SLURM_STEP_NUM_TASKS:-1}" -le "${SLURM_STEP_NUM_NODES:-1}" ]; then :
+  elif mkdir -p .gridnode/shared && mkdir "$gn_lock" 2>/dev/null; then
+    export GRIDNODE_STEP_LOCK="$gn_lock"
+  else
+    gn_tries=600
+    until [ -s "$gn_lock/pid" ] || [ $((gn_tries -= 1)) -eq 0 ]; do sleep 0.05; done
+    read -r gn_first <"$gn_lock/pid"
+    gn_first=/proc/$gn_first/ns/user
+    for gn_fd in 9 8 7 6 5 4 3; do
+      [ ! -e "/proc/$$/fd/$gn_fd" ] && [ ! "$gn_first" -ef /proc/$$/ns/user ] || continue
+      { eval "command exec $gn_fd<$gn_first"; } 2>/dev/null && export GRIDNODE_USERNS_FD=$gn_fd
+      break
+    done
+  fi
+  PATH=$gn_path
+  # bash -c reads ~/.bashrc if its input is a socket.
+  [ "$gn_shell" = /bin/sh ] || gn_shell='/bin/bash --norc -p'
+  exec $gn_shell -c "$gn_view_program" gridnode-view "$gn_seen" ./.gridnode/step --entered "$@"
+fi
+cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp; }
+shift
+gn_identity
+gn_exec "$@"

@@ -1,0 +1,114 @@
+# The wrapper of one of the host's launchers (host-launchers.ts). It follows quote.sh.
+#
+# Parameters: `gn_program` (the real launcher), `gn_shell`, `gn_seen`, `gn_real`, `gn_roots` (the
+# directory of the task's roots), `gn_own_job` (the job id that the script sees), and any of the
+# following. Lists are shell patterns.
+#
+# - `gn_flags`: options without a separate value.
+# - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
+# - `gn_hosts`: 1 if a host name precedes the command, unless one of `gn_host_lists` is given.
+# - `gn_remote_shell`: a shell on the other node parses the command.
+# - `gn_separator`: the word between the components of a heterogeneous step.
+# shellcheck shell=sh
+
+echo $$ >>"$gn_seen/.gridnode/steps"
+gn_name=${gn_program##*/} gn_step=$gn_real/.gridnode/step
+[ "$gn_seen" != "$gn_real" ] || [ "$gn_name" = srun ] || exec "$gn_program" "$@"
+set -f
+eval "$GRIDNODE_VIEW"
+gn_add() {
+  for gn_one; do
+    gn_n=$((gn_n + 1))
+    eval "gn_$gn_n=\$gn_one"
+    gn_call="$gn_call \"\$gn_$gn_n\""
+  done
+}
+gn_is() {
+  for gn_pattern in $2; do case $1 in $gn_pattern) return 0 ;; esac; done
+  return 1
+}
+gn_is_flag() {
+  gn_is "$1" "$gn_flags" && return
+  case $gn_name$1 in srun--wait) return 1 ;; srun--*) ;; *) return 1 ;; esac
+  # srun accepts abbreviations, and plugins add options.
+  case " $gn_flags" in *" $1"*) return 0 ;; esac
+  : "${gn_help=$("$gn_program" --help 2>/dev/null)}"
+  case $gn_help in *" $1="*) return 1 ;; *"  $1  "* | *", $1  "* | *" $1[="*) return 0 ;; esac
+  return 1
+}
+# Sets gn_path to the path that a process outside the view must use.
+gn_outside() {
+  gn_path=$1
+  eval "for gn_copy in $gn_copies; do"'
+    case $1/ in "$gn_copy"/*) gn_path=$gn_real/$gn_roots$1 ;; esac
+  done'
+  case $1/ in "$gn_seen"/*) gn_path=$gn_real${1#"$gn_seen"} ;; esac
+}
+gn_option() {
+  gn_path=$3
+  if gn_is "$1" "$gn_chdir"; then
+    case $3 in /*) gn_cwd=$3 ;; *) gn_cwd=$(pwd -P)/$3 ;; esac
+    gn_outside "$gn_cwd"
+  elif gn_is "$1" "$gn_files"; then gn_outside "$3"
+  elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
+  elif gn_is "$1" "$gn_host_lists"; then gn_hosts=0; fi
+  if [ "$2" = ' ' ]; then gn_add "$1" "$gn_path"; else gn_add "$1$2$gn_path"; fi
+}
+gn_command() {
+  if [ "$gn_name" = srun ]; then
+    gn_outside "$gn_cwd"
+    # The directory may exist only in the view, and the step program changes to it anyway.
+    [ "$gn_seen" = "$gn_real" ] || [ "$gn_path" != "$gn_cwd" ] || gn_path=$gn_real
+    gn_add "--chdir=$gn_path"
+  fi
+  gn_add $gn_end
+  if [ -n "$gn_container" ]; then gn_add "$1"
+  elif [ -n "$gn_programs" ]; then
+    gn_file=$(mktemp "$gn_seen/.gridnode/step.XXXXXX") &&
+      GN_STEP="$(gn_quote "$gn_step") $(gn_quote "$gn_cwd")" awk '
+        /^[ \t]*#/ || !match($0, /[^ \t][ \t]/) || more { more = /\\$/; print; next }
+        { more = /\\$/; print substr($0, 1, RSTART), ENVIRON["GN_STEP"], substr($0, RSTART + 1) }
+      ' "$1" >"$gn_file" || exit 1
+    gn_add "$gn_file"
+  else gn_add "$gn_step" "$gn_cwd" "$1"; fi
+}
+gn_n=0 gn_call= gn_cwd=$(pwd -P) gn_end=
+while [ $# -gt 0 ]; do
+  case $1 in
+    --multi*) gn_programs=1 ;;
+    --container | --container=* | --container-image* | --container-name*) gn_container=1 ;;
+    -noshell | -no-shell) gn_remote_shell= ;;
+  esac
+  case ${gn_end:+command}$1 in
+    --) gn_end=-- ;;
+    -?*)
+      if gn_is "$1" '--*=*'; then gn_option "${1%%=*}" = "${1#*=}"
+      elif gn_is "$gn_name$1" 'srun-[EHOQVXZhlsuv]*[ABCDGJLMNRSTWacdeimnopqrtwx]' &&
+        ! gn_is "${1%?}" '-*[!EHOQVXZhlsuv]*'; then gn_add "$1" "$2"; shift
+      elif gn_is_flag "$1" || [ $# -eq 1 ]; then gn_add "$1"
+      elif gn_is "$1" '--* -?' || gn_is "$gn_name$1" 'qrsh* aprun-c[cp] aprun-s[ln]'; then
+        gn_option "$1" ' ' "$2"; shift
+      else gn_rest=${1#-?}; gn_option "${1%"$gn_rest"}" '' "$gn_rest"; fi ;;
+    *)
+      if [ "${gn_hosts:-0}" -gt 0 ] || [ "$1" = "$gn_separator" ]; then gn_hosts=0; gn_add "$1"
+      elif [ -n "$gn_remote_shell" ]; then
+        gn_file=$(mktemp "$gn_seen/.gridnode/step.XXXXXX") &&
+          printf 'cd %s\n%s\n' "$(gn_quote "$gn_cwd")" "$*" >"$gn_file" || exit 1
+        gn_add "$(gn_quote "$gn_step")" . $gn_shell ".gridnode/${gn_file##*/}"
+        break
+      else
+        gn_command "$1"
+        shift
+        gn_end= gn_used=0
+        for gn_word; do
+          gn_add "$gn_word"
+          gn_used=$((gn_used + 1))
+          [ -z "$gn_separator" ] || [ "$gn_word" != "$gn_separator" ] || break
+        done
+        shift "$gn_used"
+        continue
+      fi ;;
+  esac
+  [ $# -eq 0 ] || shift
+done
+eval "exec \"\$gn_program\" $gn_call"
