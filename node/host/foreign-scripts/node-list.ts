@@ -55,7 +55,7 @@ esac
 }
 
 export const nodeFile = (action: string, file: string): string =>
-  `$(awk '${action}' .gridnode/hosts >.gridnode/${file}; printf %s "$PWD/.gridnode/${file}")`
+  `"$(awk '${action}' .gridnode/hosts >.gridnode/${file}; printf %s "$PWD/.gridnode/${file}")"`
 export const joined = (action: string): string => `"$(awk '${action}' .gridnode/hosts)"`
 const commaNames = `BEGIN { ORS = "" } NR > 1 { print "," } { print $1 }`
 export const manyNames = `BEGIN { ORS = "" } { for (i = 0; i < $2; i++) { print gap $1; gap = " " } }`
