@@ -13,6 +13,7 @@ exec 9>&2
 command -v nc >/dev/null || { echo "the task's image has neither /bin/bash nor nc" >&2; exit 127; }
 while read -r command; do
   host= ports=
+  # shellcheck disable=SC2013,SC3028 # One word per line. Kubernetes sets HOSTNAME.
   for address in $(sed -n 's/^[^:]*: \([^ ]*\) [^ ]* 0A .*/\1/p' /proc/net/tcp*); do
     number=$((0x${address#*:}))
     ports="$ports $number"

@@ -11,6 +11,7 @@ import collections, hmac, itertools, os, re, select, struct, subprocess, sys
 from contextlib import suppress
 from socket import *
 from time import monotonic
+
 HERE, SOCKETS_COMMAND = ("127.0.0.1", int(sys.argv[1])), sys.argv[2:]
 CLAIM_SECONDS, UNCLAIMED_MAX, FOLLOWERS_MAX, UNPROVEN_MAX = 30, 128, 512, 64
 

@@ -9,6 +9,7 @@ processes() {
   local marked file parent pid count=0 pids=() parents=()
   [ "$isolation" != sandbox ] || { printf '%s\n' /proc/[0-9]*/fd; return; }
   marked=$(grep -lsxz "GRIDNODE_TRANCHE=$GRIDNODE_TRANCHE" /proc/[0-9]*/environ)
+  # shellcheck disable=SC2013,SC2086 # Paths in /proc have no spaces.
   for file in $(grep -lsxz "GRIDNODE_TASK_ID=$GRIDNODE_TASK_ID" $marked /dev/null); do
     pids[${file//[^0-9]}]=1
   done
@@ -21,6 +22,7 @@ processes() {
   for pid in "${!pids[@]}"; do echo "/proc/$pid/fd"; done
 }
 own_sockets() {
+  # shellcheck disable=SC2010,SC2046 # One ls reads all links. Their paths have no spaces.
   QUOTING_STYLE=literal ls -ln $(processes) /dev/null 2>/dev/null | grep -o ' -> socket:.*'
 }
 is_own() {

@@ -11,12 +11,14 @@
 # shellcheck shell=sh
 
 records=$2 task= up=
+# shellcheck disable=SC3045 # dash, bash and BusyBox have -c.
 ulimit -c 0
 trap : HUP INT QUIT ALRM TERM USR1 USR2 PIPE
 # Kill leftover processes on exit, unless a failed fork ends the shell in the middle of a task.
 trap '[ -n "$task" ] || kill -s KILL 0' EXIT
 pick_born() { born=${20}; }
 read -r stat </proc/$$/stat
+# shellcheck disable=SC2086 # Splits the fields of proc(5).
 pick_born ${stat##*) }
 read -r boot </proc/sys/kernel/random/boot_id
 supervise() {
@@ -49,7 +51,7 @@ supervise() {
   read -r down idle </proc/uptime
   elapsed=$((${down%.*}${down#*.} - ${up%.*}${up#*.}))
   [ ! -e "$base.halt" ] || read -r how <"$base.halt"
-  until { echo "end $how $code $elapsed"; times; echo done; } >"$base.end"; do
+  until { echo "end $how $code $elapsed"; times; echo 'done'; } >"$base.end"; do
     # Retry while the disk is full. If the directory was removed, no record is needed.
     [ -d "$records" ] || exit 121
     sleep 5

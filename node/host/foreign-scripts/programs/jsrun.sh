@@ -6,6 +6,7 @@
 
 sets= each=1 cores=1 here=
 hosts=$(awk 'END { print NR }' "$gn/hosts") slots=$(awk 'NR == 1 { print $2 }' "$gn/hosts")
+# shellcheck disable=SC2163 # The value is NAME=VALUE.
 option() {
   case $1 in
     -n | --nrs) sets=$2 ;;

@@ -33,6 +33,7 @@ one() {
     eval "set -- $line"
   fi
   if [ -n "$GN_GPUS" ] && [ -n "$CUDA_VISIBLE_DEVICES" ]; then
+    # shellcheck disable=SC2017 # The quotient is the number of the resource set.
     from=$((task / ${GN_SHARE:-1} * GN_GPUS + 1))
     to=$((from + GN_GPUS - 1))
     CUDA_VISIBLE_DEVICES=$(printf %s "$CUDA_VISIBLE_DEVICES" | cut -d, -f "$from-$to")

@@ -1,6 +1,6 @@
-# The part of an emulated launcher (launcher.ts) that starts the tasks. The part before it has parsed
-# and removed the options. It has set `GN_TASKS` and `nodes` (the number of nodes required), and may
-# have set:
+# The part of an emulated launcher (launcher.ts) that starts the tasks. The part before it has
+# parsed and removed the options. It has set `GN_TASKS` and `nodes` (the number of nodes required),
+# and may have set:
 #
 # - `GN_OUT`, `GN_ERR`: files for the streams;
 # - `GN_GPUS`: GPUs per `GN_SHARE` tasks;
@@ -30,6 +30,7 @@ if [ "$mpi" != none ] && command -v mpiexec >/dev/null 2>&1; then
   exec mpiexec -n "$GN_TASKS" "$0" "$@"
 fi
 tasks=
+# shellcheck disable=SC2064 # Each trap needs the signal of its iteration.
 for signal in HUP INT TERM USR1 USR2; do trap "kill -$signal \$tasks 2>/dev/null" "$signal"; done
 task=0
 while [ "$task" -lt "$GN_TASKS" ]; do

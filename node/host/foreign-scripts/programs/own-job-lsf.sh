@@ -7,6 +7,7 @@ command_bkill() {
   require_own "$1"
   end_job cancelled
 }
+# shellcheck disable=SC2018,SC2019 # Field names are ASCII.
 command_bjobs() {
   fields='jobid user stat queue job_name' header=yes head= row=
   while [ $# -gt 0 ]; do

@@ -121,6 +121,7 @@ field() {
 column() {
   field "$1"
   case $2 in '' | . | 0) shape=%s ;; .*) shape=%${2#.}$2s ;; *) shape=%-$2.$2s ;; esac
+  # shellcheck disable=SC2059 # The format is built from digits and a dot.
   head=$head$(printf "$shape" "$title") row=$row$(printf "$shape" "$value")
 }
 command_squeue() {
@@ -178,6 +179,7 @@ command_scancel() {
     all) others=$(processes) ;;
     *) others=$(cat "$gn_own/steps" 2>/dev/null) ;;
   esac
+  # shellcheck disable=SC2086 # A list of process IDs.
   kill "-${signal#SIG}" $others 2>/dev/null || :
 }
 

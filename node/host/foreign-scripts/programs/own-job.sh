@@ -12,7 +12,7 @@ gn_left=$((gn_used < gn_walltime ? gn_walltime - gn_used : 0))
 require_own() {
   case $1 in
     '') fail 'no job id given' ;;
-    "$gn_id" | "$gn_raw_id" | "$gn_id"[_.]"$gn_task" | "$gn_id[$gn_task]") ;;
+    "$gn_id" | "$gn_raw_id" | "$gn_id"[_.]"$gn_task" | "${gn_id}[$gn_task]") ;;
     "$SLURM_JOB_ID" | "$PBS_JOBID" | "$LSB_JOBID" | "$JOB_ID") ;;
     *) fail "job $1 is not this job ($gn_id); a gridnode job can query and control only itself" ;;
   esac
@@ -32,6 +32,7 @@ processes() {
     }'
 }
 is_first_node() { [ "$(uname -n)" = "$gn_node" ]; }
+# shellcheck disable=SC2046,SC2086 # Lists of process IDs.
 end_job() {
   [ ! -e "$gn_own/$1" ] || exit 0
   : >"$gn_own/$1" || exit 1

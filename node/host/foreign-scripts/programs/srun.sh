@@ -3,6 +3,7 @@
 # the others, as srun does.
 # shellcheck shell=sh
 
+# shellcheck disable=SC2153 # Slurm has both variables.
 GN_GPUS=${SLURM_GPUS_PER_TASK##*:} nodes=$SLURM_NNODES each=
 option() {
   case $1 in

@@ -22,6 +22,7 @@ elif [ "$gn_seen" != "$gn_real" ]; then
     read -r gn_first <"$gn_lock/pid"
     gn_first=/proc/$gn_first/ns/user
     for gn_fd in 9 8 7 6 5 4 3; do
+      # shellcheck disable=SC2015,SC3013 # Both must hold. dash and BusyBox have -ef.
       [ ! -e "/proc/$$/fd/$gn_fd" ] && [ ! "$gn_first" -ef /proc/$$/ns/user ] || continue
       { eval "command exec $gn_fd<$gn_first"; } 2>/dev/null && export GRIDNODE_USERNS_FD=$gn_fd
       break
@@ -32,7 +33,7 @@ elif [ "$gn_seen" != "$gn_real" ]; then
   [ "$gn_shell" = /bin/sh ] || gn_shell='/bin/bash --norc -p'
   exec $gn_shell -c "$gn_view_program" gridnode-view "$gn_seen" ./.gridnode/step --entered "$@"
 fi
-cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp; }
+cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp || exit 126; }
 shift
 gn_identity
 gn_exec "$@"

@@ -24,6 +24,7 @@ gn_add() {
   done
 }
 gn_is() {
+  # shellcheck disable=SC2254 # The list consists of patterns.
   for gn_pattern in $2; do case $1 in $gn_pattern) return 0 ;; esac; done
   return 1
 }
@@ -94,6 +95,7 @@ while [ $# -gt 0 ]; do
       elif [ -n "$gn_remote_shell" ]; then
         gn_file=$(mktemp "$gn_seen/.gridnode/step.XXXXXX") &&
           printf 'cd %s\n%s\n' "$(gn_quote "$gn_cwd")" "$*" >"$gn_file" || exit 1
+        # shellcheck disable=SC2086 # gn_shell may include an option.
         gn_add "$(gn_quote "$gn_step")" . $gn_shell ".gridnode/${gn_file##*/}"
         break
       else

@@ -22,10 +22,11 @@ printf '%s' "$run" >run
     done
     printf "%s'" "$word"
   done
-} >command
+} >./command
 put() { dd of="$1" oflag=nofollow,nonblock status=none; } 2>/dev/null
 parent() {
   read -r line <"/proc/$$/stat" || return
+  # shellcheck disable=SC2086 # Splits the fields of proc(5).
   set -- ${line##*) }
   parent=$2
 }
@@ -38,6 +39,7 @@ attend() {
     if [ -n "$begun" ] || filled begun; then
       begun=1
       ! filled end || return 0
+      # shellcheck disable=SC2261 # Opening each file refreshes it on NFS.
       true >>in <out <err
     elif [ "$ticks" -lt 600 ]; then
       echo "$name" | put "$base.door"
@@ -51,6 +53,7 @@ attend() {
   kill -s KILL 0
 }
 exec 3>&1 4<&0
+# shellcheck disable=SC2016 # The inner shell expands the variables.
 {
   attend >/dev/null 3>&1 &
   attending=$!

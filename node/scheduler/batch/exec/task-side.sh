@@ -33,6 +33,7 @@ while [ ! -s "$visit/end" ] && [ -d "/proc/$task" ] && [ "$quiet" -lt 600 ]; do
   { read -r beat || true; } <"$visit/beat" || break
   quiet=$((quiet + 1))
   [ "$beat" = "$last" ] || last=$beat quiet=0
+  # shellcheck disable=SC2261 # Opening each file refreshes it on NFS.
   true >>"$visit/out" >>"$visit/err" <"$visit/in"
   if [ -n "$open" ] && filled "$visit/closed"; then
     kill "$open"
