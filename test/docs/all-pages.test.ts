@@ -3,8 +3,9 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, join, normalize } from 'node:path'
+import { requiredPrograms } from '../../node/host/probe/script.ts'
 import { assert, suite } from '../harness.ts'
-import { anchorOf, documents, read, root } from './pages.ts'
+import { anchorOf, documents, read, root, same } from './pages.ts'
 
 const t = suite('all documentation pages')
 
@@ -32,6 +33,11 @@ t("the administrator's pages link only to files in the installed package", () =>
       assert.match(found, /^(docs\/|node\/(scheduler|host)\/.*README\.md$)/, `${path}: ${target}`)
     }
   }
+})
+
+t('OPERATING lists the programs that the probe requires on a compute node', () => {
+  const row = /^\| every job \| (.*) \|$/m.exec(read('docs/OPERATING.md'))?.[1] ?? ''
+  same(row.replaceAll('`', '').split(', '), requiredPrograms, 'programs')
 })
 
 t('the first screen of the README explains how to install, run and test', () => {
