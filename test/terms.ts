@@ -90,6 +90,7 @@ function isVerbatim(source: string, position: number): boolean {
 /** Blanks everything but prose, and preserves positions. */
 function proseOf(path: string, source: string): string {
   if (path.endsWith('.md')) return withoutCodeSpans(source)
+  if (/^node\/.*\.(sh|awk|py)$/.test(path)) return withoutCodeSpans(source).replaceAll('#', ' ')
   if (!/\.tsx?$/.test(path)) return ''
   let prose = ''
   for (const { kind, start, end } of pieces(source, path)) {

@@ -295,6 +295,7 @@ plant('docs, comments and messages use standard terms', [
   [command, "fail('no graphics processors')", /write GPU/], // verbatim
   [command, 'fail(`${site} is away`)', /write is down/], // verbatim
   ['node/console/page/jobs/a.tsx', 'const a = <p>Start it anew</p>', /write again/], // verbatim
+  ['node/host/a.sh', '# The user hands\n# in a job.', /write submit/],
   ['docs/USING.md', 'A change counts from the next start.', /takes effect/], // verbatim
   ['docs/USING.md', 'The section `[people]`, people/ and --people keep their names.', undefined],
   [loop, "const heard = message['heard'] // The released field `heard`.", undefined], // verbatim

@@ -13,6 +13,11 @@ export function filesBelow(folder: string, ending: string): string[] {
     .filter((path) => path.endsWith(ending)).map((path) => `${folder}/${path}`)
 }
 
+/** Returns the TypeScript files, and the programs that they load. */
+export function sourcesBelow(folder: string): string[] {
+  return filesBelow(folder, '').filter((path) => /\.(tsx?|sh|awk|py)$/.test(path))
+}
+
 export function documents(): string[] {
   const ran = spawnSync('git', ['ls-files', '--cached', '--others', '--exclude-standard', '*.md'], {
     cwd: root, encoding: 'utf8',

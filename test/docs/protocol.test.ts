@@ -10,7 +10,7 @@ import { requirementBytesMax } from '../../protocol/rules/jobs/requirements.ts'
 import { outputPatternBytesMax, outputPatternsMax } from '../../protocol/rules/jobs/output-patterns.ts'
 import { manifestBytesMax } from '../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../harness.ts'
-import { filesBelow, read, same } from './pages.ts'
+import { filesBelow, read, same, sourcesBelow } from './pages.ts'
 
 const pages = [
   'docs/PROTOCOL.md', 'docs/LEDGER.md', ...filesBelow('protocol', 'README.md'),
@@ -22,7 +22,7 @@ const t = suite('protocol specification')
 t('every rule id in the code is documented, and every documented one is used', () => {
   const used = new Set<string>()
   for (const folder of ['protocol', 'node', 'cli', 'test']) {
-    for (const path of filesBelow(folder, '.ts')) {
+    for (const path of sourcesBelow(folder)) {
       const source = read(path)
       const range = /\[[A-Z]+-\d+\.\./.exec(source)
       assert.ok(range === null, `${path}: each rule by its own number, not ${range?.[0]}`)

@@ -4,7 +4,7 @@ import { otherNames, resolveCommand } from '../../cli/base/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { adminCommand, standardPrefixes } from '../../protocol/api/admin-command.ts'
 import { assert, suite } from '../harness.ts'
-import { documents, filesBelow, read } from './pages.ts'
+import { documents, read, sourcesBelow } from './pages.ts'
 
 const t = suite('standard command names')
 
@@ -15,8 +15,7 @@ t('guides and messages teach no alias', () => {
   // A command is quoted, indented or follows a prompt, unlike "another gridnode federation".
   const command = `(?:['"\`>(]|[ $:;|&] |\\b(?:with|run|use|see) )gridnode (?:help )?`
   const pattern = new RegExp(`${command}(?:${aliases.join('|')})(?![\\w-])|--may(?![\\w-])`, 'i')
-  const sources = ['cli', 'node', 'protocol']
-    .flatMap((top) => [...filesBelow(top, '.ts'), ...filesBelow(top, '.tsx')])
+  const sources = ['cli', 'node', 'protocol'].flatMap(sourcesBelow)
   const exempt = /^docs\/(reference\/|CHANGELOG)|^cli\/commands\/explain\.ts$|legacy-reasons/
   const found = [...documents(), ...sources].filter((path) => !exempt.test(path)).flatMap((path) =>
     read(path).split('\n')
