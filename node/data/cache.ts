@@ -269,6 +269,18 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
         index.unpin(name)
       }
     },
+    async ifCached(name, use) {
+      index.pin(name)
+      try {
+        const entry = index.get(name)
+        if (!entry) return undefined
+        if (await markUsed(entry, true)) return await use(entry.path)
+        index.delete(entry)
+        return undefined
+      } finally {
+        index.unpin(name)
+      }
+    },
     async release(owner) {
       const names = [...(owners.get(owner)?.names ?? [])]
       if (!owners.delete(owner)) return

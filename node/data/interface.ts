@@ -115,6 +115,11 @@ export interface DataCache {
    * @throws DataError `cache_full`, and the errors of `fill`
    */
   acquire(request: CacheRequest): Promise<{ readonly path: string; readonly isHit: boolean }>
+  /** Calls `use` with the path of an entry, and retains it meanwhile. Undefined if it is absent. */
+  ifCached<Result>(
+    name: string,
+    use: (path: string) => Promise<Result>,
+  ): Promise<Result | undefined>
   release(owner: string): Promise<void>
   /** Everything that was used after this time is still in the cache. */
   keptSinceEpochMs(): number

@@ -30,6 +30,8 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   readonly kind: 'directory' | 'file'
   /** Relative to the layer's parent directory, parents first. */
   readonly names: readonly string[]
+  /** The state of each of `names`. */
+  readonly entries: readonly EntryState[]
   /** The hash of the names, modes and file versions, except those of cached bytecode. */
   readonly key: string
   /** The size of the files, and the disk space that they need. */
@@ -45,6 +47,14 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   readonly exposed: readonly string[]
   /** Whether it has files of other users that are not world-readable. */
   readonly isRestricted: boolean
+}
+
+export interface EntryState {
+  /** Identifies the entry's mode and content, provided that it `isQuiet`. */
+  readonly version: string
+  /** Both are 0 unless the entry is a regular file. */
+  readonly sizeBytes: number
+  readonly changedEpochMs: number
 }
 
 const entriesMax = 1_000_000
@@ -67,6 +77,7 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
   ]
   const withheld: OmittedPath[] = []
   const exposed: string[] = []
+  const states: EntryState[] = []
   using inspection = rules.inspect(top)
   let [sizeBytes, changedEpochMs, isRestricted] = [0, 0, false]
   const mountPoints = new Set(nested.flatMap((one) => [...ancestorsOf(one), one]))
@@ -75,10 +86,14 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
   const add = (path: string, status: BigIntStats): void => {
     const content = status.isSymbolicLink() ? readlinkSync(path) : ''
     names.push(path.slice(start))
-    // The time of a directory changes with every temporary file.
-    const version = status.isDirectory() ? '' : `${fileVersion(status)} ${content}`
+    const version = entryVersion(status, content)
+    states.push({
+      version,
+      sizeBytes: status.isFile() ? Number(status.size) : 0,
+      changedEpochMs: status.isFile() ? changedEpochMsOf(status) : 0,
+    })
     const isKeyed = !isSoftware || !bytecodeCache.test(path)
-    if (isKeyed) lines.push(`${path}\0${status.mode} ${version}`)
+    if (isKeyed) lines.push(`${path}\0${version}`)
     if (content !== '') {
       const target = resolve(dirname(path), content)
       if (!isInside(target, top) && !systemDirectories.test(target)) linked.push(target)
@@ -130,6 +145,7 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     isSoftware,
     kind,
     names,
+    entries: states,
     key: sha256Hex(lines.join('\0')),
     sizeBytes,
     diskBytes: sizeBytes + blockBytes * (names.length + 16),
@@ -140,6 +156,12 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     exposed,
     isRestricted,
   }
+}
+
+/** @param target that of a symbolic link, or '' */
+export function entryVersion(status: BigIntStats, target: string): string {
+  // The time of a directory changes with every temporary file.
+  return `${status.mode} ${status.isDirectory() ? '' : `${fileVersion(status)} ${target}`}`
 }
 
 /** The code and the data of packages have sample tokens, and the software fails without them. */

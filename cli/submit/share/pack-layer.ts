@@ -2,12 +2,12 @@
 // archive of unchanged files has the same bytes each time, so hosts find the layer in their caches.
 //
 // Only the hashes of an archive are cached on this machine. If the daemon no longer has its chunks,
-// the layer is packed again.
+// the layer is packed again. The changes since earlier versions are packed with it [ROOT-6].
 
 import { once } from 'node:events'
 import { lstatSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { Writable, type Readable } from 'node:stream'
+import { Readable, Writable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { constants, createZstdCompress } from 'node:zlib'
 import { openUploadWindow } from '../../../node/web/upload-window.ts'
@@ -15,6 +15,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
+import { contentIdOf } from '../../../protocol/rules/jobs/data/cache-name.ts'
 import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
@@ -23,6 +24,7 @@ import { inputChangedError } from '../inputs.ts'
 import { readElf } from '../software/elf.ts'
 import { missingChunks } from '../upload.ts'
 import { isQuiet, lockCacheFile, readCacheFile, writeCacheFile } from './file-hashes.ts'
+import { openHistory } from './layer-history.ts'
 import type { ListedLayer } from './list-layer.ts'
 
 /** What binaries require of a host. */
@@ -31,9 +33,20 @@ interface BinaryNeeds {
   readonly libc?: string
 }
 
-export interface PackedLayer extends BinaryNeeds {
+export interface Uploaded {
   readonly chunks: readonly Hash[]
   readonly sizeBytes: number
+}
+
+interface PackedChanges {
+  readonly base: string
+  readonly changed: Uploaded
+  readonly deleted?: Uploaded
+}
+
+export interface PackedLayer extends Uploaded, BinaryNeeds {
+  /** Absent in what version 0.4.0 has cached. */
+  readonly changes?: readonly PackedChanges[]
 }
 
 const concurrentUploads = 4
@@ -62,7 +75,10 @@ export async function uploadLayer(
   try {
     const packedMeanwhile = await storedArchive(context, layer)
     if (packedMeanwhile) return packedMeanwhile
-    const packed = { ...(await pack(context, layer, line)), ...binaryNeeds(layer.binaries) }
+    const packed = {
+      ...(await packWithChanges(context, layer, line)),
+      ...binaryNeeds(layer.binaries),
+    }
     if (mayCache) writeCacheFile(terminal, `layer ${layer.key}`, packed)
     return packed
   } finally {
@@ -73,9 +89,32 @@ export async function uploadLayer(
 
 async function storedArchive(context: Context, layer: ListedLayer) {
   const known = knownArchive(context, layer)
-  const isStored =
-    known && (await missingChunks(known.chunks, context.client())).missing.length === 0
-  return isStored ? known : undefined
+  if (!known) return undefined
+  const files = [known, ...(known.changes ?? []).flatMap((one) => [one.changed, one.deleted])]
+  const hashes = new Set(files.flatMap((file) => file?.chunks ?? []))
+  const { missing } = await missingChunks([...hashes], context.client())
+  return missing.length === 0 ? known : undefined
+}
+
+async function packWithChanges(
+  context: Context,
+  layer: ListedLayer,
+  line: LiveLine,
+): Promise<PackedLayer> {
+  const history = await openHistory(context.terminal, layer)
+  const archive = await pack(context, layer, line)
+  if (!history) return archive
+  const id = contentIdOf({ ...archive, executable: 0 })
+  const changes: PackedChanges[] = []
+  for (const { base, names, deleted } of history.changesUpTo(id)) {
+    const list = deleted.length > 0 && Readable.from([Buffer.from(deleted.join('\0'))])
+    changes.push({
+      base,
+      changed: await pack(context, { ...layer, names }, line),
+      ...(list && { deleted: await uploadStream(context, list, () => undefined) }),
+    })
+  }
+  return (await history.record(id)) ? { ...archive, changes } : archive
 }
 
 /** Binaries of another architecture than most, such as those of a cross compiler, are ignored. */
@@ -97,12 +136,7 @@ export function joinedNeeds(all: readonly BinaryNeeds[]): BinaryNeeds {
   return { ...(arch !== undefined && { arch }), ...(libc !== undefined && { libc }) }
 }
 
-async function pack(
-  context: Context,
-  layer: ListedLayer,
-  line: LiveLine,
-): Promise<Pick<PackedLayer, 'chunks' | 'sizeBytes'>> {
-  const client = context.client()
+async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promise<Uploaded> {
   const options = ['--format=gnu', '--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
   // Loaded here, because most submissions pack nothing.
   const { spawn } = process.getBuiltinModule('node:child_process')
@@ -114,7 +148,27 @@ async function pack(
   ended.catch(() => undefined)
   // If tar fails, its exit code says why.
   tar.stdin.on('error', () => undefined).end(layer.names.map((name) => `${name}\0`).join(''))
-  const compressed = compress(tar.stdout)
+  const archive = await uploadStream(context, compress(tar.stdout), (sizeBytes) =>
+    line.show(`packing ${layer.label}  ${formatBytes(sizeBytes)}`),
+  ).finally(() => {
+    if (!tar.stdout.readableEnded) tar.kill()
+    line.clear()
+  })
+  const [[code], errors] = await ended.catch((error: unknown) => {
+    throw failure('bad_inputs', `cannot pack ${layer.path}: ${messageOf(error)}; install tar`)
+  })
+  if (code === 0) return archive
+  if (code === 1 || layer.names.some((name) => isGone(layer, name)))
+    throw inputChangedError(layer.path)
+  throw failure('bad_inputs', `cannot pack ${layer.path}: ${errors.trim().split('\n', 1)[0]}`)
+}
+
+async function uploadStream(
+  context: Context,
+  blocks: AsyncIterable<Buffer>,
+  onProgress: (sizeBytes: number) => void,
+): Promise<Uploaded> {
+  const client = context.client()
   const [chunks, uploads]: [Hash[], Promise<void>[]] = [[], []]
   let sizeBytes = 0
   const inWindow = openUploadWindow(concurrentUploads, (ms) => context.terminal.sleep(ms))
@@ -122,28 +176,17 @@ async function pack(
     const { missing } = await missingChunks([hash], client)
     if (missing.length > 0) await client.call('PUT /v1/chunks/:hash', { hash, body: content })
   }
-  try {
-    for await (const content of inChunks(compressed)) {
-      const hash = sha256Hex(content)
-      chunks.push(hash)
-      sizeBytes += content.length
-      uploads.push(inWindow(() => upload(hash, content)))
-      uploads.at(-1)!.catch(() => undefined)
-      if (uploads.length >= concurrentUploads) await uploads.shift()
-      line.show(`packing ${layer.label}  ${formatBytes(sizeBytes)} sent`)
-    }
-    await Promise.all(uploads)
-  } finally {
-    if (!tar.stdout.readableEnded) tar.kill()
-    line.clear()
+  for await (const content of inChunks(blocks)) {
+    const hash = sha256Hex(content)
+    chunks.push(hash)
+    sizeBytes += content.length
+    uploads.push(inWindow(() => upload(hash, content)))
+    uploads.at(-1)!.catch(() => undefined)
+    if (uploads.length >= concurrentUploads) await uploads.shift()
+    onProgress(sizeBytes)
   }
-  const [[code], errors] = await ended.catch((error: unknown) => {
-    throw failure('bad_inputs', `cannot pack ${layer.path}: ${messageOf(error)}; install tar`)
-  })
-  if (code === 0) return { chunks, sizeBytes }
-  if (code === 1 || layer.names.some((name) => isGone(layer, name)))
-    throw inputChangedError(layer.path)
-  throw failure('bad_inputs', `cannot pack ${layer.path}: ${errors.trim().split('\n', 1)[0]}`)
+  await Promise.all(uploads)
+  return { chunks, sizeBytes }
 }
 
 /**

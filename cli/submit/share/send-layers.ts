@@ -2,7 +2,12 @@
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { archivePath, type Layer, type Roots } from '../../../protocol/rules/jobs/roots.ts'
+import {
+  archivePath,
+  changesPaths,
+  type Layer,
+  type Roots,
+} from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import type { LiveLine } from '../../base/progress.ts'
@@ -13,6 +18,7 @@ import {
   knownArchive,
   uploadLayer,
   type PackedLayer,
+  type Uploaded,
 } from './pack-layer.ts'
 
 export interface SentLayers {
@@ -41,11 +47,7 @@ export async function sendLayers(
     const archive = sha256Hex(packed[at]?.chunks.join(',') ?? key)
     return { path, kind, archive, bytes: diskBytes }
   })
-  const archives = packed.flatMap((one, at): ManifestFile | [] => {
-    if (!one) return []
-    const { sizeBytes, chunks } = one
-    return { path: archivePath(layers[at]!), executable: 0, sizeBytes, chunks }
-  })
+  const archives = packed.flatMap((one, at) => (one ? treeFiles(layers[at]!, one) : []))
   const needs = joinedNeeds([
     ...planned.layers.map((layer, at) => packed[at] ?? binaryNeeds(layer.binaries)),
     binaryNeeds(planned.draft.software.programs),
@@ -61,6 +63,16 @@ export async function sendLayers(
     ),
     options: { ...planned.options, ...(Object.keys(platform).length > 0 && { platform }) },
   }
+}
+
+function treeFiles(layer: Layer, packed: PackedLayer): ManifestFile[] {
+  const file = (path: string, content: Uploaded | undefined): ManifestFile[] =>
+    content ? [{ path, executable: 0, sizeBytes: content.sizeBytes, chunks: content.chunks }] : []
+  const changes = (packed.changes ?? []).flatMap(({ base, changed, deleted }) => {
+    const paths = changesPaths(layer, base)
+    return [...file(paths.changed, changed), ...file(paths.deleted, deleted)]
+  })
+  return [...file(archivePath(layer), packed), ...changes]
 }
 
 /** Defines `conda` for a script that expects it from `~/.bashrc`. Line numbers stay the same. */

@@ -2,8 +2,11 @@
 // home. The tranche owns each entry until it is removed.
 
 import { chmod } from 'node:fs/promises'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { localCacheName, sourceCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
+import {
+  contentIdOf,
+  localCacheName,
+  sourceCacheName,
+} from '../../../protocol/rules/jobs/data/cache-name.ts'
 import type { Source } from '../../../protocol/rules/jobs/data/data-list.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { download } from '../../data/download.ts'
@@ -78,13 +81,10 @@ export function openCachedFiles(staging: Staging): CachedFiles {
           download({ client, counters, retries, source, path, ticket, signal: stop, onBytes }),
       }),
     local(file) {
-      const { executable, sizeBytes, chunks } = file
+      const { executable, sizeBytes } = file
       const peer = trees.submitted?.peer
       const pending = pendingOf('home', {
-        name: localCacheName(
-          sha256Hex(JSON.stringify([executable, sizeBytes, chunks])),
-          document.key,
-        ),
+        name: localCacheName(contentIdOf(file), document.key),
         sizeBytes,
         fill: (path, stop, onBytes) =>
           assembleFile({ file, path, store, peer, signal: stop, onBytes }).catch(asResumable),

@@ -1,19 +1,23 @@
 // Provides the roots of a tranche [ROOT-3]. The archive of a layer is fetched only if the cache
-// lacks the unpacked layer.
+// lacks the unpacked layer, and every earlier version whose changes the job has [ROOT-6].
 
 import { lstat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { localCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
+import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   ancestorsOf,
   archivePath,
+  baseOfChanges,
+  changesPaths,
+  isArchivePath,
   isInside,
   rootPaths,
   rootsDirectory,
   type Layer,
 } from '../../../protocol/rules/jobs/roots.ts'
 import { DataError } from '../../data/interface.ts'
-import { prepareLayer } from '../../data/layer.ts'
+import { prepareLayer, type LayerChanges } from '../../data/layer.ts'
 import type { TaskMount } from '../../scheduler/driver.ts'
 import { quoted, StagingError } from '../../staging/staging-error.ts'
 import { inParallel } from '../../system/parallel.ts'
@@ -23,6 +27,8 @@ import type { Staging } from './staging.ts'
 
 /** Number of layers that are fetched and unpacked concurrently. */
 const concurrency = 3
+/** The list of deleted entries is read into memory. */
+const deletedBytesMax = 16 * 2 ** 20
 
 /** @throws StagingError, DataError `cache_full` and `unavailable` */
 export async function stageRoots(
@@ -37,23 +43,42 @@ export async function stageRoots(
   if (covering !== undefined && !staging.document.data?.image)
     throw refused(`${quoted(covering)} contains this site's job files`)
   if (roots.in_place.length > 0 && tranche.home !== site) throw refused('in_place at another site')
-  const archives = new Map(submitted.files.map((file) => [file.path, file]))
+  const archives = new Map(
+    submitted.files.filter(({ path }) => isArchivePath(path)).map((file) => [file.path, file]),
+  )
+  const fetch = async (file: ManifestFile): Promise<string> => {
+    const path = await files.local(file).fetch()
+    transfers.setUnpacking(true)
+    return path
+  }
+  const changesOf = (layer: Layer): LayerChanges[] =>
+    [...archives.values()]
+      .toSorted((a, b) => a.sizeBytes - b.sizeBytes)
+      .flatMap((changed) => {
+        const base = baseOfChanges(layer, changed.path)
+        if (base === undefined) return []
+        const deleted = archives.get(changesPaths(layer, base).deleted)
+        if (deleted && deleted.sizeBytes > deletedBytesMax) return []
+        return {
+          baseName: localCacheName(base, document.key),
+          fetch: async () => ({
+            deleted: deleted && (await files.local(deleted).fetch()),
+            changed: await fetch(changed),
+          }),
+        }
+      })
   const layers: TaskMount[] = []
   await inParallel(roots.layers, concurrency, async (layer) => {
     const file = archives.get(archivePath(layer))
     if (!file) throw refused(`the inputs have no archive of ${quoted(layer.path)}`)
-    const archive = files.local(file)
     const source = await prepareLayer({
       cache: data.cache,
       owner: tranche.id,
       layer,
       signal,
-      archiveName: archive.name,
-      async fetch() {
-        const path = await archive.fetch()
-        transfers.setUnpacking(true)
-        return path
-      },
+      archiveName: files.local(file).name,
+      fetch: () => fetch(file),
+      changes: changesOf(layer),
     }).catch((error: unknown) => {
       throw error instanceof DataError && error.code === 'bad_image'
         ? refused(error.message)

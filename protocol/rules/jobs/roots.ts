@@ -81,6 +81,22 @@ export function archivePath({ archive }: Pick<Layer, 'archive'>): string {
   return `${archivesDirectory}/${archive}`
 }
 
+/**
+ * [ROOT-6] Returns the tree paths of what distinguishes a layer from an earlier version.
+ *
+ * @param base the `contentIdOf` that version's archive
+ */
+export function changesPaths(layer: Pick<Layer, 'archive'>, base: string) {
+  const changed = `${archivePath(layer)}.${base}`
+  return { changed, deleted: `${changed}.deleted` }
+}
+
+/** Returns the earlier version to which a file of the tree adds the changes of this layer. */
+export function baseOfChanges(layer: Pick<Layer, 'archive'>, treePath: string): string | undefined {
+  const base = treePath.slice(-64)
+  return treePath === changesPaths(layer, base).changed ? base : undefined
+}
+
 export function isArchivePath(treePath: string): boolean {
   return isInside(treePath, archivesDirectory)
 }

@@ -2,6 +2,7 @@
 // share the entry, so a name includes everything that selects the content or decides who may read it.
 
 import { sha256Hex } from '../../../base/crypto.ts'
+import type { ManifestFile } from '../manifest.ts'
 import type { Source } from './data-list.ts'
 import { selectingSecret } from './source-variant.ts'
 
@@ -31,6 +32,10 @@ export function sourceCacheName(source: Source, { ownerKey, nonce, from }: Cache
   const origin = url.split('/', 3).join('/')
   const isPublic = /^https:\/\/[^:]+$/.test(origin) && !from.some((one) => isSame(one, origin))
   return nameOf(['sha256', reader, isPublic ? '' : origin, sha256, sizeBytes])
+}
+
+export function contentIdOf({ executable, sizeBytes, chunks }: Omit<ManifestFile, 'path'>): string {
+  return sha256Hex(JSON.stringify([executable, sizeBytes, chunks]))
 }
 
 /** Names a file that came from a home. `contentId` is any hash that determines its content. */

@@ -53,7 +53,7 @@ t('only one of several concurrent submissions packs an archive', async (ctx) => 
     terminal: { env, sleep, nowEpochMs: () => layer.changedEpochMs + 60_000 },
     client: () => ({ call: async () => ({ missing: [] }) }),
   } as unknown as Context
-  const show = (text: string): void => void (packings += Number(text.endsWith('sent')))
+  const show = (text: string): void => void (packings += Number(text.endsWith('B')))
   const line = { show, print: () => undefined, clear: () => undefined }
   const packed = await Promise.all([1, 2, 3].map(() => uploadLayer(context, layer, line)))
   assert.equal([packings, packed[1], packed[2]], [1, packed[0], packed[0]])
