@@ -172,7 +172,10 @@ function resultDirectories({ writable, top }: Draft): string[] {
   return [...writable].filter((path) => !isInside(path, top))
 }
 
-/** A batch job that gets only its own directory needs no line. */
+/**
+ * A batch job that gets only its own directory needs no line. The sizes are those that a task sees:
+ * what is transferred depends on what the site and the host already have.
+ */
 function summaryLine(planned: JobShare): string[] {
   const { draft } = planned
   const sent = sharedPaths(planned).filter(({ files }) => files > 0)
@@ -187,7 +190,7 @@ function summaryLine(planned: JobShare): string[] {
   const parts = [
     ...(names.length > 0
       ? [
-          `${draft.obstacles.length > 0 ? 'copying' : 'sending'} ${formatBytes(bytes)}: ${listed(names)}`,
+          `${draft.obstacles.length > 0 ? 'using' : 'sharing'} ${formatBytes(bytes)}: ${listed(names)}`,
         ]
       : []),
     ...(results.length > 0

@@ -89,7 +89,7 @@ t(
     python -c "import sys; print(sys.prefix)"; echo 1 >current/a; cat run1/a
     ln -s "$PWD/run1/a" latest'`)
     assert.equal(code, 0, err)
-    assert.match(err, /^gridnode: sending .*: .*virtual environment \.venv \(.*\)\n$/)
+    assert.match(err, /^gridnode: sharing .*: .*virtual environment \.venv \(.*\)\n$/)
     assert.equal(work.read('out'), `${work.ada.home}/links/.venv\n1\n`)
     assert.equal(
       [work.read('run1/a'), readlinkSync(work.path('latest'))],

@@ -74,7 +74,7 @@ for (const host of ['slurm', 'embedded'] as const) {
       assert.equal(out, 'ada 1\nACGT\n4\nFalse\nset()\n')
       assert.match(
         err,
-        /gridnode: sending .*: the job's directory, .*~\/envs\/wf \(.*results also return to /,
+        /gridnode: sharing .*: the job's directory, .*~\/envs\/wf \(.*results also return to /,
       )
       assert.equal(
         await work.run(`cat results/copy ~/runs/${host}/who; ls $SCRATCH/${host}/raw`),
@@ -134,7 +134,7 @@ t(
     const { code, err } = await work.attempt(`source ~/envs/wf/bin/activate
     gridnode submit --wait --sites embedded.example -- python main.py $SCRATCH/native.txt`)
     assert.equal(code, 0, err)
-    assert.match(err, /note: sending .*main\.py/)
+    assert.match(err, /note: sharing .*main\.py/)
     assert.equal(await work.run('cat $SCRATCH/native.txt'), 'ada')
     work.write('job.sh', '#!/bin/sh\n~/envs/wf/bin/python main.py out\ncat ~/.ssh/id_ed25519\n')
     const explained = await work.run('gridnode explain job.sh')

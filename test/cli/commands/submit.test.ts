@@ -159,7 +159,7 @@ submit(
     writeFileSync(join(at.cwd, 'unrelated'), 'x')
     const { out, err } = await at.submit('job.sh')
     assert.match(out, '1 input file (3 B)')
-    assert.equal(err, 'note: sending 3 B: data (3 B)\n')
+    assert.equal(err, 'note: sharing 3 B: data (3 B)\n')
     assert.equal(at.document().outputs, ['**/**'])
     for (const options of [
       ['--in', 'data'],

@@ -238,7 +238,7 @@ t('sends only those files of sibling directories that the script names', async (
   assert.equal(await submit('ln -s ../a/out.txt f; cat f'), [
     `${rig.cwd}/steps`,
     { 'b/x': '3', 'a/out.txt': '1' },
-    `gridnode: sending 2 B: the job's directory, ${rig.cwd}/steps/a/out.txt (1 B); ` +
+    `gridnode: sharing 2 B: the job's directory, ${rig.cwd}/steps/a/out.txt (1 B); ` +
       `results also return to ${rig.cwd}/steps/a\n`,
   ])
   assert.match(String(rig.job().body['script']), `cd '${rig.cwd}/steps/b' || exit 1\n`)
@@ -246,7 +246,7 @@ t('sends only those files of sibling directories that the script names', async (
   assert.equal(await submit(both), [
     rig.cwd,
     { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' },
-    `gridnode: sending 3 B: the job's directory, ${rig.cwd}/ref/d (1 B), ` +
+    `gridnode: sharing 3 B: the job's directory, ${rig.cwd}/ref/d (1 B), ` +
       `${rig.cwd}/steps/a/out.txt (1 B); results also return to ${rig.cwd}/ref/d, ${rig.cwd}/steps/a\n`,
   ])
   // A directory with software in it is not hidden by the job's own.

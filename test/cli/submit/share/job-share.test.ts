@@ -450,7 +450,7 @@ t(
     }
     const bench = await shareBench(ctx, layout)
     const { err } = await bench.submit('submit', '--json', '--share', '~/d,readonly', '--', 'true')
-    assert.match(err, /sending 6 B: ~\/d [^]*~\/d\/c.p12 is not sent: it may contain credentials/)
+    assert.match(err, /sharing 6 B: ~\/d [^]*~\/d\/c.p12 is not sent: it may contain credentials/)
   },
 )
 
