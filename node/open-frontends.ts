@@ -288,7 +288,13 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     },
     exportRules() {
       const { noExport, exportedSoftware } = current.config.data
-      return { noExport, exportedSoftware }
+      const { shareBytesMax } = current.config.staging
+      return {
+        noExport,
+        exportedSoftware,
+        shareBytesMax,
+        spoolBytesMax: config.staging.spoolBytesMax,
+      }
     },
     probe: core.probe,
     portAddresses: () => portAddresses(config, network),

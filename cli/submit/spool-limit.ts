@@ -8,14 +8,19 @@ import { daemonInfo } from './preflight.ts'
 /** Smaller inputs are read quickly, and the upload reports a full spool. */
 const uncheckedBytesMax = 64 * 2 ** 20
 
-export async function checkSpoolLimit(context: Context, sizeBytes: number): Promise<void> {
+/** @param largest names the input that the user should look at first */
+export async function checkSpoolLimit(
+  context: Context,
+  sizeBytes: number,
+  largest?: string,
+): Promise<void> {
   if (sizeBytes <= uncheckedBytesMax) return
   const info = await daemonInfo(context)
   if (info?.spoolBytesMax === undefined || sizeBytes <= info.spoolBytesMax) return
   throw failure(
     'bad_inputs',
-    `the inputs total ${formatBytes(sizeBytes)}, which exceeds this site's limit of ` +
-      `${formatBytes(info.spoolBytesMax)}; reduce them, or ask the administrator to raise ` +
-      'staging.spool_max',
+    `the inputs${largest === undefined ? '' : ` with ${largest}`} total ${formatBytes(sizeBytes)}, ` +
+      `which exceeds this site's limit of ${formatBytes(info.spoolBytesMax)}; reduce them, pass ` +
+      'them by URL, or ask the administrator to raise staging.spool_max',
   )
 }

@@ -85,8 +85,11 @@ export interface Services {
   readonly reload: Reload
   /** Returns the currently configured domains in which job owners may receive mail. */
   mailDomains(): readonly string[]
-  /** Returns the current `data.no_export` and `data.export_software`. */
-  exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware'>
+  /** Returns the current `data.no_export` and `data.export_software`, and the size limits. */
+  exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware'> & {
+    readonly spoolBytesMax: number
+    readonly shareBytesMax: number
+  }
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>
   info(): Omit<DaemonInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>

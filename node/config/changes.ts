@@ -31,6 +31,7 @@ const liveKeys = new Set([
   'scheduler.speed',
   'limits.jobs_open',
   'staging.keep_results',
+  'staging.share_max',
   'ledger.usage_records',
   'limits.default_budget',
   'site.time_zone',

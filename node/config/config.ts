@@ -114,6 +114,7 @@ export interface Config {
   readonly people: UsersRules | undefined
   readonly staging: {
     readonly spoolBytesMax: number
+    readonly shareBytesMax: number
     readonly keepResultsSeconds: number
     /** Directory for running jobs, absolute or relative to the data directory. */
     readonly jobsDirectory: string
@@ -415,6 +416,7 @@ function build(read: ConfigRead): Config {
     people: buildUsers(read),
     staging: {
       spoolBytesMax: staging.spool_max,
+      shareBytesMax: staging.share_max,
       keepResultsSeconds: staging.keep_results,
       jobsDirectory: staging.jobs,
     },

@@ -365,9 +365,17 @@ export const sections = {
     ),
     spool_max: key(
       'Maximum disk space for inputs and results in chunks/. The results of one task may use ' +
-        'at most half of it.',
+        "at most half of it. 'gridnode init' raises it to a quarter of the free disk space, up to " +
+        '1 TiB.',
       fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
       '20GiB',
+    ),
+    share_max: key(
+      'Maximum size of the files that submission selects to be copied for each task. ' +
+        "Users override it with $GRIDNODE_SHARE_BYTES. 'gridnode init' raises it to a fifth of " +
+        'the spool_max that it chooses, up to 32 GiB.',
+      fields.bytes({ min: 2 ** 10, max: 1_024 * tebibyte }),
+      '4GiB',
     ),
     keep_results: key(
       'Time for which finished jobs and their results are retained. A host retains the results of ' +

@@ -27,6 +27,11 @@ export interface InitialConfig {
 /** A dotted key and its TOML value. */
 type Entry = readonly [key: string, value: string]
 
+/** The free space of a parallel file system says little about the daemon's quota. */
+const [spoolGibMin, spoolGibMax] = [25, 1_024]
+/** Every task pays for its copy. */
+const shareGibMax = 32
+
 export function configText(initial: InitialConfig, machine: Machine): string {
   const { site, listen, scheduler, set = {} } = initial
   const { cores = machine.cores, memoryBytes = machine.memoryBytes } = initial
@@ -71,8 +76,20 @@ export function chosenText(chosen: Partial<InitialConfig>): string {
   return text
 }
 
-export function initDefaults(): ConfigSource {
-  const text = fileText(defaultsHead, [...newSiteEntries(), ...embeddedEntries])
+/**
+ * Returns the limits for a data directory with this much free space. On a small disk the defaults
+ * stay, and the reserve of free space protects the daemon.
+ */
+export function stagingSizes(bytesFree: number): Record<string, string> {
+  const spool = Math.min(spoolGibMax, Math.floor(bytesFree / 4 / 2 ** 30))
+  if (spool < spoolGibMin) return {}
+  const share = Math.min(shareGibMax, Math.floor(spool / 5))
+  return { 'staging.spool_max': `"${spool}GiB"`, 'staging.share_max': `"${share}GiB"` }
+}
+
+export function initDefaults(sizes: Readonly<Record<string, string>> = {}): ConfigSource {
+  const entries = [...newSiteEntries(), ...embeddedEntries, ...Object.entries(sizes)]
+  const text = fileText(defaultsHead, entries)
   return { file: initDefaultsName, text }
 }
 

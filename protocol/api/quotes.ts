@@ -141,6 +141,9 @@ export interface SharePolicy {
   readonly softwareElsewhere?: string
   /** Set if the job may run at no other member of the federation. */
   readonly isAlone?: true
+  /** The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
+  readonly spoolBytesMax?: number
+  readonly shareBytesMax?: number
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

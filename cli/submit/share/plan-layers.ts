@@ -57,7 +57,7 @@ export function addSoftware(draft: Draft, used: readonly UsedPath[]): UsedPath[]
       const linked = addLayer(draft, { path, label, isSoftware: true, omitted, nested, bytesMax })
       if (linked) further.push(...linked)
       else if (statusOf(path))
-        withhold(draft, path, 'too_large', { ...tooLarge(path, bytesMax), origin })
+        withhold(draft, path, 'too_large', { ...tooLarge(draft, path, bytesMax), origin })
     }
   }
   return further
@@ -130,11 +130,31 @@ export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | unde
   return layer.linked.map((path) => usedPath(path, 'read', 'linked'))
 }
 
-export function tooLarge(path: string, bytesMax: number): { text: string; advice: string } {
+/** Advises only what can succeed. The size of a directory is unknown, so the advice states the limit. */
+export function tooLarge(
+  draft: Draft,
+  path: string,
+  bytesMax = draft.bytesMax,
+): { text: string; advice: string } {
+  const { spoolBytesMax = Infinity } = draft
+  const status = statusOf(path)
+  const mayFit = bytesMax < spoolBytesMax && !(status?.isFile() && status.size > spoolBytesMax)
+  const isReadOnly =
+    bytesMax > draft.bytesMax ||
+    draft.listed.some((one) => one.isReadOnly && isInside(path, one.path))
+  const ways = [
+    'list earlier results in .gridnoderesults',
+    ...(mayFit && !isReadOnly ? ['share input data with --share PATH,readonly'] : []),
+    ...(mayFit ? ['raise GRIDNODE_SHARE_BYTES'] : []),
+    ...(spoolBytesMax === Infinity
+      ? []
+      : [
+          `pass data beyond this site's limit of ${formatBytes(spoolBytesMax)} ` +
+            '(staging.spool_max) by URL with --in',
+        ]),
+  ]
   return {
     text: `${path} does not fit into the ${formatBytes(bytesMax)} or the number of files that a job can send`,
-    advice:
-      'list earlier results in .gridnoderesults, share input data with --share PATH,readonly, ' +
-      'or raise GRIDNODE_SHARE_BYTES',
+    advice: `${ways.slice(0, -1).join(', ')}, or ${ways.at(-1)}`,
   }
 }

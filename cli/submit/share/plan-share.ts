@@ -311,7 +311,7 @@ function addDirectory(planner: Planner, used: UsedPath): void {
   if (!isDeclared && addTo(planner, { path, extent: 'whole' })) return
   if (isOptional || (draft.scan.declaresInputs && certainty !== 'named')) {
     addReduced(planner, path, origin)
-  } else withhold(draft, path, 'too_large', { ...tooLarge(path, draft.bytesMax), origin })
+  } else withhold(draft, path, 'too_large', { ...tooLarge(draft, path), origin })
 }
 
 function addFile(planner: Planner, used: UsedPath): void {
@@ -334,7 +334,7 @@ function addFile(planner: Planner, used: UsedPath): void {
   if (isOutside && isShared(draft, used) && addFileLayer(planner, path)) return
   if (addTo(planner, { path, extent: 'whole' })) return
   if (isOnly(used, 'write') || certainty === 'linked') draft.selection.withheld.push(path)
-  else withhold(draft, path, 'too_large', { ...tooLarge(path, draft.bytesMax), origin })
+  else withhold(draft, path, 'too_large', { ...tooLarge(draft, path), origin })
 }
 
 /** Returns whether tasks can share a file of the user. A program may replace any other argument. */
@@ -406,7 +406,7 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
   }
   if (isMountPoint(directory) && addTo(planner, { path, extent: 'whole' }))
     draft.foreign.add(directory)
-  else withhold(draft, path, 'too_large', { ...tooLarge(path, draft.bytesMax), origin })
+  else withhold(draft, path, 'too_large', { ...tooLarge(draft, path), origin })
 }
 
 /** A colleague's script is not a binary, and is neither in a `bin` directory nor found through PATH. */

@@ -11,7 +11,9 @@ import {
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import type { LiveLine } from '../../base/progress.ts'
+import { checkSpoolLimit } from '../spool-limit.ts'
 import type { JobShare } from './job-share.ts'
+import type { ListedLayer } from './list-layer.ts'
 import {
   binaryNeeds,
   joinedNeeds,
@@ -33,12 +35,23 @@ export interface SentLayers {
 /** Software typically compresses to this fraction. */
 const compressionDivisor = 3
 
-/** @param line absent for a dry run, which packs and uploads nothing */
+/**
+ * @param line absent for a dry run, which packs and uploads nothing
+ * @throws CommandFailure `bad_inputs`, before any packing, if the spool cannot hold the job's files
+ */
 export async function sendLayers(
   context: Context,
   planned: JobShare,
   line?: LiveLine,
 ): Promise<SentLayers> {
+  const sizes = planned.layers.map(
+    (one) => knownArchive(context, one)?.sizeBytes ?? estimatedBytes(one),
+  )
+  await checkSpoolLimit(
+    context,
+    sizes.reduce((sum, one) => sum + one, planned.draft.selection.bytes),
+    planned.layers[sizes.indexOf(Math.max(...sizes))]?.path,
+  )
   const packed: (PackedLayer | undefined)[] = []
   for (const layer of planned.layers) {
     packed.push(await (line ? uploadLayer(context, layer, line) : knownArchive(context, layer)))
@@ -57,12 +70,13 @@ export async function sendLayers(
   return {
     roots: planned.roots && { ...planned.roots, layers },
     archives: [...new Map(archives.map((file) => [file.path, file])).values()],
-    unpackedBytes: unpacked.reduce(
-      (sum, one) => sum + Math.ceil(one.sizeBytes / (one.isSoftware ? compressionDivisor : 1)),
-      0,
-    ),
+    unpackedBytes: unpacked.reduce((sum, one) => sum + estimatedBytes(one), 0),
     options: { ...planned.options, ...(Object.keys(platform).length > 0 && { platform }) },
   }
+}
+
+function estimatedBytes({ sizeBytes, isSoftware }: ListedLayer): number {
+  return Math.ceil(sizeBytes / (isSoftware ? compressionDivisor : 1))
 }
 
 function treeFiles(layer: Layer, packed: PackedLayer): ManifestFile[] {

@@ -31,6 +31,8 @@ export interface PlanRequest {
   /** The real paths in variables such as SCRATCH, which are never sent whole. */
   readonly storage: ReadonlySet<string>
   readonly bytesMax: number
+  /** Absent if the daemon does not state it. */
+  readonly spoolBytesMax?: number | undefined
   readonly isArray: boolean
   /** The job cannot have roots, so it sees one directory only. */
   readonly isConfined: boolean

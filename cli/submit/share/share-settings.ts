@@ -55,9 +55,9 @@ export function storageDirectories({ env }: Terminal): ReadonlySet<string> {
   return new Set(values.filter(isAbsolute).map((path) => resolveLinks(path).real))
 }
 
-export function bytesMaxOf({ env }: Terminal): number {
+export function bytesMaxOf({ env }: Terminal, { shareBytesMax }: SharePolicy): number {
   const limit = env['GRIDNODE_SHARE_BYTES']
-  const bytesMax = limit ? parseBytes(limit) : bytesMaxDefault
+  const bytesMax = limit ? parseBytes(limit) : (shareBytesMax ?? bytesMaxDefault)
   if (bytesMax !== undefined) return bytesMax
   throw usageFailure(`GRIDNODE_SHARE_BYTES: expected a size such as 20GiB, got '${limit}'`)
 }

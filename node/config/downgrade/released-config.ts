@@ -39,6 +39,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['sign_on.groups_claim', 'settings'],
   ['sign_on.groups_lifetime', 'settings'],
   ['site.fair_share', 'settings'],
+  ['staging.share_max', 'settings'],
   ['user.NAME.end', 'allocations'],
   ['user.NAME.start', 'allocations'],
   ['users.end', 'allocations'],

@@ -1,8 +1,8 @@
 // Determines the config of a new site: a file that init generates from its options, or one that the
 // administrator deployed first, which init never changes.
 
-import { symlinkSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, statfsSync, symlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import {
   configFileName,
@@ -30,6 +30,7 @@ import {
   chosenText,
   configText,
   initDefaults,
+  stagingSizes,
   type InitialConfig,
 } from '../../config/text.ts'
 import { Problem } from '../../system/failure.ts'
@@ -58,6 +59,9 @@ interface PlannedConfig {
 /** A machine without IPv6 uses only the IPv4 address. */
 const defaultListen = ['/ip4/0.0.0.0/tcp/7700', '/ip6/::/tcp/7700']
 
+/** If the administrator has chosen it, no limit is derived from the disk. */
+const spoolKey = 'staging.spool_max'
+
 /** @throws Problem */
 export function planConfig(choices: ConfigChoices): Promise<PlannedConfig> {
   const own = join(choices.directory, configFileName)
@@ -76,7 +80,8 @@ async function planGenerated(choices: ConfigChoices): Promise<PlannedConfig> {
   }
   const detected = choices.look ? await survey(choices.scheduler, choices.set) : undefined
   const scheduler = detected?.scheduler ?? choices.scheduler ?? 'embedded'
-  const set = { ...detected?.set, ...choices.set }
+  const sizes = choices.set?.[spoolKey] === undefined ? sizesAt(choices.directory) : {}
+  const set = { ...sizes, ...detected?.set, ...choices.set }
   const machine = localMachine()
   const text = configText({ ...choices, site, listen, scheduler, set }, machine)
   const config = parseConfig(text, configFileName, machine)
@@ -93,7 +98,8 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
   const own = join(directory, configFileName)
   const isInPlace = isSameFile(own, file)
   if (isInPlace) siteConfigFiles(own)
-  const defaults = initDefaults()
+  const isSized = valuesByKey(loadDeployed({ file, directory }, initDefaults()).text).has(spoolKey)
+  const defaults = initDefaults(isSized ? {} : sizesAt(directory))
   const loaded = loadDeployed({ file, directory }, defaults)
   requireChoices(choices, loaded)
   // Detection would miss a scheduler that is down, or is installed later.
@@ -113,6 +119,12 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
       if (!isInPlace) symlinkSync(file, join(building, configFileName))
     },
   }
+}
+
+function sizesAt(directory: string): Record<string, string> {
+  if (!existsSync(directory)) return sizesAt(dirname(directory))
+  const { bavail, bsize } = statfsSync(directory)
+  return stagingSizes(bavail * bsize)
 }
 
 /** Reads a config that the site in `directory` does not use yet. @throws Problem */

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ConfigProblem, parseConfig, readConfig, type Config } from '../../../node/config/config.ts'
 import { configKeys, defaultText, kindsText } from '../../../node/config/reference.ts'
-import { configText } from '../../../node/config/text.ts'
+import { configText, stagingSizes } from '../../../node/config/text.ts'
 import { schedulerKinds } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { assert, suite } from '../../harness.ts'
 import { configWithEveryKey } from './every-key.ts'
@@ -76,6 +76,20 @@ t('the file that init writes sets only a few keys, and names the reference', () 
     .replace('\nshared = false\n', '\n')
     .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)
+})
+
+t('init sizes the spool and the copies of a job from the free space, and never lowers them', () => {
+  const sizesWith = (freeGib: number): number[] => {
+    const set = stagingSizes(freeGib * 2 ** 30)
+    const { staging } = read(configText({ ...choices, set }, machine))
+    return [staging.spoolBytesMax / 2 ** 30, staging.shareBytesMax / 2 ** 30]
+  }
+  assert.equal([0, 60, 400, 1_000_000].map(sizesWith), [
+    [20, 4],
+    [20, 4],
+    [100, 20],
+    [1_024, 32],
+  ])
 })
 
 t('the reference omits no key', () => {

@@ -91,7 +91,9 @@ export async function openRig(
         ...rig.jobs.flatMap((one) => (query['numbers'] ? { ...one, taskRows: [] } : [])),
       ],
     }),
-    'GET /v1/info': () => ({ json: { site: 'a.example', acceptsData: true } }),
+    'GET /v1/info': () => ({
+      json: { site: 'a.example', acceptsData: true, spoolBytesMax: policy?.spoolBytesMax },
+    }),
   }
   const leftBy = (task: string | undefined): Files => [rig.left ?? []].flat()[Number(task)] ?? {}
   const rowsOf = (): unknown[] => {

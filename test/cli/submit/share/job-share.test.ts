@@ -1,6 +1,6 @@
 // Tests which files, layers and roots a job gets for the usual layouts of a cluster.
 
-import { rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { rmSync, utimesSync, writeFileSync, truncateSync } from 'node:fs'
 import { assert, suite } from '../../../harness.ts'
 import { linksSent, sent } from '../../compat/batch/submit-rig.ts'
 import { venv, type Layout } from '../software/software-bench.ts'
@@ -293,6 +293,33 @@ t(
       (await bench.call('sbatch', '--wrap', 'cat ~/data/a')).err,
       '~/data/a does not fit',
     )
+  },
+)
+
+t(
+  'refuses a layer beyond the limit of the spool before packing, and does not advise one',
+  async (ctx) => {
+    const limits = { spoolBytesMax: 2 ** 30, shareBytesMax: 2 ** 20 }
+    const layout = { '~/data/huge': '', '~/fits': '' }
+    const bench = await shareBench(ctx, layout, { homeAccess: 'sandbox', ...limits })
+    truncateSync(bench.absolute('~/data/huge'), 2 * 2 ** 30)
+    truncateSync(bench.absolute('~/fits'), 2 * 2 ** 20)
+    const refusal = async (...args: string[]): Promise<string> => {
+      const { code, err } = await bench.call(...(args as [string]))
+      assert.ok(code !== 0)
+      return err.replaceAll(/\s+/g, ' ')
+    }
+    for (const path of ['~/data', '~/data/huge']) {
+      assert.match(
+        await refusal('submit', '--share', `${path},readonly`, '--', 'true'),
+        `the inputs with ${path} total 2 GiB, which exceeds this site's limit of 1 GiB`,
+      )
+    }
+    const advice = await refusal('sbatch', '--wrap', 'cat ~/data/huge')
+    assert.match(advice, /into the 1 MiB .* limit of 1 GiB \(staging.spool_max\)/)
+    assert.ok(!/readonly|GRIDNODE_SHARE_BYTES/.test(advice), advice)
+    assert.match(await refusal('sbatch', '--wrap', 'cat ~/fits'), '--share PATH,readonly')
+    assert.equal(bench.rig.node.chunks.size, 0)
   },
 )
 
