@@ -13,14 +13,13 @@ import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { hasNativeJobs } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { followRoundMs, openFollower, type Follower } from './follow-streams.ts'
+import { repeatOnChanges } from './job-changes.ts'
 import { copyBackOpen } from './open-jobs.ts'
 import { expiredJobs, openRecords, type JobRecord, type Records } from './records.ts'
 import { reportToHome } from './report-outcome.ts'
 import { rescanDue } from './rescan.ts'
 
 const program = fileURLToPath(new URL('../main.ts', import.meta.url))
-const firstMs = 1_000
-const lastMs = 5_000
 /** Interval between checks for job directories that are due for a rescan. */
 const rescanPollMs = 200
 
@@ -96,8 +95,9 @@ export interface Companion {
 export async function runCopyBackHelper(context: Context, companion?: Companion): Promise<number> {
   const { terminal, directory } = context
   const records = openRecords(terminal)
-  const isOpen = (): boolean =>
-    companion?.isNeeded() === true || records.open().some(({ node }) => node === directory)
+  const jobs = (): string[] =>
+    records.open().flatMap(({ job, node }) => (node === directory ? job : []))
+  const isOpen = (): boolean => companion?.isNeeded() === true || jobs().length > 0
   while (isOpen()) {
     const release = await records.helperLock(directory)
     if (!release) return exitCodes.done
@@ -108,10 +108,12 @@ export async function runCopyBackHelper(context: Context, companion?: Companion)
     const following = followOutput(context, follower, stop.signal)
     const accompanying = companion?.run(stop.signal)
     try {
-      for (let pauseMs = firstMs; isOpen(); pauseMs = Math.min(lastMs, pauseMs * 1.2)) {
-        if (await copyBackOpen(context, records, (rows) => follower.track(rows))) pauseMs = firstMs
-        await terminal.sleep(pauseMs)
-      }
+      await repeatOnChanges(context, {
+        jobs,
+        version: () => `${companion?.isNeeded()} ${records.openIds().join()}`,
+        round: async () =>
+          isOpen() ? copyBackOpen(context, records, (rows) => follower.track(rows)) : undefined,
+      })
     } finally {
       stop.abort()
       await Promise.all([late, following, accompanying])

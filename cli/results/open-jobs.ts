@@ -11,21 +11,24 @@ import { expiredJobs, type JobRecord, type Records } from './records.ts'
 import { appendToErrorFile } from './report-outcome.ts'
 import { rowOfRecord } from './stream-files.ts'
 
-const idsMax = 1_000
+export const idsMax = 1_000
 /** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
 const purgedAgeMs = 3_600_000
 
-/** Copies back the outstanding results of all jobs. Returns true if it made progress. */
+/** Copies back the outstanding results of all jobs. */
 export async function copyBackOpen(
   context: Context,
   records: Records,
   onRows: (rows: readonly BatchRow[]) => void,
-): Promise<boolean> {
+): Promise<{ readonly hasProgress: boolean; readonly needsRetry: boolean }> {
   const before = JSON.stringify(records.open())
   const rows = await withOpen(context, records, [])
   onRows(rows)
-  await copyBack(context, records, rows)
-  return JSON.stringify(records.open()) !== before
+  const outcome = await copyBack(context, records, rows)
+  return {
+    hasProgress: JSON.stringify(records.open()) !== before,
+    needsRetry: outcome !== 'copied',
+  }
 }
 
 /** Adds the jobs whose copy-back is not complete, querying them by id. */

@@ -143,6 +143,8 @@ export interface Records {
   takeNotes(jobs?: readonly string[]): string
   /** Returns the jobs whose copy-back is not complete. */
   open(): JobRecord[]
+  /** Lists the jobs of `open` without reading their records. */
+  openIds(): readonly string[]
   /** Locks the resource with this name. Returns undefined after a timeout. */
   lock(name: string): Promise<Release | undefined>
   /**
@@ -317,6 +319,7 @@ export function openRecords(terminal: Terminal): Records {
         .join('')
     },
     open: () => readdirSync(openDirectory).flatMap((job) => readOpen(job) ?? []),
+    openIds: () => readdirSync(openDirectory),
     lock: lockNamed,
     async lockFiles(root) {
       using held = new DisposableStack()

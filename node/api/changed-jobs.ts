@@ -1,7 +1,8 @@
 // Long polling for the console: reports which jobs have changed since a page's last request, so
-// that the page reloads only those.
+// that the page reloads only those. The copy-back process waits here for changes of its jobs.
 
 import type { ChangedJobs, ChangesResponse } from '../../protocol/api/console.ts'
+import type { JobId } from '../../protocol/base/ids.ts'
 import type { Viewer } from '../http/caller.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { isOwn, maySee } from '../views/jobs/visibility.ts'
@@ -62,6 +63,50 @@ export async function nextChanges(
   return { at: changeCursor(parts), ...(jobs && { jobs }) }
 }
 
+/** Waits until one of `jobs` has changed after `since`, and returns the new position. */
+export async function nextChangeOf(
+  parts: Pick<Parts, 'watchers' | 'info'>,
+  {
+    jobs,
+    since,
+    isVisible,
+    waitSeconds,
+  }: {
+    readonly jobs: readonly JobId[]
+    readonly since: string | undefined
+    isVisible(job: JobId): boolean
+    readonly waitSeconds: number
+  },
+  signal: AbortSignal,
+): Promise<string> {
+  const missed = changedAfter(parts, since)
+  if (missed && !signal.aborted && !missed.some((job) => jobs.includes(job) && isVisible(job))) {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    const finish = (): void => resolve()
+    const stops = jobs.map((job) =>
+      parts.watchers.watch(job, (progress) => void (!progress && isVisible(job) && finish())),
+    )
+    const timer = systemClock.after(waitSeconds * 1_000, finish)
+    signal.addEventListener('abort', finish)
+    await promise
+    timer.stop()
+    signal.removeEventListener('abort', finish)
+    for (const stop of stops) stop()
+  }
+  return changeCursor(parts)
+}
+
+/** Returns undefined if the position is not of this run of the daemon, or is too old. */
+function changedAfter(
+  { watchers, info }: Pick<Parts, 'watchers' | 'info'>,
+  since: string | undefined,
+): readonly JobId[] | undefined {
+  const [, started, changes] = /^(\d+)\.(\d+)$/.exec(since ?? '') ?? []
+  return started === String(info().startedEpochMs)
+    ? watchers.changedSince(Number(changes))
+    : undefined
+}
+
 /** Reserves the next notification slot in a queue and returns its time. */
 function takeTurn({ watchers }: Parts, queue: 'own' | 'others', now: number): number {
   const next = nextTurns.get(watchers) ?? { own: now, others: now }
@@ -71,7 +116,7 @@ function takeTurn({ watchers }: Parts, queue: 'own' | 'others', now: number): nu
 }
 
 /** Returns the current position in the change stream. A restart of the daemon changes it. */
-export function changeCursor({ watchers, info }: Parts): string {
+export function changeCursor({ watchers, info }: Pick<Parts, 'watchers' | 'info'>): string {
   return `${info().startedEpochMs}.${watchers.changes()}`
 }
 
@@ -80,15 +125,13 @@ export function changeCursor({ watchers, info }: Parts): string {
  * get undefined: they see no jobs, but the accounting changes with them.
  */
 function changedJobs(
-  { tables, watchers, info }: Parts,
+  parts: Parts,
   since: string | undefined,
   viewer: Viewer | undefined,
 ): ChangedJobs | undefined {
-  const [, started, changes] = /^(\d+)\.(\d+)$/.exec(since ?? '') ?? []
-  if (!viewer || viewer.isAuditor || started !== String(info().startedEpochMs)) return undefined
-  const all = watchers
-    .changedSince(Number(changes))
-    ?.filter((job) => maySee(tables, job, viewer, 'summary'))
+  if (!viewer || viewer.isAuditor) return undefined
+  const { tables } = parts
+  const all = changedAfter(parts, since)?.filter((job) => maySee(tables, job, viewer, 'summary'))
   if (!all) return undefined
   const { true: own = [], false: others = [] } = Object.groupBy(all, (job) =>
     String(isOwn(tables, job, viewer.key)),

@@ -267,6 +267,10 @@ export interface Routes {
     }
     response: readonly JobSummary[]
   }
+  'GET /v1/batch/changes': {
+    query: { jobs?: List; since?: string; wait?: number }
+    response: { readonly at: string }
+  }
   'GET /v1/batch': {
     query: {
       jobs?: List

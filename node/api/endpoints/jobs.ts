@@ -10,7 +10,7 @@ import type { JobEvent, TasksPage } from '../../../protocol/api/jobs.ts'
 import { stateFilters } from '../../../protocol/api/state-filter.ts'
 import { parseJobNumber } from '../../../protocol/base/decimal-id.ts'
 import { seal } from '../../../protocol/base/envelope.ts'
-import type { Hash } from '../../../protocol/base/ids.ts'
+import type { Hash, JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { parseRanges } from '../../../protocol/base/ranges.ts'
@@ -65,6 +65,7 @@ import {
 import { schedulingOf } from '../../views/site/queue-order.ts'
 import { bearerOf } from '../bearer.ts'
 import { cancelJob } from '../cancel-job.ts'
+import { nextChangeOf } from '../changed-jobs.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
 import { submitScript } from '../submit/script-submission.ts'
@@ -84,6 +85,15 @@ async function* eventsAsSeen(
     yield 'summary' in event ? { ...event, summary: asSeen(tables, reader, event.summary) } : event
   }
 }
+
+const jobIds = optional(
+  `with at most ${jobsMax} complete job ids of 12 hexadecimal digits`,
+  (ids) => {
+    const named = ids.split(',')
+    const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
+    return fits ? named : undefined
+  },
+)
 
 export const taskQuery = query({
   state: oneOf(taskStates, undefined),
@@ -349,11 +359,7 @@ export const jobEndpoints = [
     'GET /v1/batch',
     { socket: 'user', browser: 'none', remote: 'read' },
     query({
-      jobs: optional(`with at most ${jobsMax} complete job ids of 12 hexadecimal digits`, (ids) => {
-        const named = ids.split(',')
-        const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
-        return fits ? named : undefined
-      }),
+      jobs: jobIds,
       numbers: optional(`with at most ${jobsMax} numbers of jobs or tasks`, (text) => {
         const numbers = text.split(',').map((one) => parseJobNumber(one) ?? 0)
         return numbers.length <= jobsMax && !numbers.includes(0) ? numbers : undefined
@@ -375,6 +381,22 @@ export const jobEndpoints = [
           readerOf(node, caller),
         ),
       }),
+  ),
+
+  endpoint(
+    'GET /v1/batch/changes',
+    { socket: 'user', browser: 'none', remote: 'read' },
+    query({
+      jobs: jobIds,
+      since: stringParam,
+      wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
+    }),
+    async (node, { jobs = [], since, wait }, caller) => {
+      const reader = readerOf(node, caller)
+      const isVisible = (job: JobId): boolean => maySee(node.tables, job, reader, 'summary')
+      const request = { jobs: jobs as JobId[], since, isVisible, waitSeconds: wait }
+      return ok({ at: await nextChangeOf(node, request, caller.signal) })
+    },
   ),
 
   /** Returns a task's output tree, or `conflict` if the task has not finished. */

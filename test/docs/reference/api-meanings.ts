@@ -55,6 +55,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'PUT /v1/jobs/:id/native': 'Records that tasks leave the scheduler or return, or responds to a request.',
   'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
+  'GET /v1/batch/changes': 'Waits until one of `jobs` has changed after the position `since`, and returns the new position.',
   'GET /v1/batch': 'Lists jobs with the fields that the batch commands show.',
   'GET /v1/jobs/:id/tree': 'Lists the files of a finished task.',
   'GET /v1/jobs/:id/tree/file': 'Downloads one file of a finished task. With `version=input`, downloads the input that the task deleted or replaced.',

@@ -60,7 +60,7 @@ const listed = {
   read: `
     GET /v1/info, GET /v1/offers, GET /v1/prices, GET /v1/view/promises, GET /v1/billing,
     GET /v1/defaults, GET /v1/view/templates, GET /v1/view/template, GET /v1/account,
-    GET /v1/assignments,
+    GET /v1/assignments, GET /v1/batch/changes,
     GET /v1/report, GET /v1/jobs, GET /v1/batch, POST /v1/ask, GET /v1/jobs/:id,
     GET /v1/jobs/:id/metrics,
     GET /v1/jobs/:id/tasks, GET /v1/jobs/:id/why, GET /v1/jobs/:id/events, GET /v1/jobs/:id/log,

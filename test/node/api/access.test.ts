@@ -96,6 +96,7 @@ sweoA -u-a -  GET /v1/jobs/:id/metrics
 -w-oA -u-a -  GET /v1/jobs/:id/results/all
 -w-oA ---- -  POST /v1/jobs/:id/results/files
 sweoA ---- -  GET /v1/batch
+sweoA ---- -  GET /v1/batch/changes
 -w-oA ---- -  GET /v1/jobs/:id/tree
 -w-oA ---- -  GET /v1/jobs/:id/tree/file
 sweoA ---- -  POST /v1/preflight
