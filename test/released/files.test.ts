@@ -7,6 +7,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  rmSync,
   statSync,
   symlinkSync,
   utimesSync,
@@ -207,6 +208,47 @@ for (const version of since('3')) {
         assert.equal(code, 0, err)
       }
       assert.equal(readFileSync(join(cwd, 'got/.gridnode-roots', folder, 'raw'), 'utf8'), 'R\n')
+    },
+  )
+}
+
+for (const version of since('4')) {
+  t(
+    `[ROOT-6] a changed layer reaches its job, and results return, with version ${version.name} as home and as host`,
+    async (ctx) => {
+      const embedded = ['--scheduler', 'embedded', '--cores', '1']
+      const { earlier, today } = await openPair(ctx, version, {
+        earlier: embedded,
+        today: embedded,
+      })
+      for (const [home, host] of [
+        [today, earlier],
+        [earlier, today],
+      ] as const) {
+        const HOME = ctx.tmp()
+        const [cwd, data] = [join(HOME, 'job'), join(HOME, 'data')]
+        for (const directory of [cwd, data]) mkdirSync(directory)
+        writeFileSync(join(data, 'large'), Buffer.alloc(2 * 2 ** 20))
+        const env = {
+          HOME,
+          GRIDNODE_SHARE: `${data},readonly`,
+          GRIDNODE_BATCH_OPTIONS: `--sites ${host.name}`,
+        }
+        for (const name of ['first', 'second']) {
+          rmSync(join(data, 'first'), { force: true })
+          writeFileSync(join(data, name), '')
+          const sbatch = ['compat', '--dir', home.directory, '--as', 'slurm/sbatch', '--', '-t1']
+          const script = `ls ${data} >${name}.out; ls -A .gridnode-data/layers >>${name}.out`
+          const { code, err } = await run(program, [...sbatch, '--wrap', script], { env, cwd })
+          assert.equal(code, 0, err)
+          // Only the background process can bring this file.
+          await eventually(() => existsSync(join(cwd, `${name}.out`)), { unless: home.crash })
+          const listed = readFileSync(join(cwd, `${name}.out`), 'utf8')
+            .trim()
+            .split('\n')
+          assert.equal(listed, [name, 'large'].toSorted())
+        }
+      }
     },
   )
 }
