@@ -28,6 +28,8 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   image: async () => (await import('./image.ts')).imageFigures(),
   'remote-status': () => measure('remote-status', 'current'),
   environment: () => measure('environment', 'current'),
+  'changed-environment': () => measure('changed-environment', 'current'),
+  'copy-back': () => measure('copy-back', 'current'),
   'at-home': () => measure('at-home', 'current'),
   containers: async () => (await import('./containers.ts')).containerFigures(),
   center: async () => (await import('../sim/center/compare.ts')).scenarioFigures(['center']),

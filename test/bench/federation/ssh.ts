@@ -1,4 +1,4 @@
-// Starts an sshd with its own keys at the far end of a line, for baselines that use scp and ssh.
+// Starts an sshd with its own keys at the far end of a line, for baselines that use scp, rsync and ssh.
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -11,6 +11,7 @@ import type { Line } from '../../wan/line.ts'
 export interface Ssh {
   copy(source: string, target: string): Promise<void>
   run(script: string): Promise<void>
+  sync(source: string, target: string): Promise<void>
 }
 
 export async function openSsh(ctx: Context, { ends: [near, far] }: Line): Promise<Ssh> {
@@ -37,24 +38,24 @@ export async function openSsh(ctx: Context, { ends: [near, far] }: Line): Promis
   let log = ''
   sshd.stderr.on('data', (text) => (log += text))
   await eventually(() => log.includes('listening'), { what: 'sshd listens', unless: exitOf(sshd) })
-  const client = async (program: string, ...args: string[]): Promise<void> => {
-    const { code, err } = await run(near.within[0]!, [
-      ...near.within.slice(1),
-      program,
-      '-q',
-      '-F',
-      '/dev/null',
-      '-i',
-      key,
-      ...options('StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null'),
-      ...options('IdentitiesOnly=yes', 'BatchMode=yes'),
-      ...args,
-    ])
+  const login = [
+    '-q',
+    '-F',
+    '/dev/null',
+    '-i',
+    key,
+    ...options('StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null'),
+    ...options('IdentitiesOnly=yes', 'BatchMode=yes'),
+  ]
+  const client = async (...argv: string[]): Promise<void> => {
+    const { code, err } = await run(near.within[0]!, [...near.within.slice(1), ...argv])
     assert.equal(code, 0, `${err}${log}`)
   }
   return {
-    copy: (source, target) => client('scp', source, `${far.address}:${target}`),
-    run: (script) => client('ssh', far.address, script),
+    copy: (source, target) => client('scp', ...login, source, `${far.address}:${target}`),
+    run: (script) => client('ssh', ...login, far.address, script),
+    sync: (source, target) =>
+      client('rsync', '-az', '-e', `ssh ${login.join(' ')}`, source, `${far.address}:${target}`),
   }
 }
 
