@@ -2,12 +2,12 @@
 // files that it already has, against `rsync -az` over ssh on the same line.
 
 import { execFileSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import { globSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import type { Site } from '../../e2e/site.ts'
 import { assert, type Context } from '../../harness.ts'
+import { randomBytes } from '../../seed.ts'
 import { openLine, receivedBytes } from '../../wan/line.ts'
 import { median, paired, type Figure } from '../results.ts'
 import { command, openSites } from './sites.ts'

@@ -2,7 +2,6 @@
 // files of the submission. The real packer and the real staging are joined by a map of chunks.
 
 import { execFileSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import { mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -19,6 +18,7 @@ import { contentIdOf, localCacheName } from '../../../../protocol/rules/jobs/dat
 import type { ManifestFile } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { withRoots } from '../../../protocol/rules/jobs/roots-sample.ts'
+import { randomBytes } from '../../../seed.ts'
 
 const t = suite('changed layers')
 const [kibibyte, mebibyte] = [2 ** 10, 2 ** 20]
