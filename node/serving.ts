@@ -119,7 +119,7 @@ function treeOf(loop: Loop, from: SiteName, scope: string): Hash | undefined {
 const peekShape = record({
   tranche: trancheId(),
   task: integer({ min: 0, max: limits.taskNumberMax }),
-  stream: oneOf('stdout', 'stderr'),
+  stream: oneOf('stdout', 'stderr', 'lookups'),
   offset: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
 const peekBytesMax = 256 * 1024
@@ -145,7 +145,7 @@ async function handlePeek(parts: ServingParts, from: SiteName, text: string): Pr
         account: await accountOf({ contract, tranche }, clock.deadline(lookupMs)),
       }
     const bytes =
-      (inPlace && (await peekInPlace(inPlace, stream, range))) ??
+      (inPlace && stream !== 'lookups' ? await peekInPlace(inPlace, stream, range) : undefined) ??
       (await parts.workspace.peek(directory, stream, range)).bytes
     const state = get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.state ?? 'queued'
     return encode({ kind: 'peeked', bytes: toBase64(bytes), state })

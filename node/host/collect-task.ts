@@ -7,6 +7,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { withoutDataDirectory } from '../../protocol/rules/jobs/data/inherited-sources.ts'
+import { asksForLookups, lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
 import {
   uploadErrorBytesMax,
   type UploadReport,
@@ -54,6 +55,7 @@ import {
 } from './host-work.ts'
 import { copyStreamsInPlace } from './in-place/streams.ts'
 import { accountOf } from './local-account.ts'
+import { readLookups } from './lookups/recorder.ts'
 import { UploadError, uploadOutputs } from './upload-outputs.ts'
 
 interface Results extends Collected {
@@ -261,7 +263,9 @@ async function collectResults(
     collectWithinLimits(parts, directory, document.outputs, { ...options, ...more })
   const target = document.data?.out_to
   const end = how ?? get(parts.loop.tables, 'hostTasks', taskKey(tranche.id, task))?.how ?? ''
-  if (!target || !uploadedEnds.includes(end)) return collect()
+  if (!target || !uploadedEnds.includes(end)) {
+    return withLookups(parts, { work, directory, signal: options.signal }, await collect())
+  }
   try {
     const { signal } = options
     let sent: readonly UploadedFile[] | undefined
@@ -292,6 +296,27 @@ async function collectResults(
     const upload = { files: 0, bytes: 0, error: clip(error.message, uploadErrorBytesMax) }
     return { ...(await collect()), upload }
   }
+}
+
+/** [MISS-1] */
+async function withLookups(
+  parts: HostParts,
+  {
+    work,
+    directory,
+    signal,
+  }: { readonly work: Work; readonly directory: string; readonly signal: AbortSignal },
+  collected: Collected,
+): Promise<Collected> {
+  const record = asksForLookups(work.document) && (await readLookups(parts.workspace, directory))
+  if (!record || record.length === 0) return collected
+  const file = await retryWhileFull(signal, () =>
+    storeGeneratedFile(parts.store, lookupsPath, record),
+  )
+  // Results at the limit of a tree have no room for the record.
+  return (
+    (await extend(parts, work, collected, [file]).catch(ignoring('TREE_TOO_LARGE'))) ?? collected
+  )
 }
 
 async function extend(

@@ -8,6 +8,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
 import { excludedNodes } from '../../protocol/machine/host/failures/local-faults.ts'
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
+import { asksForLookups } from '../../protocol/rules/jobs/data/lookups.ts'
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
@@ -39,17 +40,16 @@ import { inputTreesOf, stageOwner } from './data/input-trees.ts'
 import { stageInputs, type StagedInputs } from './data/stage-inputs.ts'
 import { SourcesFailed, type Staging } from './data/staging.ts'
 import { openTransferTotals } from './data/transfer-totals.ts'
-import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import { processesOf, type ProcessFields } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts'
-import { createTaskDirectories, sharesCommands, startName } from './job-directories.ts'
+import { createTaskDirectories } from './job-directories.ts'
 import type { KeptTasks } from './kept-tasks.ts'
 import { accountOf } from './local-account.ts'
 import { asRental } from './rentals/rental-submission.ts'
-import { isBareCommand, scriptArguments } from './script-setup.ts'
 import { openStagingProgress } from './staging-progress.ts'
+import { commandOf } from './task-command.ts'
 import { taskEnvironmentOf, type TaskEnvironment } from './task-environment.ts'
 
 export interface HostParts {
@@ -231,7 +231,10 @@ async function environmentFor(
   const submitCommands = program
     ? { kind: 'allowed' as const, ...program, dialect: document.dialect }
     : refusedCommands(document)
-  return { ...environment, submitCommands, directory, ...(account && { mayLackHome: true }) }
+  const recordsLookups =
+    asksForLookups(document) && !environment.hasImage && !isForwarded(parts.driver)
+  const own = { submitCommands, directory, recordsLookups }
+  return { ...environment, ...own, ...(account && { mayLackHome: true }) }
 }
 
 function isForwarded({ kind }: Driver): boolean {
@@ -245,20 +248,6 @@ function forOtherFederation({ document }: Work): Pick<Submission, 'outputs' | 'i
     ...(!needsAll && { outputs: document.outputs }),
     ...(document.rerun === 0 && { isRerunnable: false }),
   }
-}
-
-function commandOf(
-  { driver }: HostParts,
-  document: Work['document'],
-  environment: TaskEnvironment,
-): Pick<Submission, 'command' | 'pathSetup'> {
-  const args = scriptArguments(document, environment)
-  const bare = isBareCommand(document, environment)
-  const withScript = [`./.gridnode/${startName(document)}`, ...args]
-  if (!traitsOf(driver.kind).hasSchedulerCommands) return { command: bare ? args : withScript }
-  // Under a batch scheduler, either the script or `pathSetup` rejects submissions.
-  if (!sharesCommands(document, environment)) return { command: withScript }
-  return { command: bare ? args : withScript, pathSetup: refuseSubmissions }
 }
 
 export async function submitTranche(
@@ -287,7 +276,7 @@ export async function submitTranche(
         taskIndex,
         directory: parts.workspace.directory(id, taskIndex),
       })),
-      ...commandOf(parts, document, environment),
+      ...commandOf(parts.driver, document, environment),
       environment: variablesOf(work, environment, parts.site),
       resources: {
         coresPerTask: contract.cores,

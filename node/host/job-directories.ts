@@ -28,6 +28,7 @@ import { isDataTarget } from './data/data-directory.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from './in-place/start.ts'
 import { initialFiles } from './initial-files.ts'
+import { recorderName, recorderProgram } from './lookups/recorder.ts'
 import { scriptFiles } from './script-setup.ts'
 import { copyAsAccount, preparedName } from './sudo-workspace.ts'
 import type { TaskEnvironment } from './task-environment.ts'
@@ -283,6 +284,7 @@ function scriptsOf({
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   const files = scriptFiles(document.script, environment, { refusesSubmissions })
   for (const [name, text] of ownFiles ?? []) files.set(name, text)
+  if (environment.recordsLookups) files.set(recorderName, recorderProgram)
   if (privateVariables) files.set(privateVariablesName, privateVariables)
   const inputs = pathsOf(manifest)
   if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)

@@ -5,7 +5,11 @@
 // login, as under plain `sbatch`. See foreign-scripts/README.md for details.
 
 import { posix } from 'node:path'
-import { decodeVariables, isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
+import {
+  decodeVariables,
+  isPlainName,
+  searchPathNames,
+} from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { isInside, rootPaths } from '../../protocol/rules/jobs/roots.ts'
 import type { SubmitCommands } from './children/task-commands.ts'
@@ -46,6 +50,8 @@ export interface TaskEnvironment {
   /** [OWNER-2] The original directory, if the script runs in place. */
   readonly directory?: string | undefined
   readonly submitCommands?: SubmitCommands | undefined
+  /** [MISS-1] */
+  readonly recordsLookups?: boolean
 }
 
 type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at' | 'data' | 'roots'>
@@ -68,10 +74,6 @@ const installationNames = new RegExp(
 )
 /** The state of conda in a shell, which applies if the job has that conda or its environment. */
 const condaNames = /^(_?CONDA_.*|_CE_.*|MAMBA_.*|BASH_FUNC_(_*conda.*|_*mamba.*)(%%|\(\)))$/
-const searchPathNames = new RegExp(
-  '^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
-    'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
-)
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
 /** Variables that name programs outside the image. */
 const hostOnlyNames = /^(SHELL|JAVA_HOME|R_HOME|CUDA_(HOME|PATH)|CC|CXX|FC)$/

@@ -16,6 +16,7 @@ import {
   readDocument,
 } from '../../protocol/rules/audit/documents.ts'
 import { openReplay, readLeaf } from '../../protocol/rules/audit/replay.ts'
+import { parseLookups } from '../../protocol/rules/jobs/data/lookups.ts'
 import {
   decodeUploadList,
   encodeUploadList,
@@ -435,6 +436,19 @@ const trees: readonly Target[] = [
       for (const file of files.ok ? files.value : []) {
         const source = uploadedSource({ url, isArray: false }, 0, file)
         requireThat(new URL(source.url).href.startsWith(url), 'an uploaded file is below out_to')
+      }
+    },
+  },
+  {
+    name: 'records of lookups',
+    cost: 1,
+    seeds: () => ['missing /a/../\\303\\251 \\"b\\n\nlisted /c\\76\ntraced /\n'],
+    check(input) {
+      for (const { path } of parseLookups(input)) {
+        requireThat(
+          path.startsWith('/') && !path.includes('\0'),
+          'a path is absolute and has no NUL',
+        )
       }
     },
   },

@@ -10,7 +10,7 @@ import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-pla
 import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
 import { chunksOf, type LocalAccount } from '../../scheduler/driver.ts'
 import { parseAvailable } from '../platform/module-output.ts'
-import { requiredPrograms, type Report } from './script.ts'
+import { cleanupPrograms, requiredPrograms, type Report } from './script.ts'
 import type { Target } from './targets.ts'
 
 /** What the site has promised, by its configuration or in its offer. */
@@ -99,14 +99,24 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     return ok(`runs as ${user || `uid ${uid}`}${site.hasSandbox ? ', in a sandbox' : ''}`)
   },
 
-  programs({ report }) {
-    const missing = requiredPrograms.filter((name) => report.get('missing')?.includes(name))
-    return missing.length === 0
-      ? ok('has the programs of the job script')
-      : problem(
-          `the job script needs ${missing.join(', ')}`,
-          "install these programs on the nodes, in the PATH of the job account's login shell",
-        )
+  programs({ report, account, site }) {
+    const lacking = (names: readonly string[]): string =>
+      names.filter((name) => report.get('missing')?.includes(name)).join(', ')
+    const todo = "install these programs on the nodes, in the PATH of the job account's login shell"
+    const required = lacking(requiredPrograms)
+    if (required) return problem(`the job script needs ${required}`, todo)
+    const cleanup = account && site.isBatch && lacking(cleanupPrograms)
+    const effects = [
+      ...(cleanup
+        ? [`without ${cleanup}, the node is not cleaned after a user of the account pool`]
+        : []),
+      ...((site.bubblewrap || site.hasSandbox) && lacking(['strace'])
+        ? ['without strace, a guest job that lacks a file is not noticed']
+        : []),
+    ]
+    return effects.length > 0
+      ? note(effects.join('; '), todo)
+      : ok('has the programs of the job script')
   },
 
   bubblewrap({ report, site }) {

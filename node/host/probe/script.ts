@@ -31,6 +31,9 @@ export const requiredPrograms = [
   ...'bash id ln ls mkfifo mv readlink rm sleep timeout xargs'.split(' '),
 ]
 
+/** These clean a node after a user of the account pool. */
+export const cleanupPrograms = ['find', 'ps']
+
 export const reportBytesMax = 2 * 2 ** 20
 
 const words = (list: readonly string[]): string => list.map(quotedWord).join(' ')
@@ -103,7 +106,7 @@ echo "uid $(id -u)"
 [ ! -r ${quotedWord(plan.keyPath)} ] || echo 'reads_keys yes'
 try write sh -c 'echo "#!/bin/sh" >program && ln -s program link'
 try execute sh -c 'chmod 700 program && ./program'
-for name in ${words([...requiredPrograms, ...plan.programs])}; do has "$name" || echo "missing $name"; done
+for name in ${words([...requiredPrograms, ...cleanupPrograms, 'strace', ...plan.programs])}; do has "$name" || echo "missing $name"; done
 echo "libc $(getconf GNU_LIBC_VERSION)"
 for file in ${words(osReleasePaths)}; do [ ! -r "$file" ] || { each os_release <"$file"; break; }; done
 while read -r name rest; do

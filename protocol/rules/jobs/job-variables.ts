@@ -139,3 +139,9 @@ const sessionNames = new RegExp(
     'TMP|TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
     'NODE_(DISABLE_)?COMPILE_CACHE|(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$',
 )
+
+/** The variables that list directories in which programs search. */
+export const searchPathNames = new RegExp(
+  '^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
+    'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
+)

@@ -31,7 +31,10 @@ elif [ "$gn_seen" != "$gn_real" ]; then
   PATH=$gn_path
   # bash -c reads ~/.bashrc if its input is a socket.
   [ "$gn_shell" = /bin/sh ] || gn_shell='/bin/bash --norc -p'
-  exec $gn_shell -c "$gn_view_program" gridnode-view "$gn_seen" ./.gridnode/step --entered "$@"
+  set -- ./.gridnode/step --entered "$@"
+  # shellcheck disable=SC2086 # The shell has options.
+  [ ! -f .gridnode/record ] || set -- $gn_shell .gridnode/record --step "$gn_shell" "$@"
+  exec $gn_shell -c "$gn_view_program" gridnode-view "$gn_seen" "$@"
 fi
 cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp || exit 126; }
 shift

@@ -1,0 +1,62 @@
+# Reduces the output of `strace -f -y` to the lines of a lookup record. Paths keep the escapes of
+# strace. A call without a directory argument is resolved against the last known directory of its
+# process, or else against the one that any process has used last.
+
+function note(kind, path) {
+  if (path !~ /^\// || (kind, path) in seen || path ~ unshared) return
+  if (++count[kind] > 4096) return kind == "created" ? 0 : note("incomplete", "/")
+  seen[kind, path] = 1
+  print kind " " path
+  fflush()
+}
+
+# A job that probes for many names in one directory has in effect listed it.
+function miss(path,  parent) {
+  if (("missing", path) in seen || path ~ unshared) return
+  parent = path
+  sub(/\/[^\/]*$/, "", parent)
+  if ((parent in probes) && probes[parent] >= 256) return note("listed", parent)
+  if (count["missing"] <= 4096) probes[parent]++
+  note("missing", path)
+}
+
+function enter(path) {
+  if (!($1 in directory) && ++processes > 20000) { split("", directory); processes = 0 }
+  latest = directory[$1] = path
+}
+
+function normalized(path) {
+  path = path "/"
+  while (sub(/\/\.?\//, "/", path) || sub(/\/[^\/]+\/\.\.\//, "/", path) || sub(/^\/\.\.\//, "/", path)) continue
+  return path == "/" ? path : substr(path, 1, length(path) - 1)
+}
+
+BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(/|$)|/[.]gridnode" }
+
+{
+  at = index($0, "(")
+  call = substr($2, 1, index($2, "(") - 1)
+  rest = substr($0, at + 1)
+  base = ""
+  isCurrent = substr(rest, 1, 8) == "AT_FDCWD"
+  if (match(rest, /^(AT_FDCWD|[0-9]+)</)) {
+    at = index(rest, ">")
+    base = substr(rest, RLENGTH + 1, at - RLENGTH - 1)
+    rest = substr(rest, at + 3)
+    if (isCurrent) enter(base)
+  } else if (isCurrent) rest = substr(rest, 11)
+  error = $NF ~ /\)$/ && match($0, / = -1 E[A-Z]+ \([^"<]*\)$/) ? substr($0, RSTART + 6, 5) : ""
+  if (error == "" && call !~ /^(getdents|f?chdir|mkdir)/) next
+  if (index(rest, "\"/.gridnode-end\"") == 1) exit
+  if (call == "ptrace") { if (error == "EPERM") note("traced", "/"); next }
+  if (call ~ /^getdents/) { note("listed", base); next }
+  if (call == "fchdir") { if (error == "") enter(base); next }
+  if (call ~ /^symlink/ || !match(rest, /^"([^"\\]|\\.)+"/)) next
+  path = substr(rest, 2, RLENGTH - 2)
+  rest = substr(rest, RLENGTH + 1)
+  if (path !~ /^\//) path = (base != "" ? base : ($1 in directory) ? directory[$1] : latest) "/" path
+  if (error == "") { if (call == "chdir") enter(normalized(path)); else note("created", path) }
+  else if (error !~ /^(ENOEN|ENOTD|EACCE|EROFS)/) next
+  else if (error == "EROFS" || call ~ /^(mkdir|creat)/ || rest ~ /^, O_[A-Z_|]*O_CREAT/) note("unwritable", path)
+  else miss(path)
+}

@@ -1,0 +1,122 @@
+// Tests the recorder of a task's lookups with the real strace.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { text } from 'node:stream/consumers'
+import { recorderPrefix, recorderProgram } from '../../../node/host/lookups/recorder.ts'
+import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+
+const t = suite('the recorder of lookups')
+
+function start(ctx: Context, script: string, env = {}) {
+  if (!existsSync('/usr/bin/strace')) ctx.skip('strace is not installed')
+  const top = realpathSync(ctx.tmp())
+  const cwd = `${top}/job`
+  mkdirSync(`${cwd}/.gridnode`, { recursive: true })
+  writeFileSync(`${cwd}/.gridnode/record`, recorderProgram)
+  const [program, ...args] = recorderPrefix
+  const child = spawn(program!, [...args, 'bash', '--norc', '-c', script], {
+    cwd,
+    env: { PATH: '/usr/bin:/bin', ...env },
+    detached: true,
+  })
+  const path = `${cwd}/.gridnode/lookups`
+  return {
+    child,
+    top,
+    cwd,
+    path,
+    code: once(child, 'exit').then(([code]) => code as number),
+    lines: () =>
+      parseLookups(readFileSync(path, 'latin1'))
+        .filter((one) => one.path === '/' || one.path.startsWith(top))
+        .map((one) => `${one.kind} ${one.path.replace(top, '')}`),
+  }
+}
+
+t(
+  '[MISS-1] failed lookups, listings and new directories are recorded with absolute paths',
+  async (ctx) => {
+    const { code, lines } = start(
+      ctx,
+      `cat ../x.csv $'\\xc3\\xa9 "a">\\n1'; mkdir 's>b'; (cd 's>b'; ./tool; ls .; [ -x y ])
+    [ -e /etc/nosuch ]; echo >no/file; cat ../x.csv; exit 3`,
+    )
+    assert.equal(await code, 3)
+    assert.equal(lines(), [
+      'missing /job/../x.csv',
+      'missing /job/é "a">\n1',
+      'created /job/s>b',
+      'missing /job/s>b/./tool',
+      'listed /job/s>b',
+      'missing /job/s>b/y',
+      'unwritable /job/no/file',
+    ])
+  },
+)
+
+t('[MISS-1] the command keeps its streams, descriptors, variables and signals', async (ctx) => {
+  const { child, code, cwd } = start(
+    ctx,
+    `read -r line; echo "$line" $(env | grep -c GRIDNODE_RECORDER) $(ls /proc/self/fd | grep -x .); echo err >&2
+    trap 'cat after; echo signaled; kill -SEGV $$' USR1; touch ready; while :; do sleep 0.05; done 2>&-`,
+  )
+  const streams = Promise.all([text(child.stdout), text(child.stderr)])
+  child.stdin.end('input\n')
+  await eventually(() => existsSync(`${cwd}/ready`))
+  process.kill(-child.pid!, 'SIGUSR1')
+  assert.equal(await code, 139)
+  assert.equal(await streams, ['input 0 0 1 2 3\nsignaled\n', 'err\n'])
+})
+
+t(
+  '[MISS-1] the task ends with its command, and a process that remains can still open files',
+  async (ctx) => {
+    const script =
+      '(until [ -e go ]; do sleep 0.05; done; echo ok >late) >/dev/null 2>&1 & cat last'
+    const { code, cwd, lines } = start(ctx, script)
+    assert.equal(await code, 1)
+    assert.ok(lines().includes('missing /job/last'))
+    writeFileSync(`${cwd}/go`, '')
+    await eventually(() => existsSync(`${cwd}/late`))
+  },
+)
+
+t('[MISS-1] the record is bounded, and notes a debugger', async (ctx) => {
+  const { code, lines } = start(
+    ctx,
+    'strace true; for i in {1..300}; do [ -e out/$i ]; done; for i in {1..4000}; do [ -e d$i/x ]; done',
+  )
+  await code
+  const all = lines()
+  assert.equal(
+    [all[0], all[257], all.at(-1), all.length < 4_100],
+    ['traced /', 'listed /job/out', 'incomplete /', true],
+  )
+})
+
+t('[MISS-1] a lookup is recorded while the task runs, also with mawk', async (ctx) => {
+  for (const awk of ['/usr/bin/awk', '/usr/bin/mawk'].filter(existsSync)) {
+    const bin = ctx.tmp()
+    symlinkSync(awk, `${bin}/awk`)
+    const env = { GRIDNODE_HOST_PATH: `${bin}:/usr/bin:/bin` }
+    const { child, code, path, lines } = start(ctx, 'cd ..; ./tool; read -r line', env)
+    await eventually(() => existsSync(path) && lines().includes('missing /./tool'))
+    child.stdin.end('\n')
+    assert.equal(await code, 0)
+  }
+})
+
+t('[MISS-1] a node without strace runs the command without a record', async (ctx) => {
+  const { code, path } = start(ctx, 'exit 4', { GRIDNODE_HOST_PATH: '/nosuch' })
+  assert.equal([await code, existsSync(path)], [4, false])
+})
