@@ -7,6 +7,7 @@ import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
 import { inputTrees } from '../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
+import { asksForLookups, lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
 import { inheritedListPath } from '../../protocol/rules/jobs/data/uploads.ts'
 import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
 import { endsWithCheckpoint } from '../../protocol/rules/jobs/run.ts'
@@ -120,12 +121,16 @@ export async function fetchResult(
         tree: treeHash,
         owner: resultsOwner(job),
       }))
+    const stored =
+      document && asksForLookups(document) && (await loadTreeIfStored(parts.store, treeHash))
+    const hasLookups = stored && stored.manifest.files.some(({ path }) => path === lookupsPath)
     const isLarge = (known?.report?.tree_bytes ?? 0) >= largeBytesMin
     const measured = isLarge ? parts.network.transfersWith(host).received : undefined
     parts.loop.push({
       kind: 'resultTaken',
       ...ids,
       ...(pieces.length > 0 && { pieces }),
+      ...(hasLookups && { hasLookups }),
       ...(displacedBytes ? { displacedBytes } : {}),
       ...(measured && { bytesPerMs: Math.ceil(measured.bytesPerSecond / 1_000) }),
     })

@@ -1,5 +1,6 @@
 // Response types of the local API for the batch commands.
 
+import type { Lookup } from '../rules/jobs/data/lookups.ts'
 import type { Uploads } from '../rules/jobs/data/upload-text.ts'
 import type { DirectoryMode, ManifestLink } from '../rules/jobs/file-attributes.ts'
 import type { Redirection } from '../rules/jobs/redirections.ts'
@@ -105,6 +106,8 @@ export interface ResultTree {
     readonly deleted: readonly string[]
   }
   readonly uploads?: Uploads
+  /** [MISS-1] Absent if the job has not asked for them, or the host has not recorded them. */
+  readonly lookups?: TaskLookups
   /**
    * The task's actual inputs, if they differ from the submitted ones because they include files
    * from earlier jobs.
@@ -125,4 +128,10 @@ export interface TreeListing {
   readonly directoryModes?: readonly DirectoryMode[]
   readonly directories: readonly string[]
   readonly links?: readonly ManifestLink[]
+}
+
+export interface TaskLookups {
+  readonly entries: readonly Lookup[]
+  /** 0 while the task runs, and -1 if it was killed at a limit. */
+  readonly exitCode: number
 }

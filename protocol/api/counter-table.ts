@@ -33,6 +33,8 @@ export const counterGroups: readonly CounterGroup[] = [
       faulty_nodes: 'verdicts that tasks fail on a node while they work elsewhere',
       hosts_suspended: 'suspensions of hosts at which the tasks of several users fail',
       tasks_repeated: 'failed tasks that were placed again because their site or node is suspect',
+      tasks_missed_files:
+        'tasks that returned to the home because they needed a file that was not sent',
       results_given_up: 'results abandoned after several attempts',
     },
   },

@@ -10,7 +10,7 @@ import type { ReportScope } from '../accounting/report.ts'
 import type { CopyBackReport } from '../rules/jobs/data/copy-back-report.ts'
 import type { NativeRegistration, NativeUpdate } from '../rules/jobs/native/native-job.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
-import type { BatchRow, ResultTree } from './batch.ts'
+import type { BatchRow, ResultTree, TaskLookups } from './batch.ts'
 import type { BidsResponse } from './bids.ts'
 import type { MissingChunks } from './chunk-bundle.ts'
 import type {
@@ -313,6 +313,7 @@ export interface Routes {
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
+  'GET /v1/jobs/:id/lookups': { query: { task?: number }; response: TaskLookups }
   'GET /v1/jobs/:id/tree': { query: { task?: number }; response: ResultTree }
   'GET /v1/jobs/:id/tree/file': {
     query: { task?: number; path: string; version?: 'result' | 'input' }

@@ -2,6 +2,7 @@
 
 import { parseJobNumber } from '../../../protocol/base/decimal-id.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
@@ -14,13 +15,15 @@ import {
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { storeOutput } from '../../home/native/output-relay.ts'
 import { viewerOf, type Caller } from '../../http/caller.ts'
-import { json, query, required, stringParam } from '../../http/params.ts'
+import { count, json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
+import { taskLookups } from '../../views/jobs/native/task-lookups.ts'
 import { isOwn, maySee } from '../../views/jobs/visibility.ts'
+import { logPartsOf } from '../job-requests.ts'
 import type { Services } from '../services.ts'
 import { driverArguments, reserveTaskNumbers } from '../submit/driver-arguments.ts'
 import { admitReplacement, submit } from '../submit/submission.ts'
@@ -100,6 +103,19 @@ export const nativeJobEndpoints = [
     query({ user: stringParam }),
     async (node, { user = '' }, caller) =>
       ok(await node.outputRelay.take(user, ownedBy(node, caller), caller.signal)),
+  ),
+
+  /** [MISS-1] */
+  endpoint(
+    'GET /v1/jobs/:id/lookups',
+    { ...access, remote: 'read' },
+    query({ task: count({ min: 0, max: limits.taskNumberMax, otherwise: 0 }) }),
+    ofJob(async (node, job, params, { signal }) => {
+      const task = get(node.tables, 'homeTasks', taskKey(job.id, params.task))
+      if (!task)
+        return refused('not_found', `task ${params.task} of job ${job.id} has not been placed`)
+      return taskLookups(logPartsOf(node), task, signal).then(ok, stagingRefusal)
+    }, 'contents'),
   ),
 
   endpoint(

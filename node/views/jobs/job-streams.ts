@@ -229,6 +229,16 @@ export async function peek(
     })
     return bytes === undefined ? undefined : fromBase64(bytes)
   }
+  return peekAtHost(parts, task, { stream, offset }, signal)
+}
+
+/** Reads part of a file in the `.gridnode` directory of a task. */
+export async function peekAtHost(
+  parts: LogParts,
+  task: HomeTask,
+  { stream, offset }: { stream: 'stdout' | 'stderr' | 'lookups'; offset: number },
+  signal: AbortSignal,
+): Promise<Uint8Array | undefined> {
   const request = encode({ tranche: task.tranche, task: task.task, stream, offset })
   try {
     const response =

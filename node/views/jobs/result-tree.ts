@@ -10,6 +10,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import { isOver } from '../../../protocol/machine/home/records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { asksForLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
@@ -25,6 +26,7 @@ import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { emptyManifest, loadTree } from '../../staging/stored-tree.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
+import { storedLookups } from './native/task-lookups.ts'
 
 /** Identifies a file's content by hashing the hashes of its chunks. */
 function digestOf(file: ManifestFile): string {
@@ -55,12 +57,14 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
   const { document } = get(parts.tables, 'jobNotes', job)!
   const { data } = document
   const redirections = redirectionsOf(document)
+  const lookups = asksForLookups(document) && (await storedLookups(parts.chunks, task))
   return ok({
     ...(given && { given: listingOf(given) }),
     ...(directoryModes && { directoryModes }),
     ...(hasAttributes && { links }),
     ...(changes && { changes }),
     ...(unreturned && { unreturned }),
+    ...(lookups && { lookups }),
     ...(data?.out_to &&
       task.report?.upload && {
         uploads: { url: data.out_to.url, ...withUpload(undefined, number, task.report.upload) },

@@ -30,7 +30,7 @@ import {
 } from './records.ts'
 import { noteReturnedTasks, placeRefused } from './refusals.ts'
 import { noteMachineReport } from './rentals/confirmation.ts'
-import { countRun, fetchResult, finish, freeIfLocalDone } from './results.ts'
+import { awaitsResult, countRun, fetchResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
 import { cancelRecalls, endAdoption, onHostReturned, reviewAdoption } from './silence/adoption.ts'
 import { saveRuns } from './silence/lapsed-runs.ts'
@@ -202,8 +202,7 @@ function requeueUnfetched(turn: Turn, tranche: HomeTranche): void {
   const unfetched: [number, number][] = []
   for (const task of rangesValues(tranche.tasks)) {
     const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
-    if (known?.tranche === tranche.id && known.state === 'returning' && !known.undecided)
-      unfetched.push([task, task])
+    if (awaitsResult(known, tranche.id)) unfetched.push([task, task])
   }
   placeAgain(turn, tranche.job, unfetched, `the results did not arrive from ${tranche.host}`)
 }

@@ -2,7 +2,7 @@
 // attempts. While the home has no space for them, the results wait at the host.
 
 import { clip } from '../../base/clip.ts'
-import { parseHash, type SiteName, type TrancheId } from '../../base/ids.ts'
+import { parseHash, type JobId, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
 import { withUpload } from '../../rules/jobs/data/upload-report.ts'
@@ -18,6 +18,13 @@ import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
 import { noteResultRate } from './locality/staging.ts'
+import {
+  awaitCheck,
+  endCheck,
+  mayReturn,
+  returnsForMiss,
+  uncheckedIn,
+} from './native/file-check.ts'
 import { returnsHome } from './native/native-tasks.ts'
 import { noteUsed } from './queue/priority.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
@@ -32,7 +39,7 @@ const spaceWaitMsMax = 3 * 24 * 3_600_000
 
 export function fetchResult(turn: Turn, known: HomeTask): void {
   const { job, task, tranche, host, report, undecided } = known
-  if (!report || undecided) return
+  if (!report || undecided || uncheckedIn(known)) return
   turn.effects.push({ kind: 'collectResult', job, task, tranche, host, tree: report.tree })
 }
 
@@ -44,13 +51,25 @@ function verdictFor({ view }: Turn, { job, report }: HomeTask): Verdict {
 /** Completes a task once its results have arrived, or if it has none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, task)): void {
   if (verdict.kind === 'again') return restart(turn, task, verdict.detail)
+  closeRun(turn, task)
+  decide(turn, task, verdict)
+  releaseTranche(turn, task)
+}
+
+function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'again' }>): void {
+  if (returnsForMiss(turn, task)) return
   const isOpen =
     verdict.kind === 'failed' &&
     (returnsHome(turn, task, verdict.reason) || deferFailure(turn, task, verdict))
-  closeRun(turn, task)
   if (verdict.kind === 'done') noteSuccess(turn, task)
   if (!isOpen) conclude(turn, task, verdict)
-  releaseTranche(turn, task)
+}
+
+/** [MISS-2] Decides a task whose owner has checked it, or has not done so in time. */
+export function onChecked(turn: Turn, job: JobId, number: number, miss?: string): void {
+  const task = endCheck(turn, job, number, miss)
+  const verdict = task && verdictFor(turn, task)
+  if (task && verdict && verdict.kind !== 'again') decide(turn, task, verdict)
 }
 
 /** Records the final state of a task. */
@@ -145,23 +164,32 @@ export function freeIfLocalDone(turn: Turn, id: TrancheId): void {
   if (hasAllResults(turn, tranche)) endOwnTranche(turn, tranche)
 }
 
-function awaitsResult(task: HomeTask | undefined, tranche: TrancheId): task is HomeTask {
-  return task?.state === 'returning' && task.tranche === tranche && !task.undecided
+/** Returns whether the results of the task's run in this tranche have yet to arrive. */
+export function awaitsResult(task: HomeTask | undefined, tranche: TrancheId): boolean {
+  if (task?.state !== 'returning' || task.tranche !== tranche) return false
+  return !task.undecided && !uncheckedIn(task)
 }
 
 export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   const known = turn.view.get('homeTasks', taskKey(event.job, event.task))
-  if (!awaitsResult(known, event.tranche)) return
+  if (!known || !awaitsResult(known, event.tranche)) return
   notePieces(turn, known.host, event.pieces ?? [])
   if (event.bytesPerMs !== undefined) noteResultRate(turn, known.host, event.bytesPerMs)
   const { displacedBytes } = event
-  finish(turn, displacedBytes ? { ...known, displacedBytes } : known)
+  const task = displacedBytes ? { ...known, displacedBytes } : known
+  const verdict = verdictFor(turn, task)
+  const hasOutcome =
+    (verdict.kind === 'done' || verdict.kind === 'failed') && task.miss === undefined
+  if (!event.hasLookups || !hasOutcome || !mayReturn(turn, task)) return finish(turn, task, verdict)
+  closeRun(turn, task)
+  awaitCheck(turn, task)
+  releaseTranche(turn, task)
 }
 
 export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void {
   const key = taskKey(event.job, event.task)
   const known = turn.view.get('homeTasks', key)
-  if (!awaitsResult(known, event.tranche)) return
+  if (!known || !awaitsResult(known, event.tranche)) return
   count(turn, 'result_failed')
   const detail = clip(event.detail, 500)
   const isOpen = turn.view.get('jobs', event.job)?.state.kind === 'open'
@@ -210,7 +238,8 @@ function abandonResult(turn: Turn, known: HomeTask): void {
 
 export function onResultRetry(turn: Turn, key: string): void {
   const known = turn.view.get('homeTasks', key)
-  if (known?.state === 'returning') fetchResult(turn, known)
+  if (known && uncheckedIn(known)) onChecked(turn, known.job, known.task)
+  else if (known) fetchResult(turn, known)
 }
 
 /** Continues the failed transfers from a host that is linked again, without their backoff. */
@@ -221,6 +250,6 @@ export function retryResultsFrom(turn: Turn, host: SiteName): void {
   }
 }
 
-function hostIfReturning({ state, host }: HomeTask): string | undefined {
-  return state === 'returning' ? host : undefined
+function hostIfReturning(task: HomeTask): string | undefined {
+  return awaitsResult(task, task.tranche) ? task.host : undefined
 }

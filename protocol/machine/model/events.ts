@@ -3,12 +3,10 @@
 // identifies the caller that is waiting for a response.
 
 import type { ContractId, Hash, JobId, SiteName, TrancheId } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
 import type { CopyBackReport } from '../../rules/jobs/data/copy-back-report.ts'
 import type { UploadReport } from '../../rules/jobs/data/upload-report.ts'
-import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
 import type { TaskMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
 import type { NativeRow, NativeUpdate } from '../../rules/jobs/native/native-job.ts'
@@ -16,18 +14,18 @@ import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
 import type { QueueCalendar } from '../../rules/market/calendar.ts'
-import type { InputTree } from '../../rules/market/contract.ts'
-import type { JobPieces, Piece } from '../../rules/market/locality/pieces.ts'
+import type { JobPieces } from '../../rules/market/locality/pieces.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
 import type { StoredOffer } from '../../rules/market/offer.ts'
 import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
+import type { HomeFileEvent } from './home-file-events.ts'
 import type { Message } from './messages.ts'
 import type { NativeJob } from './native-records.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { RequestVerdict, TestName } from './request-records.ts'
-import type { CapacityRecord, InheritedInputs } from './tables.ts'
+import type { CapacityRecord } from './tables.ts'
 import type {
   CachedProject,
   ClaimedGroups,
@@ -444,55 +442,7 @@ export type Event = { readonly at: number } & (
       readonly detail: string
     }
   | { readonly kind: 'trancheRemoved'; readonly tranche: TrancheId }
-  /** The `mergeInputs` effect has merged the inputs of `tasks` with the output files of `from`. */
-  | {
-      readonly kind: 'inputsMerged'
-      readonly job: JobId
-      readonly generation: number
-      readonly tasks: Ranges
-      readonly inputs: InputTree
-      readonly past: Past
-      readonly from: InheritedInputs['from']
-      readonly sources?: InheritedInputs['sources']
-      readonly pieces?: JobPieces
-    }
-  | {
-      readonly kind: 'inputsMergeFailed'
-      readonly job: JobId
-      readonly generation: number
-      readonly tasks: Ranges
-      /** Set if a retry cannot succeed, for example because there are too many files. */
-      readonly permanent: boolean
-      readonly detail: string
-    }
-  /** The home has sent this many input bytes to the host of a contract in this time. */
-  | {
-      readonly kind: 'inputsServed'
-      readonly contract: string
-      readonly bytes: number
-      readonly ms: number
-    }
-  | {
-      readonly kind: 'resultTaken'
-      readonly job: JobId
-      readonly task: number
-      readonly tranche: TrancheId
-      /** The large outputs, which remain at the host [PLACE-1]. */
-      readonly pieces?: readonly Piece[]
-      /** [ARCHIVE-5] The size of the deleted and replaced inputs that are retained. */
-      readonly displacedBytes?: number
-      /** The measured rate from the host, if the results are large [PLACE-2]. */
-      readonly bytesPerMs?: number
-    }
-  | {
-      readonly kind: 'resultFailed'
-      readonly job: JobId
-      readonly task: number
-      readonly tranche: TrancheId
-      /** Set if the home itself cannot store the results because its spool is full. */
-      readonly here?: boolean
-      readonly detail: string
-    }
+  | HomeFileEvent
 )
 
 export type EventKind = Event['kind']

@@ -415,6 +415,10 @@ export interface HomeTask {
     readonly reason: TaskReason
     readonly detail: string
   }
+  /** [MISS-2] Set while its results wait for its owner's check. The state is then `returning`. */
+  readonly uncheckedUntilEpochMs?: number
+  /** [MISS-2] What the running task lacks. Its host has been told to stop it. */
+  readonly miss?: string
   /** [FAIL-4] The places of the failed runs after which it was placed again. */
   readonly failedAt?: readonly Place[]
   /** When the host first reported the task as running. */

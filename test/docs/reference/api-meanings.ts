@@ -57,6 +57,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
   'GET /v1/batch/changes': 'Waits until one of `jobs` has changed after the position `since`, and returns the new position.',
   'GET /v1/batch': 'Lists jobs with the fields that the batch commands show.',
+  'GET /v1/jobs/:id/lookups': 'Lists the failed lookups and the listings that the host of a task has recorded (MISS-1).',
   'GET /v1/jobs/:id/tree': 'Lists the files of a finished task.',
   'GET /v1/jobs/:id/tree/file': 'Downloads one file of a finished task. With `version=input`, downloads the input that the task deleted or replaced.',
   'POST /v1/preflight': 'Returns the default budget and warnings for an unsigned job.',

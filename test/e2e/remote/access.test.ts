@@ -62,7 +62,7 @@ const listed = {
     GET /v1/defaults, GET /v1/view/templates, GET /v1/view/template, GET /v1/account,
     GET /v1/assignments, GET /v1/batch/changes,
     GET /v1/report, GET /v1/jobs, GET /v1/batch, POST /v1/ask, GET /v1/jobs/:id,
-    GET /v1/jobs/:id/metrics,
+    GET /v1/jobs/:id/metrics, GET /v1/jobs/:id/lookups,
     GET /v1/jobs/:id/tasks, GET /v1/jobs/:id/why, GET /v1/jobs/:id/events, GET /v1/jobs/:id/log,
     GET /v1/jobs/:id/log/lines, GET /v1/jobs/:id/results, GET /v1/jobs/:id/results/file,
     POST /v1/jobs/:id/results/files, GET /v1/jobs/:id/results/all, GET /v1/jobs/:id/tree,

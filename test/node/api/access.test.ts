@@ -97,6 +97,7 @@ sweoA -u-a -  GET /v1/jobs/:id/metrics
 -w-oA ---- -  POST /v1/jobs/:id/results/files
 sweoA ---- -  GET /v1/batch
 sweoA ---- -  GET /v1/batch/changes
+-w-oA ---- -  GET /v1/jobs/:id/lookups
 -w-oA ---- -  GET /v1/jobs/:id/tree
 -w-oA ---- -  GET /v1/jobs/:id/tree/file
 sweoA ---- -  POST /v1/preflight
@@ -383,6 +384,7 @@ t(
         'sweoA -u-a -  GET /v1/jobs/:id/results/file',
         'sweoA -u-a -  GET /v1/jobs/:id/results/all',
         'sweoA ---- -  POST /v1/jobs/:id/results/files',
+        'sweoA ---- -  GET /v1/jobs/:id/lookups',
         'sweoA ---- -  GET /v1/jobs/:id/tree',
         'sweoA ---- -  GET /v1/jobs/:id/tree/file',
         'sweoA ---a -  GET /v1/view/queue',

@@ -168,6 +168,84 @@ t('[NATIVE-6] a task that is killed at a limit that it did not request returns',
   }
 })
 
+/** Runs a job at another site, whose results have a record of lookups. */
+function recorded(change: Partial<JobDocument> = {}) {
+  const all = scene({}, {})
+  const { world, home, host, job, leave, task } = all
+  leave('0', change)
+  pair.runAll(world, host)
+  const result = { job: job().id, task: 0, tranche: task(0).tranche, hasLookups: true } as const
+  pair.dispatch(world, home, { kind: 'resultTaken', ...result })
+  pair.carry(world)
+  return all
+}
+
+t("[MISS-2] a task is paid at once, but ends only after its owner's check", () => {
+  const { world, home, job, task, update } = recorded()
+  pair.restart(world, home)
+  pair.carry(world)
+  pair.takeAll(world, home)
+  assert.equal([task(0).state, job().state.kind, job().spent > 0n], ['returning', 'open', true])
+  update({ checked: { task: 0 } })
+  update({ checked: { task: 0, miss: 'needed x' } })
+  assert.equal(
+    [task(0).state, task(0).detail, job().done, job().state.kind],
+    ['done', '', 1, 'ended'],
+  )
+})
+
+t('[MISS-2] a task that lacked a file returns to the scheduler, and stays there', () => {
+  const { host, job, task, update, observe, ran } = recorded()
+  update({ checked: { task: 0, miss: 'needed x' } })
+  const { away, staysBecause } = job().native!
+  assert.equal([task(0).isNative, away, staysBecause], [true, [], `at ${host.name}, it needed x`])
+  observe([ran('0')])
+  assert.equal([job().done, job().state.kind], [1, 'ended'])
+})
+
+t('[MISS-2] a running task that lacks a file is stopped once, and then returns', () => {
+  const { world, home, host, job, leave, task, update } = scene({}, {})
+  leave('0')
+  const tranche = pair.hostTranches(host)[0]!.id
+  const observe = (status: object) => {
+    const tasks = [{ tranche, task: 0, status: { startedEpochMs: world.nowMs, ...status } }]
+    pair.dispatch(world, host, { kind: 'tasksObserved', tasks } as never)
+    pair.carry(world)
+  }
+  pair.dispatch(world, host, { kind: 'trancheStaged', tranche })
+  pair.dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+  observe({ kind: 'running' })
+  for (const miss of ['needed x', 'needed y']) update({ checked: { task: 0, miss } })
+  assert.equal(pair.view(home).get('trancheOrders', tranche)!.last, 1)
+  observe({ kind: 'ended', how: 'cancelled', exitCode: 143, endedEpochMs: world.nowMs + 1_000 })
+  pair.dispatch(world, host, {
+    kind: 'taskCollected',
+    tranche,
+    task: 0,
+    tree: '',
+    treeBytes: 0,
+    missing: [],
+  })
+  pair.carry(world)
+  assert.equal([task(0).isNative, job().cancelled], [true, 0])
+  assert.match(job().native!.staysBecause!, 'needed x')
+})
+
+t('[MISS-2] a task that is cancelled or not rerunnable does not run again', () => {
+  assert.equal(recorded({ rerun: 0 }).task(0).state, 'done')
+  const { ask, job, task, update } = recorded()
+  ask('cancel')
+  update({ checked: { task: 0, miss: 'needed x' } })
+  assert.equal([task(0).state, job().state.kind], ['done', 'ended'])
+})
+
+t('[MISS-2] the outcome of a task stands if its owner does not check it within a week', () => {
+  const { world, home, job, task } = recorded()
+  world.nowMs = task(0).uncheckedUntilEpochMs!
+  pair.dispatch(world, home, { kind: 'woken' })
+  assert.equal([task(0).state, job().state.kind], ['done', 'ended'])
+})
+
 t(
   '[LAW-1] [LAW-3] in any order of events, each task is in one place, and nothing stays reserved',
   () => {

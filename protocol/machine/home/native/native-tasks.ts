@@ -84,11 +84,16 @@ export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): voi
  * [NATIVE-6] Returns a task to the scheduler if another site has killed it at a limit that its owner
  * did not set. Returns false if the failure stands.
  */
-export function returnsHome(turn: Turn, { job: id, task, host }: HomeTask, limit: string): boolean {
-  const { state, native } = turn.view.get('jobs', id) ?? {}
+export function returnsHome(turn: Turn, task: HomeTask, limit: string): boolean {
+  const { state, native } = turn.view.get('jobs', task.job) ?? {}
   if (state?.kind !== 'open' || !native?.defaulted?.some((one) => one === limit)) return false
-  const why = `${host} killed it at the default ${limit} limit; request that limit in the script`
-  takeHome(turn, id, [[task, task]], why)
-  changeNative(turn, id, { staysBecause: why })
+  const why = `${task.host} killed it at the default ${limit} limit; request that limit in the script`
+  returnTask(turn, task, why)
   return true
+}
+
+/** Discards the results of a task, and keeps it and the rest of its job in the scheduler. */
+export function returnTask(turn: Turn, { job, task }: HomeTask, why: string): void {
+  takeHome(turn, job, [[task, task]], why)
+  changeNative(turn, job, { staysBecause: why })
 }

@@ -18,6 +18,7 @@ import { checkCheckpoint, checkSubmitConstraints } from '../constraints.ts'
 import { setJobPieces } from '../locality/site-pieces.ts'
 import { wakeJob } from '../queue/classes.ts'
 import { changeJob, documentOf, tasksOf } from '../records.ts'
+import { onChecked } from '../results.ts'
 import { countQueues } from '../users/queues.ts'
 import { noteExecuted } from './commands.ts'
 import { changeNative, takeHome } from './native-tasks.ts'
@@ -35,6 +36,7 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   if (error !== undefined) return refuse('state', error)
   if (update.leave) depart(turn, job, event)
   if (update.executed) noteExecuted(turn, job.id, update.executed)
+  if (update.checked) onChecked(turn, job.id, update.checked.task, update.checked.miss)
   if (update.stays !== undefined) changeNative(turn, job.id, { staysBecause: update.stays })
   if (update.recall && job.state.kind === 'open') {
     takeHome(turn, job.id, turn.view.get('jobs', job.id)!.waiting)

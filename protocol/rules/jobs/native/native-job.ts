@@ -99,6 +99,8 @@ export const nativeUpdateShape = record({
   /** [NATIVE-5] 1: the tasks that no site has taken return to the scheduler. */
   recall: optional(integer({ min: 1, max: 1 })),
   stays: optional(detail),
+  /** [MISS-2] The owner has checked the lookups of a task. `miss` says what it lacked. */
+  checked: optional(record({ task: count, miss: optional(detail) })),
   /** [NATIVE-3] The outcome of a control command. `error` is the scheduler's message. */
   executed: optional(record({ n: count, error: optional(detail) })),
   /** [NATIVE-2] What the owner sees of a job that is hidden from the daemon. */

@@ -1,0 +1,51 @@
+// [MISS-1] Reads the lookups of a task: from its host while it runs, and then from its results.
+
+import type { TaskLookups } from '../../../../protocol/api/batch.ts'
+import { uncheckedIn } from '../../../../protocol/machine/home/native/file-check.ts'
+import { isOver } from '../../../../protocol/machine/home/records.ts'
+import type { HomeTask } from '../../../../protocol/machine/model/home-records.ts'
+import {
+  lookupsBytesMax,
+  lookupsPath,
+  parseLookups,
+} from '../../../../protocol/rules/jobs/data/lookups.ts'
+import type { ChunkStore } from '../../../staging/chunk-store.ts'
+import { storedContent } from '../../../staging/stored-tree.ts'
+import { peekAtHost, resultFile, type LogParts } from '../job-streams.ts'
+
+/** A host returns up to 256 KiB at a time. */
+const piecesMax = 8
+
+/**
+ * Returns no entries if the task has no record, or its host does not respond.
+ *
+ * @throws CHUNK_MISSING, TREE_REFUSED
+ */
+export async function taskLookups(
+  parts: LogParts,
+  task: HomeTask,
+  signal: AbortSignal,
+): Promise<TaskLookups> {
+  const stored = (isOver(task) || uncheckedIn(task)) && (await storedLookups(parts.store, task))
+  if (stored) return stored
+  let text = ''
+  for (let piece = 0; piece < piecesMax && task.state === 'running' && !task.isNative; piece++) {
+    const bytes = await peekAtHost(parts, task, { stream: 'lookups', offset: text.length }, signal)
+    if (!bytes?.length) break
+    text += Buffer.from(bytes).toString('latin1')
+  }
+  return { entries: parseLookups(text), exitCode: 0 }
+}
+
+/** @throws CHUNK_MISSING, TREE_REFUSED */
+export async function storedLookups(
+  store: ChunkStore,
+  task: HomeTask,
+): Promise<TaskLookups | undefined> {
+  const file = await resultFile(store, task, lookupsPath)
+  if (!file || file.sizeBytes > lookupsBytesMax) return undefined
+  const entries = parseLookups((await storedContent(store, file.chunks)).toString('latin1'))
+  const { how, exit_code: code } = task.report!
+  // A cancellation says nothing about the files.
+  return { entries, exitCode: how === 'exited' ? code : how === 'cancelled' ? 0 : -1 }
+}
