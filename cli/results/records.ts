@@ -77,6 +77,16 @@ export interface JobRecord extends Destination, Numbers {
   readonly notes?: readonly string[]
   /** Names such as `run1` that the script states, so that its tasks share those directories. */
   readonly seriesNames?: readonly string[]
+  /** [MISS-3] Set if the job asks for its lookups. All paths are absolute. */
+  readonly snapshot?: {
+    /** The time before the files were listed. */
+    readonly epochMs: number
+    /** The parts that were sent whole, and the links outside the roots. */
+    readonly whole: readonly string[]
+    readonly links: readonly string[]
+    /** The entries of PATH and similar variables. */
+    readonly searched: readonly string[]
+  }
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */

@@ -18,6 +18,7 @@ import { resolveLinks } from '../submit/local-paths.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
 import { mergeResults, type MergeOutcome } from './merge-results.ts'
 import type { MergeTask } from './merge-state.ts'
+import { missNotes } from './misses/find-misses.ts'
 import { endRecordName, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { outputFilesOf, writeStreams } from './write-streams.ts'
@@ -78,6 +79,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
     ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
+    ...(tree.lookups ? missNotes(tree.lookups, one) : []),
     ...(record.notes ?? []),
     ...(failed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),

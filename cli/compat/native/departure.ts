@@ -31,6 +31,7 @@ import type { JobShare } from '../../submit/share/job-share.ts'
 import { obstacleText } from '../../submit/share/share-text.ts'
 import { withheldLines } from '../../submit/variables.ts'
 import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
+import { variablesWithCheck, withCheck } from './check-files.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
 import { placeholderLock } from './parents-and-end.ts'
 
@@ -117,18 +118,20 @@ async function requireMovable({ context, scheduler, work, plan }: Departure): Pr
   throw failure('not_portable', `job ${dependent} depends on it, ${why}`)
 }
 
-function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
-  const { batch, env, cwd, variables } = plan
+async function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
+  const { batch, env, cwd } = plan
   const silent = { ...context.terminal.err, write: async () => undefined }
   const terminal = { ...context.terminal, env, cwd, err: silent }
   // The scheduler has applied these, and its partitions are not queues of the daemon.
   const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
   const array = options.array && { array: { ...options.array, atOnce: 0 } }
-  return prepareBatch(
+  const epochMs = terminal.nowEpochMs()
+  const prepared = await prepareBatch(
     { ...context, terminal },
     { ...batch, options: { ...options, ...array, place: 'remote' }, waits: true },
-    { variables, check: requireNoWarning },
+    { variables: variablesWithCheck(plan), check: requireNoWarning },
   )
+  return withCheck(context, plan, { prepared, epochMs })
 }
 
 /** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */

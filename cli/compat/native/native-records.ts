@@ -14,6 +14,7 @@ import type { Context } from '../../base/command.ts'
 import { replaceThrough, revalidate, uniqueSuffix } from '../../base/shared-files.ts'
 import { prune, stateDirectory } from '../../base/state-directory.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import type { Miss } from '../../results/misses/find-misses.ts'
 import type { JobRecord } from '../../results/records.ts'
 import type { BatchJob } from '../batch/submission.ts'
 
@@ -88,11 +89,14 @@ export interface NativeRecords {
   readonly awaiting: Table<AwaitedParents>
   /** By job id. The entries outlive their jobs, up to a limit. */
   readonly outputs: Table<OutputNames>
+  /** [MISS-4] By the hash of a script and its directory: what its tasks lacked at other sites. */
+  readonly misses: Table<{ readonly epochMs: number; readonly misses: readonly Miss[] }>
   /** `scheduler`: the kind of scheduler that took the last job, for when the daemon is down. */
   readonly site: Table<string>
 }
 
 const outputsMax = 20_000
+const missesMax = 2_000
 
 export function openNativeRecords({ terminal, directory }: Context): NativeRecords {
   const state = stateDirectory(terminal)
@@ -132,6 +136,7 @@ export function openNativeRecords({ terminal, directory }: Context): NativeRecor
     held: table('native-held'),
     awaiting: table('native-awaiting'),
     outputs: table('native-outputs', outputsMax),
+    misses: table('native-misses', missesMax),
     site: table('native-sites'),
   }
 }

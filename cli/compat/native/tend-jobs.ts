@@ -30,6 +30,7 @@ import type { Companion } from '../../results/copy-back-helper.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { reviewDependents } from './awaited-parents.ts'
+import { openFileCheck } from './check-files.ts'
 import { depart, tasksUnderLimit, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
@@ -74,6 +75,7 @@ export function nativeCompanion(context: Context): Companion {
     hiddenDueEpochMs: 0,
     startsDueEpochMs: 0,
   }
+  const checkFiles = openFileCheck(context)
   const isNeeded = (): boolean => records.jobs.keys().length + records.held.keys().length > 0
   /** A failure is retried in the next round. The state of each job says what is outstanding. */
   const repeat = async (step: () => Promise<void>, signal: AbortSignal): Promise<void> => {
@@ -88,6 +90,9 @@ export function nativeCompanion(context: Context): Companion {
     run: async (signal) =>
       void (await Promise.all([
         repeat(() => control(tending), signal),
+        repeat(async () => {
+          if (records.held.keys().length > 0) await checkFiles((await nativeJobs(context)).work)
+        }, signal),
         repeat(async () => {
           while (!signal.aborted) await serveOutput(context, signal)
         }, signal),

@@ -1,0 +1,159 @@
+// [MISS-3] Determines which of the lookups that a host has recorded would have had another result at
+// the home. This runs in the user's own process, and reads no file's content.
+
+import { lstatSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import type { TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
+import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { projectInTmp } from '../../../protocol/rules/jobs/data/outside-writes.ts'
+import { absolutePathOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { printable } from '../../base/output.ts'
+import {
+  attempt,
+  mayAccess,
+  resolveLinks,
+  statusOf,
+  withDirectoriesAbove,
+} from '../../submit/local-paths.ts'
+import type { PathRules } from '../../submit/share/path-rules.ts'
+import { readableEntries } from '../../submit/share/select-files.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
+import type { JobRecord } from '../records.ts'
+import { weightOf, type Surroundings, type Weight } from './harmless-paths.ts'
+
+export interface Miss extends Lookup {
+  /** False if it counts only because the task has failed. */
+  readonly isCertain: boolean
+}
+
+export interface SentJob {
+  readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot'>
+  readonly sent: TreeListing
+  readonly rules: PathRules
+}
+
+interface Check extends SentJob, Surroundings {
+  /** The paths that the task had when it started. */
+  readonly seen: ReadonlySet<string>
+  entriesLeft: number
+}
+
+const missesMax = 8
+const entriesPerDirectoryMax = 20_000
+const entriesMax = 200_000
+/** The exit codes of a shell for a command that it cannot run. */
+const notFoundCodes = [126, 127]
+const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
+
+/** Returns the first misses, the certain ones before the others. */
+export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Miss[] {
+  const { record, sent, rules } = job
+  const { links = [], searched = [] } = record.snapshot ?? {}
+  const layers = record.covered ?? []
+  const names = [...sent.files.map(([path]) => path), ...sent.directories]
+  for (const { path } of sent.links ?? []) names.push(path)
+  const own = names.map((path) => absolutePathOf(record.root, path))
+  const mounted = [record.root, ...(record.directories ?? []), ...layers, ...links]
+  const check: Check = {
+    ...job,
+    home: rules.home,
+    layers,
+    searched,
+    created: entries.flatMap(({ kind, path }) => (kind === 'created' ? resolve(path) : [])),
+    seen: withDirectoriesAbove([...own, ...mounted]),
+    entriesLeft: entriesMax,
+  }
+  const counts = (weight: Weight): boolean =>
+    weight === 'always' ||
+    (weight === 'failed' && exitCode !== 0) ||
+    (weight === 'not_found' && notFoundCodes.includes(exitCode))
+  const misses = new Map<string, Miss>()
+  for (const lookup of entries) {
+    const [path, weight] = judge(lookup, check) ?? ['', 'never']
+    if (counts(weight)) misses.set(path, { ...lookup, path, isCertain: weight === 'always' })
+  }
+  // A program that fails has usually looked for the file last.
+  const all = [...misses.values()].toReversed()
+  return all.toSorted((a, b) => Number(b.isCertain) - Number(a.isCertain)).slice(0, missesMax)
+}
+
+function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
+  if (kind === 'traced') return [path, 'failed']
+  if (kind === 'created' || kind === 'incomplete') return undefined
+  if (kind !== 'listed' && check.seen.has(path)) return undefined
+  const { real, links } = resolveLinks(path)
+  if (isLocalToNode(real, check)) return undefined
+  if (kind === 'listed') return firstUnsent(real, check)
+  if (kind === 'unwritable') {
+    const isWritable = mayAccess(statusOf(real) ? real : dirname(real), 'write')
+    const isNeeded =
+      isWritable && weightOf(real, check) !== 'never' && !check.created.includes(real)
+    return isNeeded ? [real, 'failed'] : undefined
+  }
+  if (!isOlder(real, check)) return undefined
+  // The task has removed it, unless a link that leads to it was not sent.
+  const unsent = check.seen.has(real) ? links.find((one) => !check.seen.has(one.path))?.path : real
+  // A task that creates a directory would otherwise have resumed from its contents, if it has any.
+  const isReplaced = check.created.includes(real) && readableEntries(real, 1).length === 0
+  if (unsent === undefined || isReplaced) return undefined
+  return [unsent, weightOf(unsent, check)]
+}
+
+function isLocalToNode(path: string, { record, home }: Check): boolean {
+  if (path === '/' || systemDirectories.test(path)) return true
+  if (!temporaryDirectories.test(path)) return false
+  const projects = [record.root, home].flatMap((one) => projectInTmp(`${one}/.`) ?? [])
+  return !isUnder(path, [...projects, record.root, ...(record.directories ?? [])])
+}
+
+/** A file that has appeared since the snapshot may be the result of another task. */
+function isOlder(path: string, { record }: Check): boolean {
+  const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
+  if (!status) return false
+  const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
+  return createdMs < (record.snapshot?.epochMs ?? Infinity)
+}
+
+/** What is absent from a directory that was sent whole, the user has excluded or is private. */
+function firstUnsent(directory: string, check: Check): readonly [string, Weight] | undefined {
+  const { record, rules, layers, seen } = check
+  if (isUnder(directory, [...(record.snapshot?.whole ?? []), ...layers])) return undefined
+  // The host has its own entries in such directories as /home and /scratch.
+  if (isInside(dirname(rules.home), directory) || dirname(directory) === '/') return undefined
+  const entries = readableEntries(directory, Math.min(entriesPerDirectoryMax, check.entriesLeft))
+  check.entriesLeft -= entries.length
+  for (const entry of entries) {
+    const path = `${directory}/${entry.name}`
+    if (entry.name.startsWith('.') || entry.name === '__pycache__' || seen.has(path)) continue
+    if (rules.isIgnored(path, entry.isDirectory()) || !isOlder(path, check)) continue
+    const weight = weightOf(path, check)
+    return [path, weight === 'always' || weight === 'never' ? weight : 'not_found']
+  }
+  return undefined
+}
+
+/** Returns a clause such as "needed ~/data/x.csv, which was not sent". */
+export function missText([first, ...others]: readonly Miss[], rules: PathRules): string {
+  const { kind, path, isCertain } = first!
+  if (kind === 'traced')
+    return 'failed, and could not use a debugger while its lookups were recorded'
+  const shown = (one: string): string =>
+    printable(isInside(one, rules.home) ? `~${one.slice(rules.home.length)}` : one)
+  if (kind === 'unwritable') return `failed, and could not write ${shown(path)}`
+  const more = others.length > 0 ? ', among others' : ''
+  const what =
+    kind === 'listed'
+      ? `listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
+      : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
+  if (rules.privacyOf(path) || rules.isIgnored(path, statusOf(path)?.isDirectory())) return what
+  return `${what}; to send it, add '#GRID --share ${shown(kind === 'listed' ? dirname(path) : path)}'`
+}
+
+/** Returns the notes for a task whose results are applied, because it could not run again. */
+export function missNotes(lookups: TaskLookups, job: SentJob): string[] {
+  const misses = findMisses(lookups, job)
+  if (misses.length > 0) return [`its results may be wrong: it ${missText(misses, job.rules)}`]
+  return lookups.entries.some(({ kind }) => kind === 'incomplete')
+    ? ['it looked up too many paths to check that it had all its files']
+    : []
+}

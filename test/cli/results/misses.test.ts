@@ -1,0 +1,108 @@
+// Tests which of a task's lookups count as files that it lacked.
+
+import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import type { Terminal } from '../../../cli/base/terminal.ts'
+import { findMisses, missNotes } from '../../../cli/results/misses/find-misses.ts'
+import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
+import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+
+const t = suite('missed files')
+
+/** The job runs in ~/job, which is sent whole, and also gets ~/part/sent and the layer ~/env. */
+function scene(ctx: Context, epochMs = Infinity) {
+  const home = `${realpathSync(ctx.tmp())}/ada`
+  const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
+    env/envs/b/python bin/tool .toolrc .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
+  for (const path of files.split(/\s+/)) {
+    mkdirSync(dirname(`${home}/${path}`), { recursive: true })
+    writeFileSync(`${home}/${path}`, '')
+  }
+  writeFileSync(`${home}/job/.gridnodeignore`, '*.h5\n')
+  mkdirSync(`${home}/empty`)
+  symlinkSync('part', `${home}/link`)
+  const root = `${home}/job`
+  const snapshot = { epochMs, whole: [root], links: [], searched: [`${home}/bin`] }
+  const job = {
+    record: { root, directories: [home], covered: [`${home}/env`], snapshot },
+    sent: {
+      files: ['in', `.gridnode-roots${home}/part/sent`].map((path) => [path, '', 0] as const),
+      directories: [],
+    },
+    rules: openPathRules(root, { env: { HOME: home }, cwd: root } as unknown as Terminal),
+  }
+  const lookups = (lines: string, exitCode: number) => ({
+    entries: parseLookups(`${lines.replaceAll('~', home).replaceAll(', ', '\n')}\n`),
+    exitCode,
+  })
+  return {
+    /** Returns the paths that count after the exit codes 0, 1 and 127. */
+    misses: (lines: string) =>
+      [0, 1, 127].map((code) =>
+        findMisses(lookups(lines, code), job)
+          .map(({ path }) => path.replace(home, '~'))
+          .join(),
+      ),
+    notes: (lines: string, exitCode = 0) => missNotes(lookups(lines, exitCode), job),
+  }
+}
+
+t('[MISS-3] a path counts if the task would have found it at its home', (ctx) => {
+  const { misses } = scene(ctx)
+  for (const [lines, path] of [
+    ['missing ~/job/../data/x.csv', '~/data/x.csv'],
+    ['missing ~/data', '~/data'],
+    ['missing ~/job/big.h5', '~/job/big.h5'],
+    ['missing ~/.toolrc', '~/.toolrc'],
+    ['missing ~/.cache/hub/model', '~/.cache/hub/model'],
+    ['missing ~/link/sent', '~/link'],
+    ['listed ~/part', '~/part/other'],
+    ['missing ~/data, created ~/data', '~/data'],
+    ['created ~/data, listed ~/data', '~/data/x.csv'],
+  ] as const) {
+    assert.equal(misses(lines), [path, path, path], lines)
+  }
+})
+
+t('[MISS-3] a path does not count if it is absent, was sent, or is known to be harmless', (ctx) => {
+  const { misses } = scene(ctx)
+  for (const lines of [
+    'missing ~/nosuch, missing /etc/passwd, missing /tmp, listed /, listed /home',
+    'missing ~/job/in, missing ~/job/./in, missing ~/part/sent',
+    'missing ~/empty, created ~/empty',
+    'listed ~/job, listed ~/only, listed ~/env/envs',
+    'missing ~/.gitconfig, missing ~/.cache, missing ~/env/conda-meta/history',
+    'unwritable ~/env/__pycache__, unwritable ~/nosuch/x',
+  ]) {
+    assert.equal(misses(lines), ['', '', ''], lines)
+  }
+  assert.equal(scene(ctx, 1).misses('missing ~/data/x.csv, listed ~/part'), ['', '', ''])
+})
+
+t('[MISS-3] some paths count only if the task has failed', (ctx) => {
+  const { misses } = scene(ctx)
+  for (const [lines, path] of [
+    ['missing ~/.local/lib/p', '~/.local/lib/p'],
+    ['missing ~/env/envs/b', '~/env/envs/b'],
+    ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
+    ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
+    ['unwritable ~/data/new', '~/data/new'],
+    ['traced /', '/'],
+  ] as const) {
+    assert.equal(misses(lines), ['', path, path], lines)
+  }
+  assert.equal(misses('missing ~/bin'), ['', '', '~/bin'])
+})
+
+t('[MISS-3] the note names the file, and how to send it unless it is private', (ctx) => {
+  const { notes } = scene(ctx)
+  const wrong = 'its results may be wrong: it'
+  assert.equal(notes('missing ~/data/x.csv'), [
+    `${wrong} needed ~/data/x.csv, which was not sent; to send it, add '#GRID --share ~/data/x.csv'`,
+  ])
+  assert.equal(notes('missing ~/.ssh/id_rsa', 1), [
+    `${wrong} failed, and may have needed ~/.ssh/id_rsa, which was not sent`,
+  ])
+  assert.match(notes('incomplete /')[0]!, 'too many paths')
+})
