@@ -116,6 +116,17 @@ t('[MISS-1] a lookup is recorded while the task runs, also with mawk', async (ct
   }
 })
 
+t('[MISS-1] a thread that opens no file is not stopped at its other calls', async (ctx) => {
+  if (!existsSync('/usr/bin/python3')) ctx.skip('Python is not installed')
+  const program = `import os, resource, threading
+def work():
+    for _ in range(2000): os.getppid()
+    print(resource.getrusage(resource.RUSAGE_THREAD).ru_nvcsw)
+threading.Thread(target=work).start()`
+  const switches = Number.parseInt(await text(start(ctx, `python3 -c '${program}'`).child.stdout))
+  assert.ok(switches < 200, `the thread was stopped ${switches} times`)
+})
+
 t('[MISS-1] a node without strace runs the command without a record', async (ctx) => {
   const { code, path } = start(ctx, 'exit 4', { GRIDNODE_HOST_PATH: '/nosuch' })
   assert.equal([await code, existsSync(path)], [4, false])
