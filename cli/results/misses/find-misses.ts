@@ -78,7 +78,7 @@ export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Mi
 }
 
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
-  if (kind === 'traced') return [path, 'failed']
+  if (kind === 'traced') return [path, 'always']
   if (kind === 'created' || kind === 'incomplete') return undefined
   if (kind !== 'listed' && check.seen.has(path)) return undefined
   const { real, links } = resolveLinks(path)
@@ -136,7 +136,7 @@ function firstUnsent(directory: string, check: Check): readonly [string, Weight]
 export function missText([first, ...others]: readonly Miss[], rules: PathRules): string {
   const { kind, path, isCertain } = first!
   if (kind === 'traced')
-    return 'failed, and could not use a debugger while its lookups were recorded'
+    return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
   const shown = (one: string): string =>
     printable(isInside(one, rules.home) ? `~${one.slice(rules.home.length)}` : one)
   if (kind === 'unwritable') return `failed, and could not write ${shown(path)}`

@@ -49,7 +49,7 @@ shift
 # strace stops a new thread at every call until that thread has made a traced one. The threads of
 # glibc start with set_robust_list, and those of Go with sigaltstack.
 gn_options='-D -f --seccomp-bpf -qq -y -e signal=none -e verbose=none -e status=successful,failed
-  -e trace=%file,fchdir,ptrace,/^getdents,set_robust_list,sigaltstack'
+  -e trace=%file,fchdir,ptrace,clone,/^getdents,set_robust_list,sigaltstack'
 # A step that the task itself has started is already traced.
 # shellcheck disable=SC2086 # The options are separate words.
 if ! gn_strace=$(command -v strace) || ! command -v awk >/dev/null ||

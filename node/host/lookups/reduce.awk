@@ -45,6 +45,8 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
     rest = substr(rest, at + 3)
     if (isCurrent) enter(base)
   } else if (isCurrent) rest = substr(rest, 11)
+  # The leak checker of AddressSanitizer starts such a thread, in which the traced calls fail.
+  if (call == "clone") { if (index(rest, "CLONE_UNTRACED")) note("traced", "/"); next }
   error = $NF ~ /\)$/ && match($0, / = -1 E[A-Z]+ \([^"<]*\)$/) ? substr($0, RSTART + 6, 5) : ""
   if (error == "" && call !~ /^(getdents|f?chdir|mkdir)/) next
   if (index(rest, "\"/.gridnode-end\"") == 1) exit

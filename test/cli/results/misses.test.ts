@@ -60,6 +60,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['listed ~/part', '~/part/other'],
     ['missing ~/data, created ~/data', '~/data'],
     ['created ~/data, listed ~/data', '~/data/x.csv'],
+    ['traced /', '/'],
   ] as const) {
     assert.equal(misses(lines), [path, path, path], lines)
   }
@@ -88,7 +89,6 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
     ['unwritable ~/data/new', '~/data/new'],
-    ['traced /', '/'],
   ] as const) {
     assert.equal(misses(lines), ['', path, path], lines)
   }

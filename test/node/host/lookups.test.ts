@@ -104,6 +104,19 @@ t('[MISS-1] the record is bounded, and notes a debugger', async (ctx) => {
   )
 })
 
+t(
+  '[MISS-1] the record notes a thread that evades the tracer, as a leak checker does',
+  async (ctx) => {
+    if (!existsSync('/usr/bin/gcc')) ctx.skip('gcc is not installed')
+    const { code, lines } = start(
+      ctx,
+      "echo 'int main() { return 0; }' | gcc -fsanitize=leak -xc - || exit 77; ./a.out",
+    )
+    if ((await code) === 77) ctx.skip('gcc has no leak checker')
+    assert.ok(lines().includes('traced /'))
+  },
+)
+
 t('[MISS-1] a lookup is recorded while the task runs, also with mawk', async (ctx) => {
   for (const awk of ['/usr/bin/awk', '/usr/bin/mawk'].filter(existsSync)) {
     const bin = ctx.tmp()
