@@ -6,6 +6,7 @@
 import { userInfo } from 'node:os'
 import { isAbsolute, resolve } from 'node:path'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { lookupsVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   isInside,
@@ -154,7 +155,10 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
         text: `the job refers to ${top} by its absolute path, which no other site provides`,
       })
     }
-    draft.needsHome ||= spellsDirectory || usesUserName(draft, env)
+    // [MISS-1] A lookup below the host's own HOME would say nothing about the user's files.
+    const isChecked = !!options.environment?.some(({ name }) => name === lookupsVariable)
+    draft.needsHome ||=
+      spellsDirectory || usesUserName(draft, env) || (isChecked && !given.isConfined)
 
     const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
     if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)

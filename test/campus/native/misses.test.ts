@@ -40,7 +40,12 @@ t('[MISS-2] [MISS-4] a task that lacked a file runs again at its home, and no ot
   const cases = [
     ['repo/sub', `os.system(${computed('git log --format=%s')})`, '~/repo/.git', 'first'],
     ['lists', `print(len(glob.glob(${computed('../samples/*')})))`, '~/samples', '2'],
-    ['reads', `print(open(${computed('/users/ada/data/x.csv')}).read(1))`, '~/data/x.csv', '7'],
+    [
+      'reads',
+      `print(open(os.getenv(${computed('HOME')}) + ${computed('/data/x.csv')}).read(1))`,
+      '~/data/x.csv',
+      '7',
+    ],
   ] as const
   const jobs = []
   // This task ends at another site only if it is stopped.

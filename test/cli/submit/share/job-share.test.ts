@@ -542,3 +542,17 @@ t('sbatch sends a private key only if #GRID --in names the file itself', async (
   const { files, place, err } = await bench.submit('sbatch', 'job.sh')
   assert.equal([files, place], [['~/job/job.sh', '~/job/named.key'], 'anywhere'], err)
 })
+
+t(
+  '[MISS-1] a job whose lookups are recorded gets its home directory, if a site offers it',
+  async (ctx) => {
+    const option = '--export=ALL,GRIDNODE_RECORD_LOOKUPS=1'
+    const [bench, old] = [
+      await shareBench(ctx, {}),
+      await shareBench(ctx, {}, { isOffered: false }),
+    ]
+    assert.equal((await bench.wrap('true')).roots, undefined)
+    assert.equal((await bench.wrap('true', option)).roots?.directories, ['~'])
+    assert.equal((await old.wrap('true', option)).roots, undefined)
+  },
+)
