@@ -1,7 +1,6 @@
 // [MISS-2] Checks the lookups of tasks at other sites, and remembers what they lacked,
 // so that the next job of the same script and directory does not leave without it [MISS-4].
 
-import { dirname } from 'node:path'
 import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -108,7 +107,7 @@ export function openFileCheck(context: Context): (all: readonly NativeWork[]) =>
       const sentJob = sentJobs.get(job)
       const lookups = sentJob && (await lookupsOf(context, one))
       const misses = lookups ? findMisses(lookups, sentJob) : []
-      return misses.length > 0 ? { misses, text: missText(misses, sentJob!.rules) } : undefined
+      return misses.length > 0 ? { misses, text: missText(misses, sentJob!) } : undefined
     }
     for (const one of tasksIn('unchecked').slice(0, finishedPerRound)) {
       await report(context, one, await missesOf(one))
@@ -179,14 +178,11 @@ function requireKnownFiles(context: Context, plan: TravelPlan, prepared: Prepare
   const known = openNativeRecords(context).misses.get(keyOf(plan))
   if (!known || context.terminal.nowEpochMs() - known.epochMs > rememberedMsMax) return
   const { record, listing: sent } = prepared
-  const rules = openPathRules(record.top ?? record.root, context.terminal)
-  const entries = known.misses.map(({ kind, path }) => ({
-    kind,
-    path: kind === 'listed' ? dirname(path) : path,
-  }))
-  const misses = findMisses({ entries, exitCode: 0 }, { record, sent, rules })
+  const job = { record, sent, rules: openPathRules(record.top ?? record.root, context.terminal) }
+  const entries = known.misses.map(({ kind, named }) => ({ kind, path: named }))
+  const misses = findMisses({ entries, exitCode: 0 }, job)
   if (misses.length === 0) return
-  throw failure('not_portable', `an earlier job of this script ${missText(misses, rules)}`)
+  throw failure('not_portable', `an earlier job of this script ${missText(misses, job)}`)
 }
 
 function keyOf({ batch }: TravelPlan): string {

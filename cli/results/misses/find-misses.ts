@@ -4,6 +4,7 @@
 import { lstatSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
+import { shellWord } from '../../../protocol/base/shell-word.ts'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../protocol/rules/jobs/data/outside-writes.ts'
 import { absolutePathOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
@@ -24,6 +25,8 @@ import { weightOf, type Surroundings, type Weight } from './harmless-paths.ts'
 export interface Miss extends Lookup {
   /** False if it counts only because the task has failed. */
   readonly isCertain: boolean
+  /** The path of the lookup, which may lead through links, or be the directory of `path`. */
+  readonly named: string
 }
 
 export interface SentJob {
@@ -70,7 +73,8 @@ export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Mi
   const misses = new Map<string, Miss>()
   for (const lookup of entries) {
     const [path, weight] = judge(lookup, check) ?? ['', 'never']
-    if (counts(weight)) misses.set(path, { ...lookup, path, isCertain: weight === 'always' })
+    const miss = { kind: lookup.kind, path, named: lookup.path, isCertain: weight === 'always' }
+    if (counts(weight)) misses.set(path, miss)
   }
   // A program that fails has usually looked for the file last.
   const all = [...misses.values()].toReversed()
@@ -133,26 +137,43 @@ function firstUnsent(directory: string, check: Check): readonly [string, Weight]
 }
 
 /** Returns a clause such as "needed ~/data/x.csv, which was not sent". */
-export function missText([first, ...others]: readonly Miss[], rules: PathRules): string {
+export function missText([first, ...others]: readonly Miss[], job: SentJob): string {
   const { kind, path, isCertain } = first!
   if (kind === 'traced')
     return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
-  const shown = (one: string): string =>
-    printable(isInside(one, rules.home) ? `~${one.slice(rules.home.length)}` : one)
+  const shown = (one: string): string => shownPath(one, job.rules.home)
   if (kind === 'unwritable') return `failed, and could not write ${shown(path)}`
   const more = others.length > 0 ? ', among others' : ''
   const what =
     kind === 'listed'
       ? `listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
       : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
-  if (rules.privacyOf(path) || rules.isIgnored(path, statusOf(path)?.isDirectory())) return what
-  return `${what}; to send it, add '#GRID --share ${shown(kind === 'listed' ? dirname(path) : path)}'`
+  return what + adviceFor(first!, job)
+}
+
+/** Returns '' unless an entry of `--share` would provide the path. */
+function adviceFor({ path, named }: Miss, { record, rules }: SentJob): string {
+  if (rules.privacyOf(path) || rules.isIgnored(path, statusOf(path)?.isDirectory())) return ''
+  const { real } = resolveLinks(named)
+  if (real === record.root || isInside(rules.home, real) || dirname(real) === '/') return ''
+  // The links on the way are sent only if the entry leads through them.
+  const shared = resolveLinks(resolve(named)).real === real ? resolve(named) : real
+  const word = shownPath(shared, rules.home, shellWord)
+  // Of a writable directory, a job gets only the files that it names, unless it is above the job's.
+  return statusOf(real)?.isDirectory() && !isInside(record.root, real)
+    ? `; to send it read-only, add '#GRID --share ${word},readonly'`
+    : `; to send it, add '#GRID --share ${word}'`
+}
+
+function shownPath(path: string, home: string, quoted = (text: string) => text): string {
+  if (path === home) return '~'
+  return printable(isInside(path, home) ? `~${quoted(path.slice(home.length))}` : quoted(path))
 }
 
 /** Returns the notes for a task whose results are applied, because it could not run again. */
 export function missNotes(lookups: TaskLookups, job: SentJob): string[] {
   const misses = findMisses(lookups, job)
-  if (misses.length > 0) return [`its results may be wrong: it ${missText(misses, job.rules)}`]
+  if (misses.length > 0) return [`its results may be wrong: it ${missText(misses, job)}`]
   return lookups.entries.some(({ kind }) => kind === 'incomplete')
     ? ['it looked up too many paths to check that it had all its files']
     : []

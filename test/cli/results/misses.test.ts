@@ -21,6 +21,7 @@ function scene(ctx: Context, epochMs = Infinity) {
   }
   writeFileSync(`${home}/job/.gridnodeignore`, '*.h5\n')
   mkdirSync(`${home}/empty`)
+  writeFileSync(`${home}/only/.y z`, '')
   symlinkSync('part', `${home}/link`)
   const root = `${home}/job`
   const snapshot = { epochMs, whole: [root], links: [], searched: [`${home}/bin`] }
@@ -105,4 +106,18 @@ t('[MISS-3] the note names the file, and how to send it unless it is private', (
     `${wrong} failed, and may have needed ~/.ssh/id_rsa, which was not sent`,
   ])
   assert.match(notes('incomplete /')[0]!, 'too many paths')
+})
+
+t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx) => {
+  const { notes } = scene(ctx)
+  for (const [lines, entry] of [
+    ['missing ~/data', '~/data,readonly'],
+    ['listed ~/part', '~/part,readonly'],
+    ['missing ~/link/other', '~/link/other'],
+    ['missing ~/job/../link/sent', '~/link/sent'],
+    ['missing ~/only/.y z', String.raw`~/only/.y\ z`],
+    ['listed ~', undefined],
+  ] as const) {
+    assert.equal(/--share (.*)'$/.exec(notes(lines)[0]!)?.[1], entry, lines)
+  }
 })
