@@ -239,7 +239,7 @@ function abandonResult(turn: Turn, known: HomeTask): void {
 export function onResultRetry(turn: Turn, key: string): void {
   const known = turn.view.get('homeTasks', key)
   if (known && uncheckedIn(known)) onChecked(turn, known.job, known.task)
-  else if (known) fetchResult(turn, known)
+  else if (known?.state === 'returning') fetchResult(turn, known)
 }
 
 /** Continues the failed transfers from a host that is linked again, without their backoff. */

@@ -1,6 +1,7 @@
 // Tests results that wait at the host while the home has no space for them.
 
 import { jobSummary } from '../../../node/views/jobs/job-view.ts'
+import { abandonHost } from '../../../protocol/machine/home/reports.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../harness.ts'
@@ -15,6 +16,7 @@ import {
   submitJob,
   takeAll,
   view,
+  within,
   type Site,
 } from './pair.ts'
 
@@ -89,4 +91,13 @@ t('[TRANCHE-4] a job whose results are waiting for space can be cancelled', () =
   dispatch(world, home, { kind: 'cancelRequested', request: 'c', job: record().id })
   stayFull(2 * minuteMs)
   assert.equal([record().state.kind, record().cancelled], ['ended', 1])
+})
+
+t('[TRANCHE-4] a fetch is not repeated for a task that has been requeued since', () => {
+  const { world, home, host, task, refuse } = open()
+  refuse()
+  within(world, home, (turn) => abandonHost(turn, host.name))
+  assert.equal(task().state, 'waiting')
+  world.nowMs += minuteMs
+  assert.ok(!dispatch(world, home, { kind: 'woken' }).some(({ kind }) => kind === 'collectResult'))
 })
