@@ -88,12 +88,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   const { real, links } = resolveLinks(path)
   if (isLocalToNode(real, check)) return undefined
   if (kind === 'listed') return firstUnsent(real, check)
-  if (kind === 'unwritable') {
-    const isWritable = mayAccess(statusOf(real) ? real : dirname(real), 'write')
-    const isNeeded =
-      isWritable && weightOf(real, check) !== 'never' && !check.created.includes(real)
-    return isNeeded ? [real, 'failed'] : undefined
-  }
+  if (kind === 'unwritable') return [real, weightOfWrite(real, check)]
   if (!isOlder(real, check)) return undefined
   // The task has removed it, unless a link that leads to it was not sent.
   const unsent = check.seen.has(real) ? links.find((one) => !check.seen.has(one.path))?.path : real
@@ -101,6 +96,17 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   const isReplaced = check.created.includes(real) && readableEntries(real, 1).length === 0
   if (unsent === undefined || isReplaced) return undefined
   return [unsent, weightOf(unsent, check)]
+}
+
+/** Programs tolerate a failed write to a cache or beside an input, but a script may lose a result. */
+function weightOfWrite(path: string, check: Check): Weight {
+  const { created, seen } = check
+  const parent = dirname(path)
+  const isWritable = mayAccess(statusOf(path) ? path : parent, 'write')
+  if (!isWritable || weightOf(path, check) === 'never' || created.includes(path)) return 'never'
+  const lacksParent = !seen.has(parent) && !created.includes(parent) && isOlder(parent, check)
+  const isResult = lacksParent && !path.includes('/.') && weightOf(parent, check) === 'always'
+  return isResult ? 'always' : 'failed'
 }
 
 function isLocalToNode(path: string, { record, home }: Check): boolean {
@@ -142,7 +148,11 @@ export function missText([first, ...others]: readonly Miss[], job: SentJob): str
   if (kind === 'traced')
     return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
   const shown = (one: string): string => shownPath(one, job.rules.home)
-  if (kind === 'unwritable') return `failed, and could not write ${shown(path)}`
+  if (kind === 'unwritable') {
+    if (!isCertain) return `failed, and could not write ${shown(path)}`
+    const word = shownPath(dirname(path), job.rules.home, shellWord)
+    return `could not write ${shown(path)}; to allow that, add '#GRID --share ${word}'`
+  }
   const more = others.length > 0 ? ', among others' : ''
   const what =
     kind === 'listed'

@@ -61,6 +61,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['listed ~/part', '~/part/other'],
     ['missing ~/data, created ~/data', '~/data'],
     ['created ~/data, listed ~/data', '~/data/x.csv'],
+    ['unwritable ~/data/new', '~/data/new'],
     ['traced /', '/'],
   ] as const) {
     assert.equal(misses(lines), [path, path, path], lines)
@@ -89,7 +90,9 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
-    ['unwritable ~/data/new', '~/data/new'],
+    ['unwritable ~/data/new, created ~/data', '~/data/new'],
+    ['unwritable ~/env/envs/index', '~/env/envs/index'],
+    ['unwritable ~/.cache/hub/lock', '~/.cache/hub/lock'],
   ] as const) {
     assert.equal(misses(lines), ['', path, path], lines)
   }
@@ -116,6 +119,7 @@ t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx)
     ['missing ~/link/other', '~/link/other'],
     ['missing ~/job/../link/sent', '~/link/sent'],
     ['missing ~/only/.y z', String.raw`~/only/.y\ z`],
+    ['unwritable ~/data/new', '~/data'],
     ['listed ~', undefined],
   ] as const) {
     assert.equal(/--share (.*)'$/.exec(notes(lines)[0]!)?.[1], entry, lines)
