@@ -1,7 +1,7 @@
 // [MISS-3] Determines which of the lookups that a host has recorded would have had another result at
 // the home. This runs in the user's own process, and reads no file's content.
 
-import { lstatSync } from 'node:fs'
+import { lstatSync, type Dirent } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import type { TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
@@ -38,6 +38,8 @@ export interface SentJob {
 interface Check extends SentJob, Surroundings {
   /** The paths that the task had when it started. */
   readonly seen: ReadonlySet<string>
+  /** The job's directory, and those from which it has a Python file. */
+  readonly scriptDirectories: ReadonlySet<string>
   entriesLeft: number
 }
 
@@ -64,6 +66,10 @@ export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Mi
     searched,
     created: entries.flatMap(({ kind, path }) => (kind === 'created' ? resolve(path) : [])),
     seen: withDirectoriesAbove([...own, ...mounted]),
+    scriptDirectories: new Set([
+      record.root,
+      ...own.filter((one) => one.endsWith('.py')).map((one) => dirname(one)),
+    ]),
     entriesLeft: entriesMax,
   }
   const counts = (weight: Weight): boolean =>
@@ -84,10 +90,15 @@ export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Mi
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
   if (kind === 'traced') return [path, 'always']
   if (kind === 'created' || kind === 'incomplete') return undefined
-  if (kind !== 'listed' && check.seen.has(path)) return undefined
+  if (kind !== 'listed' && kind !== 'imported' && check.seen.has(path)) return undefined
   const { real, links } = resolveLinks(path)
   if (isLocalToNode(real, check)) return undefined
-  if (kind === 'listed') return firstUnsent(real, check)
+  // Another program may have made the same calls, but hardly for the directory of a script.
+  if (kind === 'imported' && check.scriptDirectories.has(real)) {
+    const [module, weight] = firstUnsent(real, check, mayBeModule) ?? []
+    return module === undefined ? undefined : [module, weight === 'always' ? 'failed' : weight!]
+  }
+  if (kind === 'listed' || kind === 'imported') return firstUnsent(real, check)
   if (kind === 'unwritable') return [real, weightOfWrite(real, check)]
   if (!isOlder(real, check)) return undefined
   // The task has removed it, unless a link that leads to it was not sent.
@@ -125,7 +136,11 @@ function isOlder(path: string, { record }: Check): boolean {
 }
 
 /** What is absent from a directory that was sent whole, the user has excluded or is private. */
-function firstUnsent(directory: string, check: Check): readonly [string, Weight] | undefined {
+function firstUnsent(
+  directory: string,
+  check: Check,
+  isWanted = (_: Dirent) => true,
+): readonly [string, Weight] | undefined {
   const { record, rules, layers, seen } = check
   if (isUnder(directory, [...(record.snapshot?.whole ?? []), ...layers])) return undefined
   // The host has its own entries in such directories as /home and /scratch.
@@ -135,11 +150,16 @@ function firstUnsent(directory: string, check: Check): readonly [string, Weight]
   for (const entry of entries) {
     const path = `${directory}/${entry.name}`
     if (entry.name.startsWith('.') || entry.name === '__pycache__' || seen.has(path)) continue
-    if (rules.isIgnored(path, entry.isDirectory()) || !isOlder(path, check)) continue
+    if (!isWanted(entry) || rules.isIgnored(path, entry.isDirectory()) || !isOlder(path, check))
+      continue
     const weight = weightOf(path, check)
     return [path, weight === 'always' || weight === 'never' ? weight : 'not_found']
   }
   return undefined
+}
+
+function mayBeModule(entry: Dirent): boolean {
+  return !entry.isFile() || /\.(pyc?|so)$/.test(entry.name)
 }
 
 /** Returns a clause such as "needed ~/data/x.csv, which was not sent". */
@@ -155,8 +175,8 @@ export function missText([first, ...others]: readonly Miss[], job: SentJob): str
   }
   const more = others.length > 0 ? ', among others' : ''
   const what =
-    kind === 'listed'
-      ? `listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
+    kind === 'listed' || kind === 'imported'
+      ? `${isCertain ? '' : 'failed, and '}listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
       : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
   return what + adviceFor(first!, job)
 }

@@ -25,6 +25,13 @@ function enter(path) {
   latest = directory[$1] = path
 }
 
+# Python examines a directory three times in a row before it first lists it for an import.
+function examine(path) {
+  if (!($1 in examined) && ++examiners > 20000) { split("", examined); split("", times); examiners = 0 }
+  times[$1] = path == examined[$1] ? times[$1] + 1 : 1
+  examined[$1] = path
+}
+
 function normalized(path) {
   path = path "/"
   while (sub(/\/\.?\//, "/", path) || sub(/\/[^\/]+\/\.\.\//, "/", path) || sub(/^\/\.\.\//, "/", path)) continue
@@ -48,10 +55,16 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   # The leak checker of AddressSanitizer starts such a thread, in which the traced calls fail.
   if (call == "clone") { if (index(rest, "CLONE_UNTRACED")) note("traced", "/"); next }
   error = $NF ~ /\)$/ && match($0, / = -1 E[A-Z]+ \([^"<]*\)$/) ? substr($0, RSTART + 6, 5) : ""
+  if (error == "" && call ~ /stat/ && match(rest, /^"[^"]+"/)) examine(substr(rest, 2, RLENGTH - 2))
+  else if (call ~ /^open/ && ($1 in examined)) {
+    isImport = times[$1] == 3 && index(rest, "\"" examined[$1] "\"") == 1
+    examined[$1] = ""
+    times[$1] = isImport ? -1 : 0
+  }
   if (error == "" && call !~ /^(getdents|f?chdir|mkdir)/) next
   if (index(rest, "\"/.gridnode-end\"") == 1) exit
   if (call == "ptrace") { if (error == "EPERM") note("traced", "/"); next }
-  if (call ~ /^getdents/) { note("listed", base); next }
+  if (call ~ /^getdents/) { note(($1 in times) && times[$1] < 0 ? "imported" : "listed", base); next }
   if (call == "fchdir") { if (error == "") enter(base); next }
   if (call ~ /^symlink/ || !match(rest, /^"([^"\\]|\\.)+"/)) next
   path = substr(rest, 2, RLENGTH - 2)

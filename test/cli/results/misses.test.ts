@@ -10,11 +10,11 @@ import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('missed files')
 
-/** The job runs in ~/job, which is sent whole, and also gets ~/part/sent and the layer ~/env. */
+/** The job runs in ~/job, which is sent whole, and also gets ~/part/sent, ~/tools/run.py and the layer ~/env. */
 function scene(ctx: Context, epochMs = Infinity) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
-    env/envs/b/python bin/tool .toolrc .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
+    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
     writeFileSync(`${home}/${path}`, '')
@@ -28,7 +28,10 @@ function scene(ctx: Context, epochMs = Infinity) {
   const job = {
     record: { root, directories: [home], covered: [`${home}/env`], snapshot },
     sent: {
-      files: ['in', `.gridnode-roots${home}/part/sent`].map((path) => [path, '', 0] as const),
+      files: [
+        'in',
+        ...['part/sent', 'tools/run.py'].map((one) => `.gridnode-roots${home}/${one}`),
+      ].map((path) => [path, '', 0] as const),
       directories: [],
     },
     rules: openPathRules(root, { env: { HOME: home }, cwd: root } as unknown as Terminal),
@@ -62,6 +65,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['missing ~/data, created ~/data', '~/data'],
     ['created ~/data, listed ~/data', '~/data/x.csv'],
     ['unwritable ~/data/new', '~/data/new'],
+    ['imported ~/part', '~/part/other'],
     ['traced /', '/'],
   ] as const) {
     assert.equal(misses(lines), [path, path, path], lines)
@@ -89,6 +93,7 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/.local/lib/p', '~/.local/lib/p'],
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
+    ['imported ~/tools', '~/tools/helper.py'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
     ['unwritable ~/data/new, created ~/data', '~/data/new'],
     ['unwritable ~/env/envs/index', '~/env/envs/index'],

@@ -140,6 +140,19 @@ threading.Thread(target=work).start()`
   assert.ok(switches < 200, `the thread was stopped ${switches} times`)
 })
 
+t("[MISS-1] Python's search for modules is distinguished from a listing", async (ctx) => {
+  if (!existsSync('/usr/bin/python3')) ctx.skip('Python is not installed')
+  const { code, lines } = start(
+    ctx,
+    `python3 -c 'import json'; mkdir a; cd a; python3 -c 'import glob; glob.glob("*")'`,
+  )
+  await code
+  assert.equal(
+    lines().filter((line) => /^(listed|imported)/.test(line)),
+    ['imported /job', 'imported /job/a', 'listed /job/a'],
+  )
+})
+
 t('[MISS-1] a node without strace runs the command without a record', async (ctx) => {
   const { code, path } = start(ctx, 'exit 4', { GRIDNODE_HOST_PATH: '/nosuch' })
   assert.equal([await code, existsSync(path)], [4, false])

@@ -12,13 +12,15 @@ const lookupsMax = 20_000
 const pathLengthMax = 4_096
 
 /**
- * `missing`: a path was not found. `listed`: a directory was read. `created`: a directory was
- * created. `unwritable`: a write failed. `traced`: a program could not attach to another, because
+ * `missing`: a path was not found. `listed`: a directory was read. `imported`: it was read in the way
+ * in which Python searches for modules. `created`: a directory was created.
+ * `unwritable`: a write failed. `traced`: a program could not attach to another, because
  * the recorder had. `incomplete`: the record has reached a limit. The last two have the path `/`.
  */
 export const lookupKinds = [
   'missing',
   'listed',
+  'imported',
   'created',
   'unwritable',
   'traced',
