@@ -31,7 +31,8 @@ const toolSettings = words(`.bash_login .bash_logout .zshenv .zprofile .zlogin .
 /** Programs look for these on the way to their own files. */
 const containers = words('.cache .config .local .local/share .local/state')
 /** A program that needs a package or a credential from these fails without it. */
-const librariesAndLogins = words('.local/lib .local/lib64 R .R perl5 .ssh .netrc .curlrc .wgetrc')
+const librariesAndLogins = words(`.local/lib .local/lib64 R .R .Rprofile .Renviron perl5 .ssh .netrc
+  .curlrc .wgetrc`)
 const neverRead = /\/(__pycache__|conda-meta|share\/(man|info|doc))(\/|$)/
 const siteSoftware = /^\/(opt|app[sl]?|sw|soft(ware)?|spack|cvmfs|nix|gnu|snap|var)(\/|$)/
 const moduleFiles = /\/(modulefiles|modules|lmod)(\/|$)/i

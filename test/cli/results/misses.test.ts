@@ -14,7 +14,7 @@ const t = suite('missed files')
 function scene(ctx: Context, epochMs = Infinity) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
-    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
+    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
     writeFileSync(`${home}/${path}`, '')
@@ -93,6 +93,7 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/.local/lib/p', '~/.local/lib/p'],
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
+    ['missing ~/.Rprofile', '~/.Rprofile'],
     ['imported ~/tools', '~/tools/helper.py'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
     ['unwritable ~/data/new, created ~/data', '~/data/new'],
