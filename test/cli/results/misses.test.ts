@@ -14,7 +14,7 @@ const t = suite('missed files')
 function scene(ctx: Context, epochMs = Infinity) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
-    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
+    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
     writeFileSync(`${home}/${path}`, '')
@@ -79,7 +79,7 @@ t('[MISS-3] a path does not count if it is absent, was sent, or is known to be h
     'missing ~/job/in, missing ~/job/./in, missing ~/part/sent',
     'missing ~/empty, created ~/empty',
     'listed ~/job, listed ~/only, listed ~/env/envs',
-    'missing ~/.gitconfig, missing ~/.cache, missing ~/env/conda-meta/history',
+    'missing ~/.gitconfig, missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
     'unwritable ~/env/__pycache__, unwritable ~/nosuch/x',
   ]) {
     assert.equal(misses(lines), ['', '', ''], lines)
