@@ -74,7 +74,8 @@ export async function review(
   const { lostEpochMs, refusedEpochMs } = awaited
   const verdict = verdictOf(awaited, around)
   if (verdict !== 'lost' && lostEpochMs !== undefined) return { ...awaited, lostEpochMs: undefined }
-  if (verdict === 'wait' || nowEpochMs < (refusedEpochMs ?? -Infinity) + retryMs) return awaited
+  if (verdict === 'wait') return withoutFinished(awaited, around)
+  if (nowEpochMs < (refusedEpochMs ?? -Infinity) + retryMs) return awaited
   if (verdict === 'lost' && lostEpochMs === undefined) {
     notify(
       'depends on a job that the site no longer has; it is cancelled in 24 hours if that lasts',
@@ -92,6 +93,17 @@ export async function review(
     notify(`cannot be ${action} yet; this is retried every minute: ${printable(error)}`)
   }
   return { ...awaited, refusedEpochMs: nowEpochMs }
+}
+
+/** The daemon may purge a finished parent while the job waits for another, or for its begin time. */
+function withoutFinished(
+  awaited: AwaitedParents,
+  { rows, isCopyingBack }: Surroundings,
+): AwaitedParents {
+  const parents = awaited.parents.filter(
+    ({ job }) => rows.get(job)?.endedEpochMs === undefined || isCopyingBack(job),
+  )
+  return parents.length < awaited.parents.length ? { ...awaited, parents } : awaited
 }
 
 function verdictOf(

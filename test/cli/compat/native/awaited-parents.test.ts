@@ -8,12 +8,12 @@ const t = suite('awaited parents')
 const hourMs = 3_600_000
 const done = new Map([['parent', { state: 'done' as const, endedEpochMs: 1 }]])
 
-function dependent() {
+function dependent(beginEpochMs = 0) {
   const log: string[] = []
   let record: AwaitedParents | undefined = {
     id: 7,
     parents: [{ job: 'parent', kind: 'afterok' }],
-    beginEpochMs: 0,
+    beginEpochMs,
   }
   /** Returns what the review has done. */
   const at = async (nowEpochMs: number, rows: Surroundings['rows'], error?: string) => {
@@ -56,4 +56,9 @@ t('[NATIVE-11] a refused release is reported once, and retried every minute', as
   assert.equal(await at(59_000, done, 'busy'), [])
   assert.equal(await at(60_000, done, 'busy'), ['start'])
   assert.equal(await at(120_000, done), ['start', 'closed'])
+})
+
+t('[NATIVE-11] a parent that has satisfied the dependency may be purged', async () => {
+  const at = dependent(hourMs)
+  assert.equal([await at(0, done), await at(hourMs, new Map())], [[], ['start', 'closed']])
 })
