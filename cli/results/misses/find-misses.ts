@@ -150,12 +150,16 @@ function firstUnsent(
   for (const entry of entries) {
     const path = `${directory}/${entry.name}`
     if (entry.name.startsWith('.') || entry.name === '__pycache__' || seen.has(path)) continue
-    if (!isWanted(entry) || rules.isIgnored(path, entry.isDirectory()) || !isOlder(path, check))
-      continue
+    if (!isWanted(entry) || isIgnored(path, check) || !isOlder(path, check)) continue
     const weight = weightOf(path, check)
     return [path, weight === 'always' || weight === 'never' ? weight : 'not_found']
   }
   return undefined
+}
+
+/** An invalid ignore file, which may be in any directory, must not stop the checks of all jobs. */
+function isIgnored(path: string, { rules }: Pick<SentJob, 'rules'>): boolean {
+  return attempt(() => rules.isIgnored(path, statusOf(path)?.isDirectory())) ?? false
 }
 
 function mayBeModule(entry: Dirent): boolean {
@@ -183,7 +187,7 @@ export function missText([first, ...others]: readonly Miss[], job: SentJob): str
 
 /** Returns '' unless an entry of `--share` would provide the path. */
 function adviceFor({ path, named }: Miss, { record, rules }: SentJob): string {
-  if (rules.privacyOf(path) || rules.isIgnored(path, statusOf(path)?.isDirectory())) return ''
+  if (rules.privacyOf(path) || isIgnored(path, { rules })) return ''
   const { real } = resolveLinks(named)
   if (real === record.root || isInside(rules.home, real) || dirname(real) === '/') return ''
   // The links on the way are sent only if the entry leads through them.

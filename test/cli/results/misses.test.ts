@@ -10,7 +10,10 @@ import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('missed files')
 
-/** The job runs in ~/job, which is sent whole, and also gets ~/part/sent, ~/tools/run.py and the layer ~/env. */
+/**
+ * The job runs in ~/job, which is sent whole, and also gets ~/part/sent, ~/tools/run.py and the
+ * layer ~/env. The ignore file in ~/data is invalid.
+ */
 function scene(ctx: Context, epochMs = Infinity) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
@@ -20,6 +23,7 @@ function scene(ctx: Context, epochMs = Infinity) {
     writeFileSync(`${home}/${path}`, '')
   }
   writeFileSync(`${home}/job/.gridnodeignore`, '*.h5\n')
+  writeFileSync(`${home}/data/.gridnodeignore`, '\0')
   mkdirSync(`${home}/empty`)
   writeFileSync(`${home}/only/.y z`, '')
   symlinkSync('part', `${home}/link`)
