@@ -148,7 +148,7 @@ async function lookupsOf(
       .client()
       .call('GET /v1/jobs/:id/lookups', { id: work.job, query: { task } })
   } catch (error) {
-    if (!(error instanceof CommandFailure) || isUnreachable(error) || error.code === 'busy')
+    if (!(error instanceof CommandFailure) || error.code === 'busy' || isUnreachable(error))
       throw error
     return undefined
   }
