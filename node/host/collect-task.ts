@@ -313,7 +313,7 @@ async function withLookups(
   const file = await retryWhileFull(signal, () =>
     storeGeneratedFile(parts.store, lookupsPath, record),
   )
-  // Results at the limit of a tree have no room for the record.
+  // Results at the limit of a tree have no capacity for the record.
   return (
     (await extend(parts, work, collected, [file]).catch(ignoring('TREE_TOO_LARGE'))) ?? collected
   )

@@ -417,7 +417,7 @@ export interface HomeTask {
   }
   /** [MISS-2] Set while its results wait for its owner's check. The state is then `returning`. */
   readonly uncheckedUntilEpochMs?: number
-  /** [MISS-2] What the running task lacks. Its host has been told to stop it. */
+  /** [MISS-2] What the running task lacks. The command to stop it has been sent. */
   readonly miss?: string
   /** [FAIL-4] The places of the failed runs after which it was placed again. */
   readonly failedAt?: readonly Place[]

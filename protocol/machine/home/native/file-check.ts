@@ -47,7 +47,10 @@ export function endCheck(
   const key = taskKey(job, number)
   const known = turn.view.get('homeTasks', key)
   if (!known || known.isNative || known.miss !== undefined) return undefined
-  if (!uncheckedIn(known)) return miss === undefined ? undefined : void stop(turn, known, miss)
+  if (!uncheckedIn(known)) {
+    if (miss !== undefined) stop(turn, known, miss)
+    return undefined
+  }
   const { uncheckedUntilEpochMs: _, ...task } = known
   setTimer(turn, `result/${key}`, undefined)
   turn.toPlace.add(job)
