@@ -142,6 +142,19 @@ export async function writePieces(
   })
 }
 
+/** Marks the end of a discarded run in the files to which the next run appends. */
+export async function markDiscardedRun(records: Records, one: BatchTask): Promise<void> {
+  const of = one.row.array ? ` of task ${one.task}` : ''
+  const line = `\ngridnode: the output${of} above is from a run at another site that was discarded\n`
+  const hasOutput = (receipt = '{}'): boolean => writtenBytes(JSON.parse(receipt) as Progress) > 0
+  for (const file of outputFilesOf(one)) {
+    if (!file.appends || !hasOutput(readReceipt(records, file))) continue
+    await appendPiece(records, file, (receipt) =>
+      hasOutput(receipt) ? (handle) => handle.writeFile(line).then(() => '{}') : undefined,
+    )
+  }
+}
+
 /** Completes the output files of a finished task. */
 export async function writeStreams(
   context: Context,

@@ -9,7 +9,9 @@ import {
   addRanges,
   formatRanges,
   rangesSize,
+  rangesValues,
   subtractRanges,
+  type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { sizeOf } from '../../../protocol/scripts/job-document.ts'
@@ -29,6 +31,7 @@ import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
+import { markDiscardedRun } from '../../results/write-streams.ts'
 import { reviewDependents } from './awaited-parents.ts'
 import { openFileCheck } from './check-files.ts'
 import { depart, tasksUnderLimit, type Request } from './departure.ts'
@@ -245,6 +248,8 @@ async function takeBack(
   }
   const back = subtractRanges(held.tasks, taskRanges(work?.away ?? ''))
   if (back.length === 0) return
+  // An output file that cannot be written must not keep the task held.
+  await markDiscardedRuns(context, job, back).catch(() => undefined)
   const target = { ...held, tasks: held.array ? back : undefined }
   const stillDeferred = await dialect.defer?.(shell, target, false, signal)
   const stillHeld = await dialect.control(shell, { ...target, verb: 'release', signal: '' }, signal)
@@ -256,6 +261,14 @@ async function takeBack(
   const tasks = subtractRanges(held.tasks, back)
   if (tasks.length > 0) records.held.put(job, { ...held, tasks })
   else records.held.remove(job)
+}
+
+async function markDiscardedRuns(context: Context, job: string, tasks: Ranges): Promise<void> {
+  const records = openRecords(context.terminal)
+  const record = records.get(job)
+  const [row] = record ? await rowsOf(context, [job]) : []
+  if (!record || !row) return
+  for (const task of rangesValues(tasks)) await markDiscardedRun(records, { record, row, task })
 }
 
 /** [NATIVE-7] A dependent job may start only after the results have been copied back. */

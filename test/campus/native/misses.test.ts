@@ -12,6 +12,8 @@ t.before(async (ctx) => {
   ada = nativeUser(campus, 'sge', 'grid_engine')
 })
 
+const discarded = '\ngridnode: the output above is from a run at another site that was discarded\n'
+
 /** Returns a Python expression for a path that no scanner can see. */
 const computed = (path: string): string =>
   `bytes.fromhex('${Buffer.from(path).toString('hex')}').decode()`
@@ -64,8 +66,10 @@ t('[MISS-2] [MISS-4] a task that lacked a file runs again at its home, and no ot
   await bob.run('qdel -u bob')
   for (const [at, [name, , , output]] of cases.entries()) {
     assert.equal((await ada.until(jobs[at]!, hasEnded)).state, 'done')
-    assert.equal(user.read(`${name}/out`), `${output}\n`)
+    // Grid Engine appends to the output of the first run, if that has arrived.
+    assert.equal(user.read(`${name}/out`).split(discarded).at(-1), `${output}\n`)
   }
+  assert.equal(user.read('lists/out'), `0\n${discarded}2\n`)
   assert.equal([user.read('good/ran'), user.read('lists/ran')], ['at slurm.example\n', 'at \n'])
 })
 
