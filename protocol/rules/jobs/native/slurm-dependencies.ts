@@ -30,9 +30,10 @@ interface Condition {
 export function afterParent(text: string, parent: FinishedParent): ResolvedDependency | undefined {
   const isAny = text.includes('?')
   const all = conditionsOf(text)
-  const own = all.filter(({ job }) => Number.parseInt(job) === parent.id)
+  const isOwn = ({ job }: Condition): boolean => Number.parseInt(job) === parent.id
+  const own = all.filter(isOwn)
   if (own.length === 0) return undefined
-  const others = all.filter((one) => !own.includes(one))
+  const others = all.filter((one) => !isOwn(one))
   const isMet = isAny
     ? own.some((one) => isSatisfied(one, parent))
     : own.every((one) => isSatisfied(one, parent))
