@@ -61,7 +61,9 @@ export const associationFields = [
 export function openSettings(users: readonly string[] = [userInfo().username]): SettingsReader {
   let [last, readMs] = [unknown, -Infinity]
   let reading: Promise<void> | undefined
+  let clears = 0
   const refresh = async (shell: BatchShell, signal: AbortSignal): Promise<void> => {
+    const clearsBefore = clears
     try {
       const cluster = await readCluster(shell, signal)
       last = { ...last, ...cluster }
@@ -70,7 +72,7 @@ export function openSettings(users: readonly string[] = [userInfo().username]): 
     } catch (error) {
       if (signal.aborted || !(error instanceof SchedulerFailure)) throw error
     }
-    readMs = clock.monotonicMs()
+    if (clears === clearsBefore) readMs = clock.monotonicMs()
   }
   return {
     async read(shell, signal) {
@@ -82,6 +84,7 @@ export function openSettings(users: readonly string[] = [userInfo().username]): 
       return last
     },
     clear() {
+      clears++
       readMs = -Infinity
     },
   }

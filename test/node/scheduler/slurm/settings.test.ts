@@ -31,4 +31,12 @@ t('a database that hangs delays no caller once the settings are known', async (c
   answer.resolve(qos('new'))
   await new Promise(setImmediate)
   assert.equal([await names(), calls], [['new'], 2])
+
+  // An answer that was requested before a reload may be outdated.
+  nowMs += 120_000
+  await names()
+  settings.clear()
+  await new Promise(setImmediate)
+  await names()
+  assert.equal(calls, 4)
 })
