@@ -24,16 +24,16 @@ const words = (text: string): string[] => text.split(/\s+/)
 /** Settings of shells and tools, and private caches, that do not determine a job's results. */
 const toolSettings = words(`.bash_login .bash_logout .zshenv .zprofile .zlogin .tcshrc .login .kshrc
   .inputrc .terminfo .modulerc .modulerc.lua .lmodrc.lua .lmod.d .config/lmod .cache/lmod .module
-  .slurm .openmpi .pmix .prte .gitconfig .config/git .conda .condarc .config/conda .mamba .mambarc
+  .slurm .openmpi .pmix .prte .conda .condarc .config/conda .mamba .mambarc
   .pip .config/pip .cache/pip .fonts .fonts.conf .fonts.conf.d .fontconfig .config/fontconfig
   .cache/fontconfig .cache/matplotlib .local/share/fonts .local/state/gridnode .nv .Xauthority
   .ipython .parallel .wget-hsts .python_history .bash_history .lesshst .viminfo .oracle_jre_usage
   .ccache .cache/ccache .cache/go-build .triton .cupy .numba`)
 /** Programs look for these on the way to their own files. */
 const containers = words('.cache .config .local .local/share .local/state')
-/** A program that needs a package or a credential from these fails without it. */
+/** A program that needs a package, a credential or a setting from these fails without it. */
 const librariesAndLogins = words(`.local/lib .local/lib64 R .R .Rprofile .Renviron perl5 .ssh .netrc
-  .curlrc .wgetrc .config/go`)
+  .curlrc .wgetrc .config/go .gitconfig .config/git`)
 const neverRead = /\/(__pycache__|conda-meta|share\/(man|info|doc))(\/|$)/
 const siteSoftware = /^\/(opt|app[sl]?|sw|soft(ware)?|spack|cvmfs|nix|gnu|snap|var)(\/|$)/
 const moduleFiles = /\/(modulefiles|modules|lmod)(\/|$)/i

@@ -37,7 +37,7 @@ t('[MISS-2] [MISS-4] a task that lacked a file runs again at its home, and no ot
   await eventually(async () => (await bob.run('qstat -s r | grep -c bob || :')).trim() === '8')
 
   const good = await submit('good', `module load python/3.11; ls; ${python('import json')}`)
-  const fails = await submit('fails', `${python('import json')}; git --version; exit 3`)
+  const fails = await submit('fails', `${python('import json')}; exit 3`)
   assert.equal([await stays(good), await stays(fails)], [undefined, undefined])
   const cases = [
     ['repo/sub', `os.system(${computed('git log --format=%s')})`, '~/repo/.git', 'first'],

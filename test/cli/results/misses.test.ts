@@ -83,7 +83,7 @@ t('[MISS-3] a path does not count if it is absent, was sent, or is known to be h
     'missing ~/job/in, missing ~/job/./in, missing ~/part/sent',
     'missing ~/empty, created ~/empty',
     'listed ~/job, listed ~/only, listed ~/env/envs',
-    'missing ~/.gitconfig, missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
+    'missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
     'unwritable ~/env/__pycache__, unwritable ~/nosuch/x',
   ]) {
     assert.equal(misses(lines), ['', '', ''], lines)
@@ -97,6 +97,7 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/.local/lib/p', '~/.local/lib/p'],
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
+    ['missing ~/.gitconfig', '~/.gitconfig'],
     ['missing ~/.Rprofile', '~/.Rprofile'],
     ['imported ~/tools', '~/tools/helper.py'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
