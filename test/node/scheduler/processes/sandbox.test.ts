@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:net'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
@@ -152,7 +152,7 @@ t('a task sees its own directory, and nothing of the daemon or of other tasks', 
     ls -A ${JSON.stringify(here.root)}
     cat ${JSON.stringify(join(other, 'secret'))} ${JSON.stringify(join(here.state, 'key'))}
     touch /usr/x /etc/x
-    ls -A /home /root | grep -v :; echo tmp >/tmp/t; ls /tmp; ps ax | wc -l`,
+    ls -A /home /root | grep -v :; echo tmp >/tmp/${basename(here.root)}.own; ls /tmp; ps ax | wc -l`,
   )
   assert.equal(ended.how, 'exited')
   const lines = stdout.split('\n')
@@ -164,7 +164,7 @@ t('a task sees its own directory, and nothing of the daemon or of other tasks', 
     Number(lines.findLast((line) => /^\s*\d+$/.test(line))) < 10,
     'no other process is visible',
   )
-  assert.ok(!existsSync('/tmp/t'), 'the task has a private /tmp')
+  assert.ok(!existsSync(`/tmp/${basename(here.root)}.own`), 'the task has a private /tmp')
 })
 
 t('a task sees its directory at the path from which it was submitted', async (ctx) => {
