@@ -11,6 +11,7 @@ import type { NamedPath, Scan } from '../../../protocol/scripts/shell/scan-resul
 import type { Terminal } from '../../base/terminal.ts'
 import { localFiles } from '../local-files.ts'
 import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
+import { schedulerCommands } from '../software/search.ts'
 import type { PathRules } from './path-rules.ts'
 import { startupSettings } from './startup-settings.ts'
 
@@ -35,10 +36,8 @@ const submissionDirectories = [
   'LS_SUBCWD',
 ]
 
-const hostCommands = new RegExp(
-  '^(gridnode|s(batch|run|queue|cancel|control|acct|info|stat|bcast|alloc)|q(sub|stat|del|rsh|alter|hold|rls)|' +
-    'b(sub|jobs|kill|launch|requeue)|pbsdsh|jsrun|aprun|apptainer|singularity|nvidia-smi)$',
-)
+const isHostCommand = (name: string): boolean =>
+  schedulerCommands.test(name) || /^(gridnode|apptainer|singularity|nvidia-smi)$/.test(name)
 
 /** The directories in which images commonly have their software. */
 const imageDirectories = /^\/(app|gnu|nix|opt|srv|var)(\/|$)/
@@ -85,7 +84,7 @@ function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
     env,
     files: localFiles(
       (path) =>
-        !hostCommands.test(basename(path)) &&
+        !isHostCommand(basename(path)) &&
         repositoryAt(path) === undefined &&
         !rules.privacyOf(resolveLinks(path).real),
     ),
@@ -105,7 +104,7 @@ function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
   const repositories = options.image === undefined ? requiredRepositories(scan) : []
   const isProvided = ({ path, use }: NamedPath): boolean =>
     !isInside(path, directory) &&
-    ((use === 'run' && hostCommands.test(basename(path)) && !text.includes(path)) ||
+    ((use === 'run' && isHostCommand(basename(path)) && !text.includes(path)) ||
       (use === 'run' && basename(path) === 'gridnode') ||
       repositories.includes(repositoryAt(path) ?? '') ||
       prefixes.some((prefix) => isInside(path, prefix)) ||

@@ -34,6 +34,7 @@ import {
   isFromModule,
   listOf,
   programPath,
+  schedulerCommands,
   sendsPath,
   startSearch,
   type Search,
@@ -156,7 +157,7 @@ function follow(
   const name = basename(program)
   if (program === '' || builtins.test(program) || program.includes('*')) return
   // [CHILD-1] The host provides it. A copy of the launcher would hide the host's installation.
-  if (name === 'gridnode') return
+  if (name === 'gridnode' || schedulerCommands.test(program)) return
   if (program === 'source' || program === '.') followSource(search, args)
   else if (program === 'deactivate') shell.active = shell.active.slice(1)
   else if (program === 'workon' || program === 'mkvirtualenv') followWrapper(search, words)

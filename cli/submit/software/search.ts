@@ -51,6 +51,12 @@ export interface Shell {
 
 const stepsMax = 20_000
 
+/** Every host provides these, wherever the home has installed its own. */
+export const schedulerCommands = new RegExp(
+  '^(s(batch|run|queue|cancel|control|acct|info|stat|bcast|alloc)|q(sub|stat|del|rsh|alter|hold|rls)|' +
+    'b(sub|jobs|kill|launch|requeue)|pbsdsh|jsrun|aprun)$',
+)
+
 export function startSearch(scan: Scan, request: SoftwareRequest): Search {
   const { env, directory, inheritsEnvironment } = request
   const home = resolve(env['HOME'] || homedir())

@@ -266,3 +266,12 @@ test("R is sent with the user's package library for its version, from .Renviron,
   const renv = bench.find(unknown)
   assert.equal([renv.roots[0], renv.paths], ['~/job/renv/library', ['~/.cache/renv/x/1/x']])
 })
+
+test("the scheduler's commands are not software of the job, also outside /usr", (ctx) => {
+  const programs = ['/site/slurm/bin/sbatch', '/site/slurm/bin/sacct', '~/bin/tool']
+  const bench = softwareBench(ctx, Object.fromEntries(programs.map((one) => [one, '#!/bin/sh\n'])))
+  const { paths, roots } = bench.find('tool; sbatch next; sacct', {
+    PATH: '/site/slurm/bin:~/bin:/usr/bin',
+  })
+  assert.equal([...paths, ...roots], ['~/bin/tool'])
+})
