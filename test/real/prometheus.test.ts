@@ -96,7 +96,7 @@ t('a scraped site exposes every metric that the rules and the dashboard use', as
   const alerts = [...readFileSync(rules, 'utf8').matchAll(/^ +expr: (.*)$/gm)].map(
     ([, one]) => one!,
   )
-  assert.equal(alerts.length, 23)
+  assert.equal(alerts.length, 24)
   for (const expr of [...alerts, ...expressions()]) {
     await query(expr)
     for (const [name] of expr.matchAll(/\b(gridnode|process)_[a-z_]+/g)) {
