@@ -5,6 +5,7 @@ import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { openClient } from '../../cli/base/client.ts'
 import type { Terminal } from '../../cli/base/terminal.ts'
+import { jobNumberMax, jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { editScript, submittedScript, type Case } from './case.ts'
 import { armCleaner, type Host } from './cleaner.ts'
 import { taskVariables, type Shell } from './direct.ts'
@@ -90,7 +91,7 @@ export async function runThroughGridnode(
   const { tree: after, output, jobsNotRun } = readFiles(home)
   const forEachJob = async (...args: string[]): Promise<string> => {
     let all = ''
-    for (const id of ids.toReversed()) all += (await site.command([...args, id], place)).text
+    for (const id of ids.toReversed()) all += (await site.command([...args, jobOf(id)], place)).text
     return all
   }
   return {
@@ -120,9 +121,14 @@ function environmentOf(site: Site, home: string): Record<string, string> {
   }
 }
 
+/** Version 0.4.0 prints a long decimal id, which only its batch commands accept. */
+function jobOf(id: string): string {
+  return Number(id) > jobNumberMax ? jobOfDecimal(id)! : id
+}
+
 /** Uses the API, because the commands that wait also copy results back. */
 async function awaitEnd(site: Site, id: string): Promise<void> {
-  const request = { id, query: { wait: waitSeconds } }
+  const request = { id: jobOf(id), query: { wait: waitSeconds } }
   for (let waits = 1; ; waits++) {
     const job = await openClient(site.directory).call('GET /v1/jobs/:id', request)
     if (job.endedEpochMs !== undefined) return
