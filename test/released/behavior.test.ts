@@ -114,6 +114,8 @@ async function runFile(
       PATH: `${join(root, 'current/node_modules/.bin')}:${process.env['PATH']}`,
       GRIDNODE_TEST_PROGRAM: program,
       GRIDNODE_TEST_QUICK: '',
+      // The release's daemons would call the machine's commands for a cluster of another version.
+      GRIDNODE_TEST_SLURM_PREFIX: undefined,
     },
   })
   let output = ''
