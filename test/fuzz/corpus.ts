@@ -175,6 +175,11 @@ function rareMessages(sites: readonly Site[]): Message[] {
       kind: 'reports',
       reports: [{ tranche: tranche as never, revision: 3, phase: 'staging', tasks: [], staged }],
     },
+    {
+      kind: 'contract_closed',
+      contract: 'ab'.repeat(8) as never,
+      finding: { user: 'ada', node: 'n1', tasks: 3, detail: 'exit code 1' },
+    },
     { kind: 'modules_wanted' },
     {
       kind: 'modules',
