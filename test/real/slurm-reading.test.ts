@@ -10,6 +10,7 @@ import { readDirectives, type ReadOptions } from '../../protocol/scripts/directi
 import { sizeOf } from '../../protocol/scripts/job-document.ts'
 import { tasksVariable } from '../../protocol/scripts/slurm/layout.ts'
 import { assert, suite } from '../harness.ts'
+import { slurmMajorVersion } from './debian/slurm-installation.ts'
 import { slurmMissing, startSlurmCluster, type SlurmCluster } from './slurm-cluster.ts'
 
 const t = suite('script parsing compared with real sbatch')
@@ -224,7 +225,10 @@ const same: readonly string[] = [
   '#SBATCH -q normal',
   '#SBATCH -N1 --gpus-per-task=1',
   '#SBATCH --gres=gpu:1080ti:2 -n 2',
-  '#SBATCH --gres=gpu:1080ti',
+  // Slurm 22.05 takes this type for an invalid count.
+  ...(slurmMissing().length === 0 && slurmMajorVersion() >= 24
+    ? ['#SBATCH --gres=gpu:1080ti']
+    : []),
   '#SBATCH --gres=gpu:3090:1',
   '#SBATCH -n 8 --gpus=4 --gpus-per-node=2',
   '#SBATCH --gpus=5 --gpus-per-node=2',

@@ -273,11 +273,10 @@ function gpuCount(counts: Counts, name: string): number | undefined {
   return item && gpuList(counts.reading, item, item.value.split(','))
 }
 
-/**
- * Parses `2`, `v100` or `1080ti:2`. A type that starts with a digit must be followed by a count.
- */
+/** Parses `2`, `v100`, `1080ti` or `3090:2`. Slurm would take `4k` for a count. */
 function gpuPart(part: string): { model: string; count: number } | undefined {
-  const match = /^(?:([A-Za-z0-9_.-]+):([0-9]+)|([0-9]+)|([A-Za-z_][A-Za-z0-9_.-]*))$/.exec(part)
+  if (/^(-|[0-9.]+([kmgtp](i?b)?)$|[0-9]*\.[0-9]*$)/i.test(part)) return undefined
+  const match = /^(?:([A-Za-z0-9_.-]+):([0-9]+)|([0-9]+)|([A-Za-z0-9_.-]+))$/.exec(part)
   const count = integerIn(match?.[2] ?? match?.[3] ?? '1', { min: 0, max: 65_536 })
   if (!match || count === undefined) return undefined
   return { model: match[1] ?? match[4] ?? '', count }

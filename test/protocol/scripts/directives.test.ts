@@ -418,7 +418,10 @@ slurm('a project may have a suffix such as @gpu, and a GPU model may start with 
     ['a100', 1],
     [undefined, 2],
   ])
-  assert.equal(faults(script('#SBATCH --gres=gpu:1080ti')).length, 1)
+  assert.equal(gpus('1080ti'), ['1080ti', 1])
+  for (const count of ['4k', '0.5', '-1']) {
+    assert.equal(faults(script(`#SBATCH --gres=gpu:${count}`)).length, 1)
+  }
 })
 
 slurm('GPUs per job and GPUs per node determine the number of nodes', () => {
