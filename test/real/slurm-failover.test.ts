@@ -22,7 +22,8 @@ const daemons: Launched[] = []
  * submission until `wake` exists. Later submissions stay pending until the test starts them.
  */
 const sbatch = (): string => `#!/bin/sh
-if mv ${folder}/freeze ${folder}/frozen 2>/dev/null; then
+if case " $* " in *' --test-only '*) true ;; *) false ;; esac; then :
+elif mv ${folder}/freeze ${folder}/frozen 2>/dev/null; then
   cat >${folder}/script
   kill -STOP "$(cat ${folder}/frozen)"
   until [ -e ${folder}/wake ] || [ ! -d ${folder} ]; do sleep 0.1; done
