@@ -148,6 +148,12 @@ function arrayOf(text: string): string {
 
 const script = (lines: string): string => `#!/bin/bash\n${lines.trim()}\n`
 
+/** Only one of these versions accepts each script. gridnode reads it as that version does. */
+const acceptedBy = {
+  22: ['#SBATCH -J a\\ -c 2', '#SBATCH --ntasks-per-node=4 --gpus-per-task=2 -c 2'],
+  24: ['#SBATCH -J a\\ b -c 2', '#SBATCH --gres=gpu:1080ti'],
+} as const
+
 /** Scripts that both reject, or that both interpret identically. */
 const same: readonly string[] = [
   '#SBATCH -N 4 -n 10 -c 2 --mem=4G',
@@ -225,15 +231,9 @@ const same: readonly string[] = [
   '#SBATCH -q normal',
   '#SBATCH -N1 --gpus-per-task=1',
   '#SBATCH --gres=gpu:1080ti:2 -n 2',
-  // Slurm 22.05 takes this type for an invalid count.
-  ...(slurmMissing().length === 0 && slurmMajorVersion() >= 24
-    ? ['#SBATCH --gres=gpu:1080ti']
-    : []),
   '#SBATCH --gres=gpu:3090:1',
   '#SBATCH -n 8 --gpus=4 --gpus-per-node=2',
   '#SBATCH --gpus=5 --gpus-per-node=2',
-  '#SBATCH -J a\\ b -c 2',
-  '#SBATCH -J a\\ -c 2',
   '#SBATCH --account=abc@gpu -n 2',
   '#SBATCH --account= --partition= --job-name=b --array= -n 2',
   '#SBATCH --array=1-9%0',
@@ -244,7 +244,6 @@ const same: readonly string[] = [
   '#SBATCH --network=x -n 2',
   '#SBATCH --exclusive -N 2 --ntasks-per-node=8',
   '#SBATCH -c 4 --gpus-per-task=1',
-  '#SBATCH --ntasks-per-node=4 --gpus-per-task=2 -c 2',
   '#SBATCH -N 1-1 -n 12 --mem-per-cpu=100M',
 ]
 
@@ -290,7 +289,8 @@ const countsOfTasks: readonly string[] = [
 
 t('sbatch and gridnode both reject a script or interpret it identically', async () => {
   const [all, there]: [unknown[], unknown[]] = [[], []]
-  for (const lines of [...same, ...countsOfTasks.map((words) => `#SBATCH ${words}`)]) {
+  const own = acceptedBy[slurmMajorVersion() >= 24 ? 24 : 22]
+  for (const lines of [...same, ...own, ...countsOfTasks.map((words) => `#SBATCH ${words}`)]) {
     const here = meantHere(script(lines))
     all.push([lines, here])
     there.push([lines, await meantThere(script(lines), here)])

@@ -41,8 +41,9 @@ export function isPbsCommand(text: string): boolean {
 }
 
 /**
- * Splits words as sbatch does: empty words are dropped, and a backslash outside quotes does not
- * escape whitespace. Returns undefined for an unterminated quote.
+ * Splits words as sbatch does, which drops empty ones. A backslash outside quotes escapes whitespace
+ * in Slurm 24.11, but not in 22.05. Each rejects the line that the other reads, so it escapes unless
+ * it precedes an option or its value. Returns undefined for an unterminated quote.
  */
 export function sbatchWords(text: string): string[] | undefined {
   return splitWords(text, { blankEnds: true })?.filter((word) => word !== '')
@@ -62,7 +63,8 @@ export function splitWords(
   for (let at = 0; at < text.length; at++) {
     const character = text[at]!
     if (character === '\\') {
-      if (blankEnds && quote === '' && /\s/.test(text[at + 1] ?? '')) continue
+      const mayEnd = blankEnds && quote === '' && /\s/.test(text[at + 1] ?? '')
+      if (mayEnd && (word === undefined || isOptionEnd(word, text.slice(at + 1, at + 64)))) continue
       word = (word ?? '') + (text[++at] ?? '')
     } else if (quote !== '') {
       if (character === quote) quote = ''
@@ -82,6 +84,10 @@ export function splitWords(
   if (quote !== '') return undefined
   if (word !== undefined) words.push(word)
   return words
+}
+
+function isOptionEnd(word: string, rest: string): boolean {
+  return /^(-\w|--[\w-]{1,64})$/.test(word) || /^\s+(-|#|$)/.test(rest)
 }
 
 /** Joins a line with its backslash continuations, and returns the number of extra lines. */

@@ -275,8 +275,8 @@ function gpuCount(counts: Counts, name: string): number | undefined {
 
 /** Parses `2`, `v100`, `1080ti` or `3090:2`. Slurm would take `4k` for a count. */
 function gpuPart(part: string): { model: string; count: number } | undefined {
-  if (/^(-|[0-9.]+([kmgtp](i?b)?)$|[0-9]*\.[0-9]*$)/i.test(part)) return undefined
-  const match = /^(?:([A-Za-z0-9_.-]+):([0-9]+)|([0-9]+)|([A-Za-z0-9_.-]+))$/.exec(part)
+  if (/^[0-9]+[kmgtp](i?b)?$/i.test(part)) return undefined
+  const match = /^(?:([\w.-]+):([0-9]+)|([0-9]+)|([0-9]*[A-Za-z_][\w.-]*))$/.exec(part)
   const count = integerIn(match?.[2] ?? match?.[3] ?? '1', { min: 0, max: 65_536 })
   if (!match || count === undefined) return undefined
   return { model: match[1] ?? match[4] ?? '', count }
