@@ -56,7 +56,7 @@ export const associationFields = [
 
 /**
  * Returns a reader that asks Slurm at most every two minutes, and after `clear`. A caller waits only
- * for the first answer and the one after `clear`, because the polling of tasks shares its loop.
+ * for the first response and the one after `clear`, because the polling of tasks shares its loop.
  */
 export function openSettings(users: readonly string[] = [userInfo().username]): SettingsReader {
   let [last, readMs] = [unknown, -Infinity]

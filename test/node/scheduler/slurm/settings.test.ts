@@ -32,7 +32,7 @@ t('a database that hangs delays no caller once the settings are known', async (c
   await new Promise(setImmediate)
   assert.equal([await names(), calls], [['new'], 2])
 
-  // An answer that was requested before a reload may be outdated.
+  // A response that was requested before a reload may be outdated.
   nowMs += 120_000
   await names()
   settings.clear()
