@@ -71,9 +71,16 @@ export function unreported(
     if (was?.kind !== 'file' || got?.kind !== 'file' || wanted?.kind !== 'file') return false
     return got.content === wanted.content && got.mode === was.mode
   }
+  // The file stays until an entry of the directory that replaces it returns.
+  const awaitsEntries = (path: string): boolean =>
+    [before, after].every((tree) => tree.get(path)?.kind === 'file') &&
+    rest.some((one) => dirname(one) === path)
   const unapplied = rest.filter(
     (path) =>
-      isSame(before.get(path), after.get(path)) || isPartlyAppended(path) || lacksOnlyMode(path),
+      isSame(before.get(path), after.get(path)) ||
+      isPartlyAppended(path) ||
+      lacksOnlyMode(path) ||
+      awaitsEntries(path),
   )
   const topmost = unapplied.filter((path) => !unapplied.includes(dirname(path)))
   return topmost.length > counted ? rest : rest.filter((path) => !unapplied.includes(path))
