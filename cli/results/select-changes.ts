@@ -35,7 +35,7 @@ export async function selectChanges(merge: Merge): Promise<Change[]> {
     const isEqual = versionOf(before) === versionOf(after)
     if (isEqual && !(await isRewrittenOverChange(merge, { path, before, after }))) continue
     const isNewDirectory = after.kind === 'directory' && !before
-    if (isNewDirectory && existsSync(`${localPath(share, path)}/`)) continue
+    if (isNewDirectory && existsLocally(merge, path)) continue
     const protection = protectionAt(merge, path)
     if (protection && !(isNewDirectory && isIgnoredOnly(merge, path))) {
       unapplied.set(path, protectionTexts[protection])
@@ -49,6 +49,12 @@ export async function selectChanges(merge: Merge): Promise<Change[]> {
     })
   }
   return changes
+}
+
+/** What a link leads to does not count if the task has replaced that link by a directory. */
+function existsLocally({ share, sent }: Merge, directory: string): boolean {
+  const isReplaced = treeParentsOf(share, directory).some((one) => sent.get(one)?.kind === 'link')
+  return !isReplaced && existsSync(`${localPath(share, directory)}/`)
 }
 
 /** A task that writes the sent content again conflicts with a local edit or deletion all the same. */
