@@ -379,12 +379,12 @@ t(
     assert.equal(
       rows.filter((row) => !matrix.includes(row)),
       [
+        'sweoA ---- -  GET /v1/jobs/:id/lookups',
         'sweoA -u-a -  GET /v1/jobs/:id/log',
         'sweoA ---- -  GET /v1/jobs/:id/results',
         'sweoA -u-a -  GET /v1/jobs/:id/results/file',
         'sweoA -u-a -  GET /v1/jobs/:id/results/all',
         'sweoA ---- -  POST /v1/jobs/:id/results/files',
-        'sweoA ---- -  GET /v1/jobs/:id/lookups',
         'sweoA ---- -  GET /v1/jobs/:id/tree',
         'sweoA ---- -  GET /v1/jobs/:id/tree/file',
         'sweoA ---a -  GET /v1/view/queue',
