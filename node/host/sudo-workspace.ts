@@ -23,6 +23,7 @@ import { sudoArguments, usesSudo } from '../scheduler/processes/switch-account.t
 import type { Workspace } from '../staging/workspace.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 import { temporaryName } from '../system/generation.ts'
+import { readOwnFile } from './own-file.ts'
 
 const timeoutMs = 6 * 3_600_000
 const batchSize = 256
@@ -194,17 +195,12 @@ async function readOriginals(
   workspace: Workspace,
   directory: string,
 ): Promise<((manifest: Manifest) => Manifest) | undefined> {
-  const pieces: Uint8Array[] = []
-  for (let offset = 0, size = 1; offset < Math.min(size, originalsBytesMax);) {
-    const range = { offset, bytesMax: originalsBytesMax }
-    // The task may have replaced the list.
-    const read = await workspace.peek(directory, originalsName, range).catch(() => undefined)
-    if (!read?.bytes.length) break
-    pieces.push(read.bytes)
-    ;[offset, size] = [read.offset, read.sizeBytes]
-  }
+  const list = await readOwnFile(workspace, directory, {
+    name: originalsName,
+    bytesMax: originalsBytesMax,
+  })
   const originals = new Map<string, { readonly mode: number; readonly changedEpochMs: number }>()
-  for (const entry of Buffer.concat(pieces).toString().split('\0')) {
+  for (const entry of list.toString().split('\0')) {
     const [, mode, seconds, path] = /^([0-7]{1,4}) (\d+(?:\.\d+)?) (.+)$/s.exec(entry) ?? []
     const treePath = path?.startsWith(`${outsideFiles}/`)
       ? rootsDirectory + path.slice(outsideFiles.length)

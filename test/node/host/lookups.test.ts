@@ -11,7 +11,11 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { text } from 'node:stream/consumers'
-import { recorderPrefix, recorderProgram } from '../../../node/host/lookups/recorder.ts'
+import {
+  readLookups,
+  recorderPrefix,
+  recorderProgram,
+} from '../../../node/host/lookups/recorder.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
@@ -156,4 +160,9 @@ t("[MISS-1] Python's search for modules is distinguished from a listing", async 
 t('[MISS-1] a node without strace runs the command without a record', async (ctx) => {
   const { code, path } = start(ctx, 'exit 4', { GRIDNODE_HOST_PATH: '/nosuch' })
   assert.equal([await code, existsSync(path)], [4, false])
+})
+
+t('[MISS-1] a record that cannot be read does not fail the collection of results', async () => {
+  const peek = () => Promise.reject(Object.assign(new Error('a link'), { code: 'ELOOP' }))
+  assert.equal((await readLookups({ peek }, '/task')).length, 0)
 })
