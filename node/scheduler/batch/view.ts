@@ -28,6 +28,7 @@ import {
 import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
 import type { RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { launchView } from './view-launch.ts'
 
 /** Stands for the task's directory in arguments. No path contains a NUL byte. */
 const here = '\0'
@@ -307,4 +308,4 @@ ${storeCopy}
 ${copyParents}
 eval 'set -- "$@" --'"$gn_command"
 trap '' ${taskSignals.join(' ')}
-exec bwrap \${GRIDNODE_USERNS_FD:+--userns "$GRIDNODE_USERNS_FD"} --die-with-parent "$@"`
+${launchView}`
