@@ -1,10 +1,9 @@
 // Selects the changes of a task that copy-back may apply. A host's result is not authority: nothing
 // outside the job's writable paths is written, and no link may lead to a file that was not sent.
 
-import { accessSync, constants, existsSync, readdirSync } from 'node:fs'
+import { accessSync, constants, existsSync, readdirSync, readlinkSync } from 'node:fs'
 import { dirname, isAbsolute, join, normalize } from 'node:path'
 import {
-  isBelowLink,
   isNewer,
   linkDestination,
   type ManifestLink,
@@ -18,6 +17,7 @@ import { isReplaceable } from './plan-merge.ts'
 import { existingParents, localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 import { entriesOf, fileOf, isAsSent, isSame, versionOf, type Change } from './tree-entries.ts'
 
+const followedLinksMax = 8
 const protectionTexts = {
   ignored: 'because of .gridnodeignore',
   outside: 'to directories that the job does not name (see --share)',
@@ -111,7 +111,12 @@ async function withoutUnsafeLinks(merge: Merge): Promise<Merge['returned']> {
   return entries
 }
 
-async function isSafeLink(merge: Merge, link: ManifestLink): Promise<boolean> {
+/** @param passed the destinations that have led to this link */
+async function isSafeLink(
+  merge: Merge,
+  link: ManifestLink,
+  passed: readonly string[] = [],
+): Promise<boolean> {
   const { share, rules, sent, returned } = merge
   const { target } = link
   const isPlain = isAbsolute(target) && normalize(target) === target
@@ -123,28 +128,31 @@ async function isSafeLink(merge: Merge, link: ManifestLink): Promise<boolean> {
   const location = localPath(share, to)
   if (rules.isIgnored(location) || rules.privacyOf(location)) return false
   if (sent.has(to)) return !isRootPath(to) || isSentWhole(merge, to)
-  const isBehindLink = isBelowLink(to, { has: (path) => returned.get(path)?.kind === 'link' })
-  if (isBehindLink) return isSafeBehindLink(merge, to)
+  // A loop leads nowhere.
+  if (passed.includes(to)) return true
+  if (passed.length === followedLinksMax) return false
+  const isSafeThrough = (path: string, next: string): Promise<boolean> =>
+    isSafeLink(merge, { path, target: next.replace(/\/$/, '') + to.slice(path.length) }, [
+      ...passed,
+      to,
+    ])
+  // A change on the way may not be applied, so the task's entries and the local ones must both be safe.
+  const parents = treeParentsOf(share, to)
+  const own = parents.find((one) => returned.get(one)?.kind === 'link')
+  const entry = own === undefined ? undefined : returned.get(own)
+  if (entry?.kind === 'link') {
+    if (!(await isSafeThrough(own!, entry.target))) return false
+    if (await isSame(merge.local(own!), entry)) return true
+  }
   if (protectionAt(merge, to)) return false
   // Nothing exists below a file that the task has replaced with a directory.
-  if (treeParentsOf(share, to).some((one) => merge.local(one)?.status.isFile())) return true
+  if (parents.some((one) => merge.local(one)?.status.isFile())) return true
+  const above = parents.find((one) => merge.local(one)?.status.isSymbolicLink())
+  if (above === undefined) return hasOnlyJobFiles(merge, to)
   // A local link is gone before a result below its path is created.
-  const above = treeParentsOf(share, to).find((one) => merge.local(one)?.status.isSymbolicLink())
-  if (above && link.path.startsWith(`${above}/`) && (await isReplaceable(merge, above))) return true
-  if (safePath(share, to) === undefined) return returned.has(to) && !statusOf(location)
-  return hasOnlyJobFiles(merge, to)
-}
-
-/** Follows one link that leads to a directory of the tree, as in `latest/model.pt`. */
-async function isSafeBehindLink(merge: Merge, to: string): Promise<boolean> {
-  let path = to
-  while (!merge.returned.has(path)) path = dirname(path)
-  const entry = merge.returned.get(path)!
-  if (entry.kind !== 'link') return false
-  const real = `${linkDestination({ ...entry, path })}${to.slice(path.length)}`
-  const local = merge.local(path)
-  if (!merge.returned.has(real) || (local && !(await isSame(local, entry)))) return false
-  return isSafeLink(merge, { path: '', target: real })
+  if (link.path.startsWith(`${above}/`) && (await isReplaceable(merge, above))) return true
+  if (returned.has(to) && !statusOf(location)) return true
+  return isSafeThrough(above, readlinkSync(localPath(share, above)))
 }
 
 /**

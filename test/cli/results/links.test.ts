@@ -20,7 +20,8 @@ t('a new link cannot lead to a directory that was sent in part', async (ctx) => 
   const at = (path: string): string => rootsDirectory + join(home, path)
   const alias = { path: at('alias'), target: 'part' }
   const files = ['part/sent', 'whole/sent'].map(at)
-  const links = ['.', 'part', 'alias', 'part/sent', 'whole'].map((path, index) => ({
+  const behind = ['alias/sent', 'alias/unsent']
+  const links = ['.', 'part', 'alias', 'part/sent', 'whole', ...behind].map((path, index) => ({
     path: `l${index}`,
     target: join(home, path),
   }))
@@ -37,7 +38,7 @@ t('a new link cannot lead to a directory that was sent in part', async (ctx) => 
       links: [alias, ...links],
     },
   )
-  assert.equal([readdirSync(root).toSorted(), notes.length], [['l3', 'l4'], 3])
+  assert.equal([readdirSync(root).toSorted(), notes.length], [['l3', 'l4', 'l5'], 4])
 })
 
 t("the output of a later task is not written through a task's link", async (ctx) => {
