@@ -46,9 +46,22 @@ export function unreported(
     isSame(before.get(path), after.get(path)) &&
     !expected.has(path) &&
     keptDirectories.some((one) => isAtOrBelow(path, one))
+  // Results at a limit omit a directory, and so its mode, if they omit all of its entries.
+  const isOmitted = (path: string): boolean =>
+    [before, after, expected].every((tree) => tree.get(path)?.kind === 'directory') &&
+    isSame(before.get(path), after.get(path)) &&
+    [...expected.keys()].some(
+      (one) =>
+        one !== path &&
+        isAtOrBelow(one, path) &&
+        notes.some(
+          (note) => note.endsWith('the limit for results') && names(note, { home, path: one }),
+        ),
+    )
   const rest = differing.filter(
     (path) =>
       !isKept(path) &&
+      !isOmitted(path) &&
       !named.some(
         (one) => isAtOrBelow(path, one) || (isOnlyParent(path) && isAtOrBelow(one, path)),
       ),
