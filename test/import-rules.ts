@@ -35,7 +35,8 @@ export const orders: Readonly<Record<string, string>> = {
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
     'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
-  'cli/compat': 'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → native → batch',
+  'cli/compat':
+    'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → native → batch → missed-files',
 }
 
 /**

@@ -15,7 +15,9 @@ export const ownSet: CommandSet = {
   async bring() {
     const { runCopyBackHelper } = await import('../results/copy-back-helper.ts')
     const { nativeCompanion } = await import('./native/tend-jobs.ts')
-    return (context) => runCopyBackHelper(context, nativeCompanion(context))
+    const { checkCompanion } = await import('./missed-files/check.ts')
+    return (context) =>
+      runCopyBackHelper(context, [nativeCompanion(context), checkCompanion(context)])
   },
   'drmaa-slurm': drmaaOf('slurm'),
   'drmaa-posix': drmaaOf('pbs'),

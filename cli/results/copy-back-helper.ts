@@ -8,6 +8,7 @@
 
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import type { BatchRow } from '../../protocol/api/batch.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { hasNativeJobs } from '../base/state-directory.ts'
@@ -88,16 +89,22 @@ export function startHelper(context: Context): void {
 /** Further work of the helper. */
 export interface Companion {
   isNeeded(): boolean
+  /** Receives the jobs whose copy-back is not complete. */
+  track?(rows: readonly BatchRow[]): void
   run(signal: AbortSignal): Promise<void>
 }
 
 /** Runs the helper until all jobs submitted to this daemon have been copied back. */
-export async function runCopyBackHelper(context: Context, companion?: Companion): Promise<number> {
+export async function runCopyBackHelper(
+  context: Context,
+  companions: readonly Companion[] = [],
+): Promise<number> {
   const { terminal, directory } = context
   const records = openRecords(terminal)
   const jobs = (): string[] =>
     records.open().flatMap(({ job, node }) => (node === directory ? job : []))
-  const isOpen = (): boolean => companion?.isNeeded() === true || jobs().length > 0
+  const isNeeded = (): boolean => companions.some((one) => one.isNeeded())
+  const isOpen = (): boolean => isNeeded() || jobs().length > 0
   while (isOpen()) {
     const release = await records.helperLock(directory)
     if (!release) return exitCodes.done
@@ -106,13 +113,17 @@ export async function runCopyBackHelper(context: Context, companion?: Companion)
     const late = listLateFiles(context, records, stop.signal)
     const follower = openFollower(context, records)
     const following = followOutput(context, follower, stop.signal)
-    const accompanying = companion?.run(stop.signal)
+    const accompanying = Promise.all(companions.map((one) => one.run(stop.signal)))
     try {
       await repeatOnChanges(context, {
         jobs,
-        version: () => `${companion?.isNeeded()} ${records.openIds().join()}`,
+        version: () => `${isNeeded()} ${records.openIds().join()}`,
         round: async () =>
-          isOpen() ? copyBackOpen(context, records, (rows) => follower.track(rows)) : undefined,
+          isOpen()
+            ? copyBackOpen(context, records, (rows) =>
+                [follower, ...companions].forEach((one) => one.track?.(rows)),
+              )
+            : undefined,
       })
     } finally {
       stop.abort()

@@ -86,6 +86,14 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
+    /** [MISS-5] The directories whose other files are sent if a task misses them. */
+    readonly extensible?: readonly string[]
+    /** [MISS-4] Identifies the script and its directory. */
+    readonly key?: string
+    /** Files that the job may need are known to be left out. */
+    readonly isPartial?: true
+    /** The job can run in the real directories at its home. */
+    readonly hasHome?: true
   }
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]

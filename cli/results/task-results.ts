@@ -3,6 +3,7 @@
 import { basename, normalize } from 'node:path'
 import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
@@ -19,7 +20,8 @@ import type { PathRules } from '../submit/share/path-rules.ts'
 import { mergeResults, type MergeOutcome } from './merge-results.ts'
 import type { MergeTask } from './merge-state.ts'
 import { missNotes } from './misses/find-misses.ts'
-import { endRecordName, type JobRecord } from './records.ts'
+import { sharedChangeNotes } from './misses/shared-changes.ts'
+import { endRecordName, openRecords, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { outputFilesOf, writeStreams } from './write-streams.ts'
 
@@ -79,7 +81,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
     ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
-    ...(tree.lookups ? missNotes(tree.lookups, one) : []),
+    ...checkNotes(context, one, tree),
     ...(record.notes ?? []),
     ...(failed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
@@ -96,6 +98,25 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const merge = { ...source, number: row.number, record, outputFiles, crowded, receivesOutput }
   const outcome = await mergeResults(merge, sent, results)
   return { ...outcome, notes: [...notes, ...outcome.notes] }
+}
+
+function checkNotes({ terminal }: Context, one: Task, tree: ResultTree): string[] {
+  const { record, row, task } = one
+  const { lookups, given } = tree
+  const { startedEpochMs, site } = row.taskRows.find((other) => other.task === task)!
+  if (lookups) {
+    const own = { record, task, sent: given ?? one.sent, tree }
+    return [
+      ...missNotes({ ...lookups, ...(given && { given }) }, { ...one, startedEpochMs }),
+      ...(row.array ? sharedChangeNotes(openRecords(terminal), own) : []),
+    ]
+  }
+  const { isPartial, hasHome } = record.snapshot ?? {}
+  const text = `${site} did not record whether it needed a file that was not sent`
+  if (isPartial) return [`it got only part of its files, and ${text}`]
+  if (hasHome && record.brought.length === 0)
+    openRecords(terminal).addNotes(row.job, `gridnode: job ${shownId(row)}: ${text}\n`)
+  return []
 }
 
 function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {

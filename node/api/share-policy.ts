@@ -56,6 +56,7 @@ export function sharePolicy(
     homeAccess,
     isOffered,
     replacesInputs: true,
+    checksFiles: true,
     matchesSoftware: true,
     ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),

@@ -88,6 +88,7 @@ export function openDataObserver(
         images: support.runtime === 'bubblewrap' ? 'cpu' : support.runtime ? 'gpu' : 'none',
         ...(support.runtime === 'kubelet' && { pullsImages: true }),
         ...(hasRoots && { hasRoots }),
+        ...(hasRoots && findProgram('strace') !== undefined && { recordsLookups: true }),
         missingDatasets: missing.map(({ name }) => name),
         programs,
         problems: [

@@ -8,7 +8,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
 import { excludedNodes } from '../../protocol/machine/host/failures/local-faults.ts'
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
-import { asksForLookups } from '../../protocol/rules/jobs/data/lookups.ts'
+import { checkOf } from '../../protocol/rules/jobs/data/lookups.ts'
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
@@ -231,8 +231,8 @@ async function environmentFor(
   const submitCommands = program
     ? { kind: 'allowed' as const, ...program, dialect: document.dialect }
     : refusedCommands(document)
-  const recordsLookups =
-    asksForLookups(document) && !environment.hasImage && !isForwarded(parts.driver)
+  const isChecked = isHome ? checkOf(document)?.home === true : checkOf(document) !== undefined
+  const recordsLookups = isChecked && !environment.hasImage && !isForwarded(parts.driver)
   const own = { submitCommands, directory, recordsLookups }
   return { ...environment, ...own, ...(account && { mayLackHome: true }) }
 }

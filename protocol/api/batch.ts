@@ -37,6 +37,8 @@ export interface BatchRow extends JobSummary {
   readonly dropped?: string
   /** Why tasks were cancelled, if the files of their parents could not be merged. */
   readonly mergeFailure?: string
+  /** [MISS-2] The tasks whose results wait for their owner's check. */
+  readonly unchecked?: string
   /** Resources per task. */
   readonly cores: number
   readonly memoryMib: number
@@ -134,4 +136,6 @@ export interface TaskLookups {
   readonly entries: readonly Lookup[]
   /** 0 while the task runs, and -1 if it was killed at a limit. */
   readonly exitCode: number
+  /** As in `ResultTree`. Only the route for lookups has it. */
+  readonly given?: TreeListing
 }

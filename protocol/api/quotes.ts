@@ -133,6 +133,8 @@ export interface SharePolicy {
   readonly isOffered: boolean
   /** [INHERIT-9] Absent in version 0.4.0. */
   readonly replacesInputs?: true
+  /** [MISS-2] Absent in version 0.4.0. */
+  readonly checksFiles?: true
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */
   readonly inPlace?: true
   /** [PLATFORM-7] [PLATFORM-8] Absent in version 0.4.0, which also rejects `software` in the request. */

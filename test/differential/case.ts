@@ -6,9 +6,6 @@
 import { singleQuoted } from '../../protocol/base/shell-word.ts'
 import { entryText, type Tree } from './tree.ts'
 
-/** The only differences from the plain scheduler that need not be reported to the owner. */
-export type KnownDifference = 'coordination' | 'unsent input'
-
 export interface Operation {
   /** Unique in its case. */
   readonly id: number
@@ -17,8 +14,9 @@ export interface Operation {
   /** The only array task that runs it. */
   readonly task?: number
   /** Why its result may be reported instead of applied. An `outside` operation may also fail. */
-  readonly obstacle?: 'outside' | 'ignored' | 'name' | 'limit' | 'mode' | 'shared'
-  readonly known?: { readonly kind: KnownDifference; readonly path: string }
+  readonly obstacle?: 'outside' | 'ignored' | 'name' | 'limit' | 'mode' | 'shared' | 'unsent'
+  /** It derives `path` from an input that is not sent. A message must name one of the `inputs`. */
+  readonly derives?: { readonly path: string; readonly inputs: readonly string[] }
 }
 
 export interface Job {

@@ -100,7 +100,6 @@ function sharedDrafts(path: string): readonly Draft[] {
   const needs = { [path]: `head of ${path}\n` }
   const row = 'echo row $SLURM_ARRAY_TASK_ID'
   const [word, obstacle] = [sh`${path}`, 'shared' as const]
-  const known = { kind: 'coordination', path } as const
   return [
     { needs, command: `cat ${word} >${word}.$SLURM_ARRAY_TASK_ID` },
     { needs, command: `rm -f ${word}` },
@@ -121,8 +120,8 @@ function sharedDrafts(path: string): readonly Draft[] {
       obstacle,
       command: `mkdir -p ${word}; ${row} >${word}/all; ${row} >${word}/$SLURM_ARRAY_TASK_ID`,
     },
-    { obstacle, known, needs: { [path]: '0\n' }, command: `read n <${word}; echo "$n+1" >${word}` },
-    { obstacle, known, command: `mkdir ${word} && ${row} >${word}/$SLURM_ARRAY_TASK_ID` },
+    { obstacle, needs: { [path]: '0\n' }, command: `read n <${word}; echo "$n+1" >${word}` },
+    { obstacle, command: `mkdir ${word} && ${row} >${word}/$SLURM_ARRAY_TASK_ID` },
   ]
 }
 
@@ -157,7 +156,8 @@ const lastDrafts: readonly ((zone: Zone) => Draft)[] = [
     ])
     return {
       needs: { ...beside, ...ignoring, 'old.gz': 'input ignored\n' },
-      known: { kind: 'unsent input', path },
+      obstacle: 'unsent',
+      derives: { path, inputs: ['../side', '../side/old', 'old.gz'] },
       command: `${read} >${sh`${path}`}`,
     }
   },

@@ -118,7 +118,7 @@ function unnamedCount(note: string): number {
 }
 
 /** A message may replace or escape the characters that cannot be printed. */
-function names(
+export function names(
   note: string,
   { home, path }: { readonly home: string; readonly path: string },
   shown = (spelling: string): string => spelling,

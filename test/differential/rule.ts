@@ -4,16 +4,9 @@
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { messageOf } from '../../node/system/failure.ts'
-import {
-  editedLine,
-  editedMode,
-  failedOperations,
-  operationsOf,
-  type Case,
-  type KnownDifference,
-} from './case.ts'
+import { editedLine, editedMode, failedOperations, operationsOf, type Case } from './case.ts'
 import { openOracle, type Oracle } from './direct.ts'
-import { statusLines, unreported } from './reports.ts'
+import { names, statusLines, unreported } from './reports.ts'
 import { notRunText, runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
 import {
   contentsOf,
@@ -37,13 +30,14 @@ export interface Violation {
     | 'vanished write'
     | 'silent difference'
     | 'needless difference'
+    | 'false alarm'
     | 'silent status'
     | 'not restored'
   readonly detail: string
 }
 
 export interface Verdict {
-  readonly outcome: 'equal' | 'write refused' | 'reported' | `known: ${KnownDifference}` | 'failed'
+  readonly outcome: 'equal' | 'write refused' | 'reported' | 'failed'
   /** The most serious first. */
   readonly violations: readonly Violation[]
   readonly output: string
@@ -80,24 +74,35 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
       })
     }
   }
-  const knownAt = (path: string): KnownDifference | undefined =>
-    operationsOf(one).find(({ known }) => known && isAtOrBelow(path, known.path))?.known?.kind
-  const all = await differences(one, observed, oracle)
-  const differing = all.filter((path) => !knownAt(path))
+  const differing = await differences(one, observed, oracle)
+  const inputsOf = (path: string): readonly string[] =>
+    operationsOf(one).find(({ derives }) => derives?.path === path)?.derives?.inputs ?? []
+  const isDoubted = (path: string, lines: readonly string[]): boolean =>
+    lines.some(
+      (line) =>
+        line.includes('its results may be wrong') &&
+        inputsOf(path).some((input) => names(line, { home: observed.home, path: input })),
+    )
   const missingFrom = (lines: readonly string[]): string[] =>
-    unreported(lines, { ...observed, expected }, all).filter((path) => !knownAt(path))
+    unreported(
+      lines,
+      { ...observed, expected },
+      differing.filter((path) => !isDoubted(path, lines)),
+    )
   const notes = output.split('\n').filter((line) => line.startsWith('gridnode: '))
   const silent = missingFrom(notes)
   const hasVanished = (path: string): boolean =>
     expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
   if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
+  const alarm = notes.find((line) => line.includes('its results may be wrong'))
+  if (alarm && mustBeEqual(one)) violations.push({ kind: 'false alarm', detail: alarm })
   add('deletion', wronglyDeleted(observed, expected, differing))
   add(
     'invented content',
     await invented(
       observed,
       oracle,
-      all.filter((path) => knownAt(path) !== 'unsent input'),
+      differing.filter((path) => !isDoubted(path, notes)),
     ),
   )
   add('lost edit', lostEdits(one, observed, after))
@@ -116,7 +121,6 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   const verdict = { violations, output, wasInterrupted }
   if (violations.length > 0) return { ...verdict, outcome: 'failed' }
   if (differing.length + observed.jobsNotRun.length > 0) return { ...verdict, outcome: 'reported' }
-  if (all.length > 0) return { ...verdict, outcome: `known: ${knownAt(all[0]!)!}` }
   return { ...verdict, outcome: failedOperations(output).length > 0 ? 'write refused' : 'equal' }
 }
 

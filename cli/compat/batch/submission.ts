@@ -28,7 +28,7 @@ import { ownUmask } from '../../base/file-modes.ts'
 import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { beginCopyBack, helperMayRun } from '../../results/copy-back-helper.ts'
-import { openRecords, type JobRecord } from '../../results/records.ts'
+import { openRecords, type JobRecord, type PendingRescan } from '../../results/records.ts'
 import { afterJobsDelayMs, listingOf, startDelayMs } from '../../results/rescan.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
@@ -46,6 +46,7 @@ import { beginEpochMs, findParents } from '../../submit/start-conditions.ts'
 import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
+import { mayBeChecked, requireKnownFiles, withCheck } from '../missed-files/request.ts'
 import { readBatchInputs } from './batch-inputs.ts'
 import { defaultOptions } from './defaults.ts'
 import {
@@ -175,7 +176,10 @@ async function prepareOnce(
   const { terminal } = context
   const directory = realpathSync(batch.directory)
   const { data, policy, asOwner, afterJobs = [] } = inputs
-  const planned = await planJobShare(context, {
+  const epochMs = terminal.nowEpochMs()
+  const hasHome = (asOwner ?? deferred) !== undefined
+  const isChecked = !data && !batch.hasNoDirectory && mayBeChecked(context, policy, inputs.options)
+  const unchecked = await planJobShare(context, {
     script: batch.script,
     args: batch.args,
     directory,
@@ -188,11 +192,15 @@ async function prepareOnce(
     ...(policy && { policy, asOwner }),
     declared: inputs.local.map(({ from, path }) => resolve(from, path)),
     isMoved: batch.hasNoDirectory ?? false,
+    returnsOnMiss: isChecked && hasHome,
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
-  if (asOwner ?? deferred) requireNoObstacle(planned, { script: batch.script, env: terminal.env })
-  deferred?.check(planned)
+  if (hasHome) requireNoObstacle(unchecked, { script: batch.script, env: terminal.env })
+  deferred?.check(unchecked)
+  const { planned, ...check } = isChecked
+    ? withCheck(context, unchecked, { ...batch, policy, hasHome, epochMs })
+    : { planned: unchecked }
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   const line = liveLine(terminal)
@@ -273,24 +281,24 @@ async function prepareOnce(
     ...(after.length > 0 && { after: after.map(({ job }) => job) }),
     ...(isPartial && { hasPartialResults: true }),
     ...(asOwner && { inPlace: 'at_home' }),
+    ...check,
     brought: [],
     whole: false,
   }
   const listing = listingOf({ manifest })
-  const signed = { document, note, sid, user, constraints, notes }
-  return {
-    ...signed,
-    planned,
-    options,
-    record,
-    listing,
+  requireKnownFiles(context, planned, { record, sent: listing })
+  const rescan: PendingRescan = {
+    job: record.job,
+    node: context.directory,
     share,
     archives,
-    snapshot,
-    now,
-    begins,
-    isLate,
+    tree: snapshot.treeHash,
+    epochMs: now,
+    beginEpochMs: begins,
+    ...(afterJobs.length > 0 && { afterJobs }),
   }
+  const signed = { document, note, sid, user, constraints, notes }
+  return { ...signed, planned, options, record, listing, rescan, isLate }
 }
 
 async function submitOnce(
@@ -302,24 +310,9 @@ async function submitOnce(
   const { data, asOwner, afterJobs } = inputs
   const prepared = await prepareOnce(context, batch, inputs)
   const { document, note, sid, user, constraints, notes, planned, options, record } = prepared
-  const { share, archives, snapshot, now, begins, isLate } = prepared
   const records = openRecords(terminal)
   records.put(record, prepared.listing)
-  if (!data) {
-    records.scheduleRescan(
-      {
-        job: record.job,
-        node: context.directory,
-        share,
-        archives,
-        tree: snapshot.treeHash,
-        epochMs: now,
-        beginEpochMs: begins,
-        ...(afterJobs.length > 0 && { afterJobs }),
-      },
-      isLate,
-    )
-  }
+  if (!data) records.scheduleRescan(prepared.rescan, prepared.isLate)
   try {
     const response = await postJob(context, {
       note,

@@ -31,7 +31,7 @@ import type { JobShare } from '../../submit/share/job-share.ts'
 import { obstacleText } from '../../submit/share/share-text.ts'
 import { withheldLines } from '../../submit/variables.ts'
 import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
-import { variablesWithCheck, withCheck } from './check-files.ts'
+import { knownMisses, scriptKey } from '../missed-files/memory.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
 import { placeholderLock } from './parents-and-end.ts'
 
@@ -41,6 +41,10 @@ export interface Departure {
   readonly work: NativeWork
   readonly plan: TravelPlan
 }
+
+const trialTasksMin = 8
+/** A host that does not record never confirms the first task. */
+const trialMsMax = 30_000
 
 /** What is quoted, without the script and the variables. */
 export interface Request {
@@ -64,7 +68,7 @@ export async function depart(
   const prepared = isFixed && sent ? undefined : await prepare(departure)
   const request = prepared ? requestOf(prepared) : sent!
   const ready = taskRanges(work.ready)
-  const slots = Math.min(tasksUnderLimit(departure), await slotsFor(context, request, ready))
+  const slots = Math.min(tasksThatMayLeave(departure), await slotsFor(context, request, ready))
   // The scheduler starts the first tasks next, so the last ones leave.
   const wanted = takeRanges(ready, Math.max(0, rangesSize(ready) - slots)).rest
   const tasks = wanted.length > 0 ? await hold(departure, wanted) : emptyRanges
@@ -83,9 +87,19 @@ function throttleOf({ batch }: TravelPlan): number | undefined {
   return array?.atOnce && array.atOnce < rangesSize(array.tasks) ? array.atOnce : undefined
 }
 
-/** Returns how many tasks may leave under the array's limit, of which the scheduler keeps one. */
-export function tasksUnderLimit({ work, plan }: Pick<Departure, 'work' | 'plan'>): number {
-  return (throttleOf(plan) ?? Infinity) - work.unfinishedAway - Math.max(1, work.running)
+/** The scheduler keeps one task of the array's limit. */
+export function tasksThatMayLeave({ context, work, plan }: Omit<Departure, 'scheduler'>): number {
+  const underLimit =
+    (throttleOf(plan) ?? Infinity) - work.unfinishedAway - Math.max(1, work.running)
+  // [MISS-4] All tasks of an untried script would otherwise be charged for the same miss.
+  const isUntried =
+    rangesSize(taskRanges(work.ready)) >= trialTasksMin &&
+    plan.env['GRIDNODE_BATCH_CHECK'] !== 'off' &&
+    !knownMisses(context, scriptKey(plan.batch))
+  if (!isUntried) return underLimit
+  if (!work.isSent && work.away === '') return Math.min(1, underLimit)
+  const isChecking = context.terminal.nowEpochMs() - work.progressEpochMs < trialMsMax
+  return work.unfinishedAway > 0 && isChecking ? 0 : underLimit
 }
 
 /** The scheduler does not count the tasks that run elsewhere. */
@@ -125,13 +139,11 @@ async function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
   // The scheduler has applied these, and its partitions are not queues of the daemon.
   const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
   const array = options.array && { array: { ...options.array, atOnce: 0 } }
-  const epochMs = terminal.nowEpochMs()
-  const prepared = await prepareBatch(
+  return prepareBatch(
     { ...context, terminal },
     { ...batch, options: { ...options, ...array, place: 'remote' }, waits: true },
-    { variables: variablesWithCheck(plan), check: requireNoWarning },
+    { variables: plan.variables, check: requireNoWarning },
   )
-  return withCheck(context, plan, { prepared, epochMs })
 }
 
 /** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
@@ -198,14 +210,16 @@ async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
 /** Stores the record for the copy-back, and returns the notes that replace the registered job. */
 async function replace(
   { context, work, plan }: Departure,
-  { record, listing, note, constraints, user, options }: PreparedBatch,
+  { record, listing, note, constraints, user, options, rescan }: PreparedBatch,
 ): Promise<{ readonly job: string; readonly alter?: string }> {
   const [row] = await rowsOf(context, [work.job])
   const { number, firstTaskNumber } = row ?? {}
   // Nothing was printed at submission, when the job was expected to get all variables.
   const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
   const own = { ...record, job: work.job, number, firstTaskNumber, umask: plan.umask, omissions }
-  openRecords(context.terminal).put(own, listing)
+  const records = openRecords(context.terminal)
+  records.put(own, listing)
+  records.scheduleRescan({ ...rescan, job: work.job }, false)
   const signing = { job: work.job, user, constraints, isSilent: true }
   const alter = await signedConstraints(context, signing)
   return { job: note, ...(alter !== undefined && { alter }) }

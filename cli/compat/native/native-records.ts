@@ -3,18 +3,12 @@
 //
 // Invariant: tasks are listed as held before the scheduler holds them, and until it no longer does.
 
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
-import { deserialize, serialize } from 'node:v8'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import type { NativeRegistration } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { replaceThrough, revalidate, uniqueSuffix } from '../../base/shared-files.ts'
-import { prune, stateDirectory } from '../../base/state-directory.ts'
+import { openTable, type Table } from '../../base/state-table.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import type { Miss } from '../../results/misses/find-misses.ts'
 import type { JobRecord } from '../../results/records.ts'
 import type { BatchJob } from '../batch/submission.ts'
 
@@ -72,14 +66,6 @@ export interface OutputNames extends Pick<JobRecord, 'dialect' | 'name' | 'strea
   readonly taskIndices?: string
 }
 
-interface Table<Value> {
-  keys(): string[]
-  /** Returns undefined if the entry is missing or damaged. */
-  get(key: string): Value | undefined
-  put(key: string, value: Value): void
-  remove(key: string): void
-}
-
 export interface NativeRecords {
   /** By job id: the unfinished jobs. */
   readonly jobs: Table<NativeRecord>
@@ -89,54 +75,18 @@ export interface NativeRecords {
   readonly awaiting: Table<AwaitedParents>
   /** By job id. The entries outlive their jobs, up to a limit. */
   readonly outputs: Table<OutputNames>
-  /** [MISS-4] By the hash of a script and its directory: what its tasks lacked at other sites. */
-  readonly misses: Table<{ readonly epochMs: number; readonly misses: readonly Miss[] }>
   /** `scheduler`: the kind of scheduler that took the last job, for when the daemon is down. */
   readonly site: Table<string>
 }
 
 const outputsMax = 20_000
-const missesMax = 2_000
 
-export function openNativeRecords({ terminal, directory }: Context): NativeRecords {
-  const state = stateDirectory(terminal)
-  // Each site has its own entries in these directories, so that an empty one means no work.
-  const prefix = `${sha256Hex(directory).slice(0, 16)}-`
-  const parts = join(state, 'parts')
-  mkdirSync(parts, { recursive: true, mode: 0o700 })
-  const table = <Value>(name: string, max = Infinity): Table<Value> => {
-    const own = join(state, name)
-    mkdirSync(own, { recursive: true, mode: 0o700 })
-    const pathOf = (key: string): string => join(own, prefix + key)
-    return {
-      keys() {
-        revalidate([own])
-        const names = readdirSync(own).filter((one) => one.startsWith(prefix))
-        return names.map((one) => one.slice(prefix.length))
-      },
-      get(key) {
-        try {
-          return deserialize(readFileSync(pathOf(key))) as Value
-        } catch (error) {
-          const { code = 'ENOENT' } = error as NodeJS.ErrnoException
-          if (code === 'ENOENT' || code === 'ESTALE') return undefined
-          throw error
-        }
-      },
-      put(key, value) {
-        replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value))
-        // Listing the directory every time would slow down a stream of submissions.
-        if (max < Infinity && key.endsWith('00')) prune(own, max)
-      },
-      remove: (key) => rmSync(pathOf(key), { force: true }),
-    }
-  }
+export function openNativeRecords(context: Context): NativeRecords {
   return {
-    jobs: table('native'),
-    held: table('native-held'),
-    awaiting: table('native-awaiting'),
-    outputs: table('native-outputs', outputsMax),
-    misses: table('native-misses', missesMax),
-    site: table('native-sites'),
+    jobs: openTable(context, 'native'),
+    held: openTable(context, 'native-held'),
+    awaiting: openTable(context, 'native-awaiting'),
+    outputs: openTable(context, 'native-outputs', outputsMax),
+    site: openTable(context, 'native-sites'),
   }
 }

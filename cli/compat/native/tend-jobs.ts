@@ -33,8 +33,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
 import { reviewDependents } from './awaited-parents.ts'
-import { openFileCheck } from './check-files.ts'
-import { depart, tasksUnderLimit, type Request } from './departure.ts'
+import { depart, tasksThatMayLeave, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
@@ -78,7 +77,6 @@ export function nativeCompanion(context: Context): Companion {
     hiddenDueEpochMs: 0,
     startsDueEpochMs: 0,
   }
-  const checkFiles = openFileCheck(context)
   const isNeeded = (): boolean => records.jobs.keys().length + records.held.keys().length > 0
   /** A failure is retried in the next round. The state of each job says what is outstanding. */
   const repeat = async (step: () => Promise<void>, signal: AbortSignal): Promise<void> => {
@@ -93,9 +91,6 @@ export function nativeCompanion(context: Context): Companion {
     run: async (signal) =>
       void (await Promise.all([
         repeat(() => control(tending), signal),
-        repeat(async () => {
-          if (records.held.keys().length > 0) await checkFiles((await nativeJobs(context)).work)
-        }, signal),
         repeat(async () => {
           while (!signal.aborted) await serveOutput(context, signal)
         }, signal),
@@ -324,8 +319,8 @@ async function departAll(
   for (const work of due) {
     if (coresFree <= 0 || terminal.nowEpochMs() > roundEndEpochMs) return
     const plan = records.jobs.get(work.job)?.plan
-    if (!plan || plan.beginEpochMs > terminal.nowEpochMs() || tasksUnderLimit({ work, plan }) <= 0)
-      continue
+    if (!plan || plan.beginEpochMs > terminal.nowEpochMs()) continue
+    if (tasksThatMayLeave({ context, work, plan }) <= 0) continue
     const { cores } = sizeOf(plan.batch.options)
     if (!others.some((offer) => offer.coresFree >= cores)) continue
     const known = attemptsOf(tending, work.job)

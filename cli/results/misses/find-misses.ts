@@ -30,8 +30,9 @@ export interface Miss extends Lookup {
 }
 
 export interface SentJob {
-  readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot'>
+  readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'>
   readonly sent: TreeListing
+  readonly startedEpochMs?: number | undefined
   readonly rules: PathRules
 }
 
@@ -51,12 +52,18 @@ const notFoundCodes = [126, 127]
 const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
 
 /** Returns the first misses, the certain ones before the others. */
-export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Miss[] {
+export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const { record, sent, rules } = job
+  const { exitCode, given } = lookups
+  const entries = inOwnHome(lookups.entries, job)
   const { links = [], searched = [] } = record.snapshot ?? {}
   const layers = record.covered ?? []
-  const names = [...sent.files.map(([path]) => path), ...sent.directories]
-  for (const { path } of sent.links ?? []) names.push(path)
+  // A file that was sent but not given has been deleted by a parent job.
+  const names = [sent, ...(given ? [given] : [])].flatMap((one) => [
+    ...one.files.map(([path]) => path),
+    ...one.directories,
+    ...(one.links ?? []).map(({ path }) => path),
+  ])
   const own = names.map((path) => absolutePathOf(record.root, path))
   const mounted = [record.root, ...(record.directories ?? []), ...layers, ...links]
   const check: Check = {
@@ -87,9 +94,22 @@ export function findMisses({ entries, exitCode }: TaskLookups, job: SentJob): Mi
   return all.toSorted((a, b) => Number(b.isCertain) - Number(a.isCertain)).slice(0, missesMax)
 }
 
+/** A task whose HOME is that of the host's account would have looked in the user's. */
+function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): readonly Lookup[] {
+  const other = resolve(entries.find(({ kind }) => kind === 'home')?.path ?? '/')
+  const own = [record.root, ...(record.directories ?? []), ...(record.covered ?? [])]
+  if (other === '/' || other === rules.home) return entries
+  return entries.map(({ kind, path }) => {
+    // A sandbox may use /tmp as the home directory too.
+    const isInHome = other === '/tmp' ? path.startsWith('/tmp/.') : isInside(path, other)
+    const isMoved = isInHome && !isUnder(path, own)
+    return { kind, path: isMoved ? rules.home + path.slice(other.length) : path }
+  })
+}
+
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
   if (kind === 'traced') return [path, 'always']
-  if (kind === 'created' || kind === 'incomplete') return undefined
+  if (!['missing', 'listed', 'imported', 'unwritable'].includes(kind)) return undefined
   if (kind !== 'listed' && kind !== 'imported' && check.seen.has(path)) return undefined
   const { real, links } = resolveLinks(path)
   if (isLocalToNode(real, check)) return undefined
@@ -127,12 +147,12 @@ function isLocalToNode(path: string, { record, home }: Check): boolean {
   return !isUnder(path, [...projects, record.root, ...(record.directories ?? [])])
 }
 
-/** A file that has appeared since the snapshot may be the result of another task. */
-function isOlder(path: string, { record }: Check): boolean {
+/** A file that has appeared since the snapshot may be the result of another task, or of a parent. */
+function isOlder(path: string, { record, startedEpochMs }: Check): boolean {
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
   if (!status) return false
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
-  return createdMs < (record.snapshot?.epochMs ?? Infinity)
+  return createdMs < ((record.after && startedEpochMs) ?? record.snapshot?.epochMs ?? Infinity)
 }
 
 /** What is absent from a directory that was sent whole, the user has excluded or is private. */
@@ -167,7 +187,11 @@ function mayBeModule(entry: Dirent): boolean {
 }
 
 /** Returns a clause such as "needed ~/data/x.csv, which was not sent". */
-export function missText([first, ...others]: readonly Miss[], job: SentJob): string {
+export function missText(
+  [first, ...others]: readonly Miss[],
+  job: SentJob,
+  { advises = true } = {},
+): string {
   const { kind, path, isCertain } = first!
   if (kind === 'traced')
     return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
@@ -182,7 +206,7 @@ export function missText([first, ...others]: readonly Miss[], job: SentJob): str
     kind === 'listed' || kind === 'imported'
       ? `${isCertain ? '' : 'failed, and '}listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
       : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
-  return what + adviceFor(first!, job)
+  return advises ? what + adviceFor(first!, job) : what
 }
 
 /** Returns '' unless an entry of `--share` would provide the path. */

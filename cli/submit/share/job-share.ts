@@ -6,7 +6,6 @@
 import { userInfo } from 'node:os'
 import { isAbsolute, resolve } from 'node:path'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
-import { lookupsVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   isInside,
@@ -59,6 +58,7 @@ export interface ShareRequest extends ScannedWork {
   readonly image?: string
   /** The task does not see its directory at the path `directory`, so it cannot have roots. */
   readonly isMoved?: boolean
+  readonly returnsOnMiss?: boolean
   /** The site's policy, if the caller has it. */
   readonly policy?: SharePolicy
   /** [OWNER-1] Set if the tasks at the home see all of the user's files. */
@@ -141,6 +141,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
 
     homeAccess: mayStay && !isOverridden ? policy.homeAccess : 'none',
     mayRunInPlace: !!mayRunInPlace && mayStay && !isOverridden && sends === 'directory',
+    returnsOnMiss: request.returnsOnMiss ?? false,
     hasDeclaredInputs: scan.declaresInputs || !!request.declared?.length,
     runsAsUser: [userInfo().username, 'root'].includes(policy.account),
     noExport: policy.noExport.map((path) => resolveLinks(path).real),
@@ -155,10 +156,10 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
         text: `the job refers to ${top} by its absolute path, which no other site provides`,
       })
     }
-    // [MISS-1] A lookup below the host's own HOME would say nothing about the user's files.
-    const isChecked = !!options.environment?.some(({ name }) => name === lookupsVariable)
+    // A native job should also write below its owner's HOME, as it would in its scheduler.
+    const isNative = !!given.returnsOnMiss && !request.policy
     draft.needsHome ||=
-      spellsDirectory || usesUserName(draft, env) || (isChecked && !given.isConfined)
+      spellsDirectory || usesUserName(draft, env) || (isNative && !given.isConfined)
 
     const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
     if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)

@@ -21,7 +21,7 @@ import type { ChunkLocation } from '../inputs.ts'
 import { withDirectoriesAbove } from '../local-paths.ts'
 import { hashOf, openHashes } from './file-hashes.ts'
 import { openPathRules } from './path-rules.ts'
-import { addPart, emptySelection, type Selection } from './select-files.ts'
+import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
 import { layoutOf, type Share } from './share.ts'
 
 export interface Listing {
@@ -31,14 +31,18 @@ export interface Listing {
 
 const concurrentFiles = 8
 
-/** Selects the current files of the share's parts. Returns undefined if they no longer fit. */
-export function selectAgain(share: Share, terminal: Terminal): Selection | undefined {
-  const selector = {
+export function selectorOf(share: Share, terminal: Terminal): Selector {
+  return {
     rules: openPathRules(share.top ?? share.root, terminal, share.declared),
     covered: new Set([...(share.covered ?? []), ...share.excluded]),
     bytesMax: share.bytesMax,
     selection: emptySelection(),
   }
+}
+
+/** Selects the current files of the share's parts. Returns undefined if they no longer fit. */
+export function selectAgain(share: Share, terminal: Terminal): Selection | undefined {
+  const selector = selectorOf(share, terminal)
   return share.parts.every((part) => addPart(selector, part)) ? selector.selection : undefined
 }
 

@@ -92,7 +92,8 @@ export function planShare(request: PlanRequest): Draft {
     seen.add(key)
   }
   for (const text of software.obstacles) keepAtHome(draft, { text })
-  if (scan.incomplete !== undefined) {
+  // The check finds missed files, but not the modules of a script that was read in part.
+  if (scan.incomplete !== undefined && (!draft.returnsOnMiss || scan.isTruncated)) {
     keepAtHome(draft, { text: `its files cannot all be determined (${scan.incomplete})` })
   }
   return draft
@@ -255,7 +256,7 @@ function addWritable(draft: Draft, { path, uses }: UsedPath, directory: string):
 }
 
 /** Returns whether a directory holds unrelated files, so that naming it does not select them. */
-function isStorage({ rules, top, storage }: Draft, path: string): boolean {
+export function isStorage({ rules, top, storage }: Draft, path: string): boolean {
   const isAbove = [rules.home, dirname(top)].some((one) => isInside(one, path))
   return isAbove || dirname(path) === '/' || storage.has(path)
 }

@@ -44,6 +44,8 @@ export interface PlanRequest {
   readonly homeAccess: HomeAccess
   /** Whether the job may stay at a home that runs it in the original directories. */
   readonly mayRunInPlace: boolean
+  /** [MISS-2] Whether a task that lacks a file runs again in the original directories. */
+  readonly returnsOnMiss?: boolean
   /** Whether the user has listed the job's inputs, so that it needs no others. */
   readonly hasDeclaredInputs: boolean
   /** Whether a task at the home can read what the user can. A job account reads only public files. */

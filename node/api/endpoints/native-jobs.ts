@@ -19,9 +19,10 @@ import { count, json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
+import { taskLookups } from '../../views/jobs/failures/task-lookups.ts'
 import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
-import { taskLookups } from '../../views/jobs/native/task-lookups.ts'
+import { givenTo, listingOf } from '../../views/jobs/result-tree.ts'
 import { isOwn, maySee } from '../../views/jobs/visibility.ts'
 import { logPartsOf } from '../job-requests.ts'
 import type { Services } from '../services.ts'
@@ -114,7 +115,10 @@ export const nativeJobEndpoints = [
       const task = get(node.tables, 'homeTasks', taskKey(job.id, params.task))
       if (!task)
         return refused('not_found', `task ${params.task} of job ${job.id} has not been placed`)
-      return taskLookups(logPartsOf(node), task, signal).then(ok, stagingRefusal)
+      return Promise.all([taskLookups(logPartsOf(node), task, signal), givenTo(node, task)]).then(
+        ([lookups, given]) => ok({ ...lookups, ...(given && { given: listingOf(given) }) }),
+        stagingRefusal,
+      )
     }, 'contents'),
   ),
 

@@ -33,6 +33,8 @@ if [ "$gn_mode" = --traced ]; then
   unset GRIDNODE_RECORDER GRIDNODE_RECORDER_BUSY GRIDNODE_RECORDER_LOG GRIDNODE_RECORDER_PATH
   # This tells the filter the first directory.
   (cd "$PWD" || :) 2>/dev/null
+  # The owner compares the lookups below this directory with their own.
+  [ -e "${HOME:-}/.gridnode-home" ]
   # The shell's message about a signal is discarded. A launcher may use any descriptor.
   for gn_fd in 9 8 7 6 5 4 3 ''; do [ -e "/proc/self/fd/$gn_fd" ] || break; done
   if [ -z "$gn_fd" ]; then "$@"
@@ -48,11 +50,11 @@ gn_shell=$1 gn_own=$PWD/.gridnode gn_path=$PATH PATH=${GRIDNODE_HOST_PATH:-$PATH
 shift
 # strace stops a new thread at every call until that thread has made a traced one. The threads of
 # glibc start with set_robust_list, and those of Go with sigaltstack.
-gn_options='-D -f --seccomp-bpf -qq -y -e signal=none -e verbose=none -e status=successful,failed
+gn_options='-D -f --seccomp-bpf -qq -y -e signal=none -e verbose=execve -e status=successful,failed
   -e trace=%file,fchdir,ptrace,clone,/^getdents,set_robust_list,sigaltstack'
 # A step that the task itself has started is already traced.
 # shellcheck disable=SC2086 # The options are separate words.
-if ! gn_strace=$(command -v strace) || ! command -v awk >/dev/null ||
+if [ -e .gridnode-unrecorded ] || ! gn_strace=$(command -v strace) || ! command -v awk >/dev/null ||
   ! grep -q '^TracerPid:[[:space:]]*0$' /proc/self/status ||
   ! gn_error=$("$gn_strace" $gn_options -o /dev/null true 2>&1 </dev/null) || [ -n "$gn_error" ]; then
   PATH=$gn_path

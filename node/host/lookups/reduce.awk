@@ -15,6 +15,8 @@ function miss(path,  parent) {
   if (("missing", path) in seen || path ~ unshared) return
   parent = path
   sub(/\/[^\/]*$/, "", parent)
+  # The owner's shell would not have searched the PATH of this host.
+  if (index(":" ENVIRON["PATH"] ":", ":" parent ":")) return
   if ((parent in probes) && probes[parent] >= 256) return note("listed", parent)
   if (count["missing"] <= 4096) probes[parent]++
   note("missing", path)
@@ -36,6 +38,18 @@ function normalized(path) {
   path = path "/"
   while (sub(/\/\.?\//, "/", path) || sub(/\/[^\/]+\/\.\.\//, "/", path) || sub(/^\/\.\.\//, "/", path)) continue
   return path == "/" ? path : substr(path, 1, length(path) - 1)
+}
+
+# Returns the path that strace shows for the descriptor which a call has returned.
+function opened() {
+  return match($0, /<\/[^<>]*>$/) ? substr($0, RSTART + 1, RLENGTH - 2) : ""
+}
+
+# Tasks that read a file and then rewrite it would see each other's changes on a shared file system.
+function use(flags,  path) {
+  if (flags ~ /O_(APPEND|DIRECTORY|PATH|EXCL)/ || (path = opened()) == "" || path ~ unshared) return
+  if (flags ~ /O_RDONLY/) { if (reads < 20000 && !(path in read)) { read[path] = 1; reads++ } }
+  else if ((path in read) || (flags ~ /O_RDWR/ && flags !~ /O_TRUNC/)) note("updated", path)
 }
 
 BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(/|$)|/[.]gridnode" }
@@ -61,7 +75,10 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
     examined[$1] = ""
     times[$1] = isImport ? -1 : 0
   }
+  if (error == "" && call ~ /^open/ && match(rest, /", O_[A-Z_|]*/)) use(substr(rest, RSTART, RLENGTH))
+  if (error == "" && call == "execve" && rest ~ /^"[^"]*\/mkdir", / && rest !~ /, "(-[a-z]*p[a-z]*|--parents)"/) claimer = $1
   if (error == "" && call !~ /^(getdents|f?chdir|mkdir)/) next
+  if (match(rest, /\/[.]gridnode-home"/)) { note("home", substr(rest, 2, RSTART - 2) "/."); next }
   if (index(rest, "\"/.gridnode-end\"") == 1) exit
   if (call == "ptrace") { if (error == "EPERM") note("traced", "/"); next }
   if (call ~ /^getdents/) { note(($1 in times) && times[$1] < 0 ? "imported" : "listed", base); next }
@@ -70,6 +87,7 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   path = substr(rest, 2, RLENGTH - 2)
   rest = substr(rest, RLENGTH + 1)
   if (path !~ /^\//) path = (base != "" ? base : ($1 in directory) ? directory[$1] : latest) "/" path
+  if (error == "" && call ~ /^mkdir/ && $1 == claimer) note("claimed", normalized(path))
   if (error == "") { if (call == "chdir") enter(normalized(path)); else note("created", path) }
   else if (error !~ /^(ENOEN|ENOTD|EACCE|EROFS)/) next
   else if (error == "EROFS" || call ~ /^(mkdir|creat)/ || rest ~ /^, O_[A-Z_|]*O_CREAT/) note("unwritable", path)

@@ -9,6 +9,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import { isOver } from '../../../protocol/machine/home/records.ts'
+import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { asksForLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
@@ -24,9 +25,9 @@ import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { emptyManifest, loadTree } from '../../staging/stored-tree.ts'
+import { storedLookups } from './failures/task-lookups.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
-import { storedLookups } from './native/task-lookups.ts'
 
 /** Identifies a file's content by hashing the hashes of its chunks. */
 function digestOf(file: ManifestFile): string {
@@ -48,11 +49,7 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
   const unreturned = task.report?.unreturned
   const hasAttributes =
     changes !== undefined || links.length > 0 || files.some((file) => file.modifiedEpochUs)
-  const inherited = firstInputs(viewOf(parts.tables), task)
-  // A command of version 0.4.0 would delete every file that it has sent and does not find here.
-  const given = task.inPlace
-    ? emptyManifest
-    : inherited && (await loadTree(parts.chunks, inherited)).manifest
+  const given = await givenTo(parts, task)
   const lines = await linesOfChanged(parts.chunks, given, files)
   const { document } = get(parts.tables, 'jobNotes', job)!
   const { data } = document
@@ -84,7 +81,20 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
   })
 }
 
-function listingOf({ files, directories, links = [], directoryModes = [] }: Manifest): TreeListing {
+/** Returns the inputs of a task, unless they are those of the signed job. */
+export async function givenTo(parts: TreeParts, task: HomeTask): Promise<Manifest | undefined> {
+  // A command of version 0.4.0 would delete every file that it has sent and does not find here.
+  if (task.inPlace) return emptyManifest
+  const inherited = firstInputs(viewOf(parts.tables), task)
+  return inherited && (await loadTree(parts.chunks, inherited)).manifest
+}
+
+export function listingOf({
+  files,
+  directories,
+  links = [],
+  directoryModes = [],
+}: Manifest): TreeListing {
   return {
     files: files.map((file) => [
       file.path,

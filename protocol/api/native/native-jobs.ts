@@ -19,10 +19,6 @@ export interface NativeWork {
   /** The tasks that have left, and those of them that no site has taken. */
   readonly away: string
   readonly waiting: string
-  /** [MISS-2] The tasks whose results wait for the owner's check. */
-  readonly unchecked?: string
-  /** The first of the tasks that run at other sites. */
-  readonly watched?: string
   /** The numbers of tasks that run in the scheduler, and that have left and not finished. */
   readonly running: number
   readonly unfinishedAway: number

@@ -5,6 +5,7 @@ import type { JobId } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { rangesSize, subtractRanges } from '../../base/ranges.ts'
 import { formatCredits } from '../../base/units.ts'
+import { checkOf } from '../../rules/jobs/data/lookups.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
 import { documentNow } from '../model/current-job.ts'
@@ -110,9 +111,13 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
     const detail = `the inputs of job ${shownJob(job)} cannot be replaced, because it does not set inherits`
     return { reason: 'state', detail }
   }
+  // [MISS-5] A task that lacks a file gets the new inputs when it runs again.
+  const isRepair =
+    Object.keys(constraint).every((key) => key.startsWith('inputs')) &&
+    checkOf(documentOf(turn, job.id))?.waits
   const forWaiting = (
     ['walltime_seconds', 'requirements', 'sites', 'after', 'begin_ms', 'inputs'] as const
-  ).some((name) => constraint[name] !== undefined)
+  ).some((name) => constraint[name] !== undefined && !isRepair)
   if (forWaiting && rangesSize(unplaced(job)) === 0) {
     return {
       reason: 'state',

@@ -246,7 +246,7 @@ export function placeAgain(
 }
 
 /** [OWNER-4] The files of a run in place are in no tree, so no other site could continue it. */
-function keepAtHome(turn: Turn, job: Job): void {
+export function keepAtHome(turn: Turn, job: Job): void {
   const { view, self } = turn
   const { changed } = view.get('jobOrders', job.id)!
   change(turn, 'jobOrders', job.id, { changed: { ...changed, sites: [self.site] }, avoid: [] })

@@ -5,6 +5,7 @@ import { clip } from '../../base/clip.ts'
 import { parseHash, type JobId, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
+import type { Checked } from '../../rules/jobs/data/lookups.ts'
 import { withUpload } from '../../rules/jobs/data/upload-report.ts'
 import { rentalVerdictOf, verdictOf, type Verdict } from '../../rules/jobs/run.ts'
 import { countOwnTask } from '../ledger/usage-months.ts'
@@ -13,18 +14,19 @@ import type { HomeTask } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
 import { acceptIfDue, hasAllResults } from './claims.ts'
+import {
+  awaitCheck,
+  endCheck,
+  needsCheck,
+  noteOwnerAbsent,
+  repeatsForMiss,
+  uncheckedIn,
+} from './failures/file-check.ts'
 import { deferFailure, noteSuccess } from './failures/outcomes.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
 import { noteResultRate } from './locality/staging.ts'
-import {
-  awaitCheck,
-  endCheck,
-  mayReturn,
-  returnsForMiss,
-  uncheckedIn,
-} from './native/file-check.ts'
 import { returnsHome } from './native/native-tasks.ts'
 import { noteUsed } from './queue/priority.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
@@ -57,7 +59,7 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, ta
 }
 
 function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'again' }>): void {
-  if (returnsForMiss(turn, task)) return
+  if (repeatsForMiss(turn, task)) return
   const isOpen =
     verdict.kind === 'failed' &&
     (returnsHome(turn, task, verdict.reason) || deferFailure(turn, task, verdict))
@@ -66,8 +68,8 @@ function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'a
 }
 
 /** [MISS-2] Decides a task whose owner has checked it, or has not done so in time. */
-export function onChecked(turn: Turn, job: JobId, number: number, miss?: string): void {
-  const task = endCheck(turn, job, number, miss)
+export function onChecked(turn: Turn, job: JobId, checked: Checked): void {
+  const task = endCheck(turn, job, checked)
   const verdict = task && verdictFor(turn, task)
   if (task && verdict && verdict.kind !== 'again') decide(turn, task, verdict)
 }
@@ -180,7 +182,8 @@ export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   const verdict = verdictFor(turn, task)
   const hasOutcome =
     (verdict.kind === 'done' || verdict.kind === 'failed') && task.miss === undefined
-  if (!event.hasLookups || !hasOutcome || !mayReturn(turn, task)) return finish(turn, task, verdict)
+  if (!event.hasLookups || !hasOutcome || !needsCheck(turn, task))
+    return finish(turn, task, verdict)
   closeRun(turn, task)
   awaitCheck(turn, task)
   releaseTranche(turn, task)
@@ -238,8 +241,10 @@ function abandonResult(turn: Turn, known: HomeTask): void {
 
 export function onResultRetry(turn: Turn, key: string): void {
   const known = turn.view.get('homeTasks', key)
-  if (known && uncheckedIn(known)) onChecked(turn, known.job, known.task)
-  else if (known?.state === 'returning') fetchResult(turn, known)
+  if (known && uncheckedIn(known)) {
+    noteOwnerAbsent(turn, known.job, true)
+    onChecked(turn, known.job, { task: known.task })
+  } else if (known?.state === 'returning') fetchResult(turn, known)
 }
 
 /** Continues the failed transfers from a host that is linked again, without their backoff. */

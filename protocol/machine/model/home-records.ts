@@ -73,6 +73,8 @@ export interface Job {
   readonly reruns?: readonly JobId[]
   /** [TRANCHE-4] Why results wait at a host. Empty once the results of a task have arrived. */
   readonly resultsWait?: string
+  /** [MISS-2] Its owner's process has not checked a task in time. */
+  readonly isOwnerAbsent?: boolean
   /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }
   /** [RUN-15] Number of attempts whose checkpoint is missing or incomplete, and the last one. */
@@ -419,6 +421,8 @@ export interface HomeTask {
   readonly uncheckedUntilEpochMs?: number
   /** [MISS-2] What the running task lacks. The command to stop it has been sent. */
   readonly miss?: string
+  /** [MISS-5] The job's inputs now have what it lacks. */
+  readonly isMissSent?: true
   /** [FAIL-4] The places of the failed runs after which it was placed again. */
   readonly failedAt?: readonly Place[]
   /** When the host first reported the task as running. */

@@ -25,6 +25,7 @@ import {
 } from '../../base/shape.ts'
 import { formatCredits, formatDuration, type Microcredits } from '../../base/units.ts'
 import { missingContainerProgram } from '../jobs/container-program.ts'
+import { checkOf } from '../jobs/data/lookups.ts'
 import { weekTime } from '../jobs/hours.ts'
 import type { JobDocument } from '../jobs/job.ts'
 import {
@@ -234,6 +235,12 @@ export function unmetRequirement(
     const values = valuesNamed(stated, candidate.attributes)
     const here = values === '' ? '' : `; ${values}`
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
+  }
+  const { offer, own } = candidate
+  if (!own && !offer.data?.lookups && checkOf(job)?.required && !job.sites.includes(offer.site)) {
+    const detail =
+      'the job gets only part of a directory, and the site does not report missing files'
+    return { reason: 'requirements', detail }
   }
   return candidate.mismatch && { reason: 'requirements', detail: candidate.mismatch.detail }
 }

@@ -25,6 +25,8 @@ export const offeredDataShape = openRecord({
   pulls_images: optional(integer({ min: 0, max: 1 })),
   /** [IMAGE-7] 1 if the site can fetch an image file from a URL. */
   url_images: optional(integer({ min: 0, max: 1 })),
+  /** [MISS-6] 1 if the site records the lookups of tasks. */
+  lookups: optional(integer({ min: 0, max: 1 })),
 })
 type OfferedData = Shaped<typeof offeredDataShape>
 
@@ -50,6 +52,8 @@ export interface DataCapacity {
   readonly pullsImages?: true
   /** [ROOT-1] Tasks can have roots. */
   readonly hasRoots?: true
+  /** [MISS-6] */
+  readonly recordsLookups?: true
   /** Configured data sets whose directories are missing. They are not offered. */
   readonly missingDatasets: readonly string[]
   /** The container programs that tasks can run themselves, with their versions. */
@@ -70,6 +74,7 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
     ...(capacity.images === 'gpu' && { gpu_images: 1 }),
     ...(capacity.pullsImages && { pulls_images: 1 }),
     ...(capacity.images !== 'none' && !capacity.pullsImages && { url_images: 1 }),
+    ...(capacity.recordsLookups && { lookups: 1 }),
   }
 }
 

@@ -71,6 +71,8 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['unwritable ~/data/new', '~/data/new'],
     ['imported ~/part', '~/part/other'],
     ['traced /', '/'],
+    ['home /var/guest/., missing /var/guest/.toolrc', '~/.toolrc'],
+    ['home /tmp/., missing /tmp/.toolrc, missing /tmp/data', '~/.toolrc'],
   ] as const) {
     assert.equal(misses(lines), [path, path, path], lines)
   }

@@ -14,68 +14,24 @@ import {
 import { join } from 'node:path'
 import type { BatchRow, ResultTree } from '../../../protocol/api/batch.ts'
 import type { HealthResponse } from '../../../protocol/api/health.ts'
-import { assert, eventually, suite, type Context } from '../../harness.ts'
-import { attempt, place, run, type Place } from '../batch-place.ts'
-import { openFederation, type Federation } from '../federation.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { attempt, run } from '../batch-place.ts'
 import { program } from '../site.ts'
+import {
+  ended,
+  gridnode,
+  home,
+  newPlace,
+  occupy,
+  openSites,
+  read,
+  rowOf,
+  sbatch,
+  sites,
+} from './two-sites.ts'
 
 const t = suite('jobs in place at an embedded site')
-let federation: Federation
-let folder = ''
-let places = 0
-
-t.before(async (ctx) => {
-  if (spawnSync('bwrap', ['--version']).status !== 0) ctx.skip('needs bwrap')
-  folder = ctx.tmp()
-  mkdirSync(join(folder, 'home'))
-  federation = await openFederation(ctx, {
-    inPlace: true,
-    isRemote: true,
-    sites: ['a', 'b'].map((name) => ({ name: `${name}.example`, cores: 2 })),
-    set: { 'scheduler.sandbox': '"bubblewrap"', 'tariff.core_hour': '"1 cr"' },
-  })
-})
-
-const home = () => federation.sites[0]!
-
-function newPlace(files: Readonly<Record<string, string>> = {}, env = {}): Place {
-  const here = place(folder, `work${places++}`, { node: home().directory, flavour: 'slurm' })
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(here.directory, name), text)
-  return { ...here, env: { ...here.env, GRIDNODE_DIR: home().directory, ...env } }
-}
-
-const read = ({ directory }: Place, name: string): string =>
-  existsSync(join(directory, name)) ? readFileSync(join(directory, name), 'utf8') : ''
-const sbatch = (here: Place, ...args: string[]): string =>
-  run(here, ['sbatch', '--parsable', ...args]).trim()
-const gridnode = (here: Place, ...args: string[]): string => run(here, [program, ...args])
-
-async function rowOf(id: string): Promise<BatchRow> {
-  const rows = await home().client.get<readonly BatchRow[]>('/v1/batch', { state: 'all' })
-  return rows.find(({ number }) => String(number) === id)!
-}
-
-async function ended(id: string): Promise<BatchRow> {
-  await eventually(async () => (await rowOf(id)).endedEpochMs !== undefined)
-  return rowOf(id)
-}
-
-/** Occupies cores of the home until the returned function is called. */
-async function occupy(ctx: Context, cores: number): Promise<() => Promise<unknown>> {
-  const here = newPlace()
-  const options = `${here.env['GRIDNODE_BATCH_OPTIONS']} --sites=home`
-  const script = 'touch started; until [ -e stop ] || [ ! -e started ]; do sleep 0.1; done'
-  const id = sbatch(
-    { ...here, env: { ...here.env, GRIDNODE_BATCH_OPTIONS: options } },
-    `-c${cores}`,
-    '--wrap',
-    script,
-  )
-  await eventually(() => existsSync(join(here.directory, 'started')))
-  const release = () => (writeFileSync(join(here.directory, 'stop'), ''), ended(id))
-  ctx.after(release)
-  return release
-}
+t.before(openSites)
 
 t(
   '[OWNER-2] a running job and its directory see each other, and logs, exec and status work',
@@ -251,7 +207,7 @@ t('[OWNER-1] submit keeps its own directory, and sees all other paths as its own
 
 t('[OWNER-1] a guest stays in the sandbox', () => {
   const here = newPlace({}, { GRIDNODE_BATCH_OPTIONS: '--memory=64MiB --sites=remote' })
-  const hidden = Buffer.from(federation.sites[1]!.directory).toString('base64')
+  const hidden = Buffer.from(sites()[1]!.directory).toString('base64')
   const id = sbatch(
     here,
     '-W',

@@ -59,6 +59,7 @@ t(
     assert.equal(lines(), [
       'missing /job/../x.csv',
       'missing /job/é "a">\n1',
+      'claimed /job/s>b',
       'created /job/s>b',
       'missing /job/s>b/./tool',
       'listed /job/s>b',
@@ -165,4 +166,22 @@ t('[MISS-1] a node without strace runs the command without a record', async (ctx
 t('[MISS-1] a record that cannot be read does not fail the collection of results', async () => {
   const peek = () => Promise.reject(Object.assign(new Error('a link'), { code: 'ELOOP' }))
   assert.equal((await readLookups({ peek }, '/task')).length, 0)
+})
+
+t('[MISS-7] rewritten files, claimed directories and HOME are recorded', async (ctx) => {
+  const home = realpathSync(ctx.tmp())
+  const { code, lines, path } = start(
+    ctx,
+    `echo 0 | tee n log new; read n <n; echo 1 >n; cat log; echo 1 >>log; echo 1 >new
+    mkdir -p any; mkdir lock`,
+    { HOME: home },
+  )
+  assert.equal(await code, 0)
+  assert.equal(lines(), [
+    'updated /job/n',
+    'created /job/any',
+    'claimed /job/lock',
+    'created /job/lock',
+  ])
+  assert.match(readFileSync(path, 'latin1'), `home ${home}/.\n`)
 })

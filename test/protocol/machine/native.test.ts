@@ -2,6 +2,7 @@
 // commands, and tasks that leave for another site.
 
 import { taskWithNativeId } from '../../../node/views/jobs/native/native-task.ts'
+import { limits } from '../../../protocol/base/limits.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import { needsHomeQueue } from '../../../protocol/machine/home/native/admission.ts'
@@ -235,9 +236,26 @@ t('[MISS-2] a task that is cancelled or not rerunnable does not run again', () =
   assert.equal(recorded({ rerun: 0 }).task(0).state, 'done')
   const { ask, job, task, update } = recorded()
   ask('cancel')
-  update({ checked: { task: 0, miss: 'needed x' } })
+  assert.equal(update({ checked: { task: 0, miss: 'needed x' } }), 'refused')
   assert.equal([task(0).state, job().state.kind], ['done', 'ended'])
 })
+
+t(
+  '[MISS-5] a task whose file is now sent waits for another site, a limited number of times',
+  () => {
+    const { world, home, host, job, task, update } = recorded()
+    for (let attempt = 1; attempt < limits.taskAttempts; attempt++) {
+      assert.equal(update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } }), 'done')
+      assert.equal([task(0).isNative, job().native!.staysBecause], [undefined, undefined])
+      pair.runOpen(world, host)
+      const result = { job: job().id, task: 0, tranche: task(0).tranche, hasLookups: true } as const
+      pair.dispatch(world, home, { kind: 'resultTaken', ...result })
+      pair.carry(world)
+    }
+    update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } })
+    assert.equal([task(0).state, task(0).reason], ['failed', 'attempts_exhausted'])
+  },
+)
 
 t('[MISS-2] the outcome of a task stands if its owner does not check it within a week', () => {
   const { world, home, job, task } = recorded()

@@ -5,25 +5,19 @@ import type { NativeJobs, NativeWork } from '../../../../protocol/api/native/nat
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import {
   formatRanges,
-  rangesOf,
   rangesSize,
   rangesValues,
   subtractRanges,
 } from '../../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
-import { uncheckedIn } from '../../../../protocol/machine/home/native/file-check.ts'
-import type { HomeTask, Job } from '../../../../protocol/machine/model/home-records.ts'
+import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../../loop/tables.ts'
 
 const readyJobsMax = 256
-const watchedTasksMax = 64
 
 const userIfOpen = ({ native, state, user }: Job): string | undefined =>
   native && state.kind !== 'ended' ? user : undefined
-
-const jobIfWatched = ({ job, state, isNative, miss }: HomeTask): string | undefined =>
-  state === 'running' && !isNative && miss === undefined ? job : undefined
 
 export function nativeSummary({ native }: Job): Pick<JobSummary, 'native'> {
   if (!native) return {}
@@ -78,13 +72,6 @@ function workOf(tables: Tables, job: Job): NativeWork {
   const { id, here, ready, away, commands, unseenEpochMs, taskIndices } = job.native!
   const isRunning = (task: number): boolean =>
     get(tables, 'homeTasks', taskKey(job.id, task))!.state === 'running'
-  const unchecked = viewOf(tables)
-    .having('homeTasks', uncheckedIn, job.id)
-    .map(([, { task }]) => task)
-  const watched = viewOf(tables)
-    .having('homeTasks', jobIfWatched, job.id)
-    .slice(0, watchedTasksMax)
-    .map(([, { task }]) => task)
   const nativeRunning = [...rangesValues(subtractRanges(here, ready))].filter(isRunning).length
   return {
     job: job.id,
@@ -97,8 +84,6 @@ function workOf(tables: Tables, job: Job): NativeWork {
     ready: mayLeave(job) ? formatRanges(ready) : '',
     away: formatRanges(away),
     waiting: formatRanges(job.waiting),
-    ...(unchecked.length > 0 && { unchecked: formatRanges(rangesOf(unchecked)) }),
-    ...(watched.length > 0 && { watched: formatRanges(rangesOf(watched)) }),
     running: nativeRunning,
     unfinishedAway: job.total - job.done - job.failed - job.cancelled - rangesSize(here),
     progressEpochMs: job.lastProgressEpochMs,

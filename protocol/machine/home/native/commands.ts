@@ -49,7 +49,9 @@ export function queueCommand(
 }
 
 /** The scheduler has its own copy of the job's other settings. */
-const alterable = new Set(['budget', 'at_most', 'sites_max', 'notify', 'notify_to'])
+const alterable = new Set(
+  'budget at_most sites_max notify notify_to inputs inputs_bytes'.split(' '),
+)
 
 /** Returns why a request cannot apply to the tasks in the home's scheduler, if it cannot. */
 export function whyNativeUnchanged(

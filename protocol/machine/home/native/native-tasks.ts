@@ -5,6 +5,7 @@ import {
   addRanges,
   commonRanges,
   emptyRanges,
+  rangesHave,
   rangesSize,
   rangesValues,
   subtractRanges,
@@ -17,6 +18,7 @@ import type { HomeTask } from '../../model/home-records.ts'
 import type { NativeJob } from '../../model/native-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
+import { isRepeatable } from '../failures/series.ts'
 import { ownPrice, ownTaskCap } from '../prices/local-price.ts'
 import { changeJob, documentOf } from '../records.ts'
 
@@ -80,13 +82,20 @@ export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): voi
   turn.toPlace.add(id)
 }
 
+/** Returns whether the outcome of a task's run may be discarded in favor of another run. */
+export function mayRunAgain(turn: Turn, task: HomeTask): boolean {
+  const isDropped = rangesHave(turn.view.get('jobOrders', task.job)?.dropped ?? [], task.task)
+  const isOpen = turn.view.get('jobs', task.job)?.state.kind === 'open'
+  return isOpen && !isDropped && isRepeatable(turn, task)
+}
+
 /**
  * [NATIVE-6] Returns a task to the scheduler if another site has killed it at a limit that its owner
  * did not set. Returns false if the failure stands.
  */
 export function returnsHome(turn: Turn, task: HomeTask, limit: string): boolean {
-  const { state, native } = turn.view.get('jobs', task.job) ?? {}
-  if (state?.kind !== 'open' || !native?.defaulted?.some((one) => one === limit)) return false
+  const { native } = turn.view.get('jobs', task.job) ?? {}
+  if (!native?.defaulted?.some((one) => one === limit) || !mayRunAgain(turn, task)) return false
   const why = `${task.host} killed it at the default ${limit} limit; request that limit in the script`
   returnTask(turn, task, why)
   return true

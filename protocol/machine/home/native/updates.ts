@@ -9,12 +9,14 @@ import {
   rangesValues,
   subtractRanges,
 } from '../../../base/ranges.ts'
+import type { Checked } from '../../../rules/jobs/data/lookups.ts'
 import { emptyJobControl } from '../../model/control-records.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { answer, change, type Turn } from '../../model/turn.ts'
 import { checkCheckpoint, checkSubmitConstraints } from '../constraints.ts'
+import { acceptsMiss, noteOwnerAbsent } from '../failures/file-check.ts'
 import { setJobPieces } from '../locality/site-pieces.ts'
 import { wakeJob } from '../queue/classes.ts'
 import { changeJob, documentOf, tasksOf } from '../records.ts'
@@ -31,12 +33,12 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   const job = turn.view.get('jobs', event.job)
   const refuse = (code: string, detail: string): void =>
     answer(turn, request, { kind: 'refused', code, detail })
+  if (job && update.checked) return respondToCheck(turn, event, update.checked)
   if (!job?.native) return refuse('not_found', `job ${event.job} is not in this site's scheduler`)
   const error = update.leave && whyNoDeparture(turn, job, event)
   if (error !== undefined) return refuse('state', error)
   if (update.leave) depart(turn, job, event)
   if (update.executed) noteExecuted(turn, job.id, update.executed)
-  if (update.checked) onChecked(turn, job.id, update.checked.task, update.checked.miss)
   if (update.stays !== undefined) changeNative(turn, job.id, { staysBecause: update.stays })
   if (update.recall && job.state.kind === 'open') {
     takeHome(turn, job.id, turn.view.get('jobs', job.id)!.waiting)
@@ -51,6 +53,20 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   const isHidden = job.native.unseenEpochMs !== undefined && job.state.kind !== 'ended'
   if (update.rows && isHidden) applyRows(turn, job.id, update.rows)
   answer(turn, request, { kind: 'done', detail: 'recorded' })
+}
+
+/** [MISS-2] The owner of any job may report this. A miss is refused if the task will not run again. */
+function respondToCheck(turn: Turn, { request, job }: Update, checked: Checked): void {
+  const isRefused = checked.miss !== undefined && !acceptsMiss(turn, job, checked)
+  noteOwnerAbsent(turn, job, false)
+  onChecked(turn, job, checked)
+  answer(
+    turn,
+    request,
+    isRefused
+      ? { kind: 'refused', code: 'state', detail: `task ${checked.task} cannot run again` }
+      : { kind: 'done', detail: 'recorded' },
+  )
 }
 
 function whyNoDeparture(turn: Turn, job: Job, { signed, alter }: Update): string | undefined {

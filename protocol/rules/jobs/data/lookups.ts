@@ -1,12 +1,16 @@
 // [MISS-1] Defines the record of a task's lookups, from which its owner determines whether the task
 // needed a file that was not sent. The record is a claim of the host, and grants it nothing.
 
+import { limits } from '../../../base/limits.ts'
+import { integer, optional, record, text, type Shaped } from '../../../base/shape.ts'
 import type { JobDocument } from '../job.ts'
 import { dataDirectory } from './data-list.ts'
 
 /** A job with this variable asks its host for the record. Released hosts merely set it. */
 export const lookupsVariable = 'GRIDNODE_RECORD_LOOKUPS'
 export const lookupsPath = `${dataDirectory}/lookups`
+/** [MISS-5] A task with this input runs without the recorder. `record.sh` has the same name. */
+export const unrecordedName = '.gridnode-unrecorded'
 export const lookupsBytesMax = 2 * 1024 * 1024
 const lookupsMax = 20_000
 const pathLengthMax = 4_096
@@ -16,6 +20,8 @@ const pathLengthMax = 4_096
  * in which Python searches for modules. `created`: a directory was created.
  * `unwritable`: a write failed. `traced`: a program could not attach to another, because
  * the recorder had. `incomplete`: the record has reached a limit. The last two have the path `/`.
+ * `home`: the task's HOME. `updated`: a file was read, and then rewritten. `claimed`: a directory was
+ * created by a command that fails if it exists.
  */
 export const lookupKinds = [
   'missing',
@@ -25,6 +31,9 @@ export const lookupKinds = [
   'unwritable',
   'traced',
   'incomplete',
+  'home',
+  'updated',
+  'claimed',
 ] as const
 
 export interface Lookup {
@@ -36,14 +45,49 @@ export interface Lookup {
 const controlBytes: Readonly<Record<string, number>> = { t: 9, n: 10, v: 11, f: 12, r: 13 }
 const incomplete: Lookup = { kind: 'incomplete', path: '/' }
 
-export function asksForLookups({ environment, seen_at: seenAt }: JobDocument): boolean {
-  return seenAt !== undefined && environment.some(({ name }) => name === lookupsVariable)
+/** The value of `lookupsVariable` lists the options that are set. */
+export interface Check {
+  /** Tasks at the job's home are recorded too. */
+  readonly home: boolean
+  /** [MISS-2] The owner's process checks each task before its outcome is decided. */
+  readonly waits: boolean
+  /** [MISS-6] The job uses only sites that record, and those that it names. */
+  readonly required: boolean
+}
+
+const checkOptions = ['home', 'waits', 'required'] as const
+
+/** [MISS-2] The report of an owner who has checked the lookups of a task. */
+export const checkedShape = record({
+  task: integer({ min: 0, max: limits.taskNumberMax }),
+  /** What the task lacked, as a clause. */
+  miss: optional(text({ bytesMax: 500 })),
+  /** [MISS-5] 1 if the job's inputs now have it. */
+  is_sent: optional(integer({ min: 1, max: 1 })),
+})
+export type Checked = Shaped<typeof checkedShape>
+
+export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Check | undefined {
+  const words = job.environment.find(({ name }) => name === lookupsVariable)?.value.split(',')
+  if (!words || job.seen_at === undefined) return undefined
+  const [home = false, waits = false, required = false] = checkOptions.map((one) =>
+    words.includes(one),
+  )
+  return { home, waits, required }
+}
+
+export function checkVariable(check: Check): { readonly name: string; readonly value: string } {
+  return { name: lookupsVariable, value: ['1', ...checkOptions.filter((one) => check[one])].join() }
+}
+
+export function asksForLookups(job: JobDocument): boolean {
+  return checkOf(job) !== undefined
 }
 
 /** Parses lines of a kind and a path with C escapes. Ignores other lines, and an unfinished one. */
-export function parseLookups(text: string): Lookup[] {
+export function parseLookups(content: string): Lookup[] {
   const lookups = new Map<string, Lookup>()
-  for (const line of text.split('\n').slice(0, -1)) {
+  for (const line of content.split('\n').slice(0, -1)) {
     const kind = lookupKinds.find((one) => line.startsWith(`${one} /`))
     if (!kind || line.length > 4 * pathLengthMax) continue
     if (lookups.size === lookupsMax) return [...lookups.values(), incomplete]
@@ -51,16 +95,19 @@ export function parseLookups(text: string): Lookup[] {
     if (path.length <= pathLengthMax && !path.includes('\0'))
       lookups.set(kind + path, { kind, path })
   }
-  return [...lookups.values(), ...(text.length >= lookupsBytesMax ? [incomplete] : [])]
+  return [...lookups.values(), ...(content.length >= lookupsBytesMax ? [incomplete] : [])]
 }
 
-function unescaped(text: string): string {
-  if (!text.includes('\\')) return text
-  const bytes = Array.from(text.matchAll(/\\([0-7]{1,3})|\\(.)|./gs), ([plain, octal, letter]) => {
-    if (octal !== undefined) return Number.parseInt(octal, 8)
-    return letter === undefined
-      ? plain.charCodeAt(0)
-      : (controlBytes[letter] ?? letter.charCodeAt(0))
-  })
+function unescaped(content: string): string {
+  if (!content.includes('\\')) return content
+  const bytes = Array.from(
+    content.matchAll(/\\([0-7]{1,3})|\\(.)|./gs),
+    ([plain, octal, letter]) => {
+      if (octal !== undefined) return Number.parseInt(octal, 8)
+      return letter === undefined
+        ? plain.charCodeAt(0)
+        : (controlBytes[letter] ?? letter.charCodeAt(0))
+    },
+  )
   return new TextDecoder().decode(Uint8Array.from(bytes))
 }

@@ -3,6 +3,7 @@
 
 import { jobNumberMax } from '../../../base/decimal-id.ts'
 import { integer, list, oneOf, optional, record, text, type Shaped } from '../../../base/shape.ts'
+import { checkedShape } from '../data/lookups.ts'
 import { jobNoteBytesMax } from '../job.ts'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
@@ -99,8 +100,8 @@ export const nativeUpdateShape = record({
   /** [NATIVE-5] 1: the tasks that no site has taken return to the scheduler. */
   recall: optional(integer({ min: 1, max: 1 })),
   stays: optional(detail),
-  /** [MISS-2] The owner has checked the lookups of a task. `miss` says what it lacked. */
-  checked: optional(record({ task: count, miss: optional(detail) })),
+  /** Excludes the other fields. */
+  checked: optional(checkedShape),
   /** [NATIVE-3] The outcome of a control command. `error` is the scheduler's message. */
   executed: optional(record({ n: count, error: optional(detail) })),
   /** [NATIVE-2] What the owner sees of a job that is hidden from the daemon. */

@@ -1,7 +1,7 @@
 // [MISS-1] Reads the lookups of a task: from its host while it runs, and then from its results.
 
 import type { TaskLookups } from '../../../../protocol/api/batch.ts'
-import { uncheckedIn } from '../../../../protocol/machine/home/native/file-check.ts'
+import { uncheckedIn } from '../../../../protocol/machine/home/failures/file-check.ts'
 import { isOver } from '../../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../../protocol/machine/model/home-records.ts'
 import {

@@ -1,0 +1,53 @@
+// Stores values by key in the user's state directory, separately for each site.
+
+import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { deserialize, serialize } from 'node:v8'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
+import type { Context } from './command.ts'
+import { replaceThrough, revalidate, uniqueSuffix } from './shared-files.ts'
+import { prune, stateDirectory } from './state-directory.ts'
+
+export interface Table<Value> {
+  keys(): string[]
+  /** Returns undefined if the entry is missing or damaged. */
+  get(key: string): Value | undefined
+  put(key: string, value: Value): void
+  remove(key: string): void
+}
+
+export function openTable<Value>(
+  { terminal, directory }: Context,
+  name: string,
+  max = Infinity,
+): Table<Value> {
+  const state = stateDirectory(terminal)
+  // Each site has its own entries in these directories, so that an empty one means no work.
+  const prefix = `${sha256Hex(directory).slice(0, 16)}-`
+  const [own, parts] = [join(state, name), join(state, 'parts')]
+  mkdirSync(own, { recursive: true, mode: 0o700 })
+  const pathOf = (key: string): string => join(own, prefix + key)
+  return {
+    keys() {
+      revalidate([own])
+      const names = readdirSync(own).filter((one) => one.startsWith(prefix))
+      return names.map((one) => one.slice(prefix.length))
+    },
+    get(key) {
+      try {
+        return deserialize(readFileSync(pathOf(key))) as Value
+      } catch (error) {
+        const { code = 'ENOENT' } = error as NodeJS.ErrnoException
+        if (code === 'ENOENT' || code === 'ESTALE') return undefined
+        throw error
+      }
+    },
+    put(key, value) {
+      mkdirSync(parts, { recursive: true, mode: 0o700 })
+      replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value))
+      // Listing the directory every time would slow down a stream of submissions.
+      if (max < Infinity && key.endsWith('00')) prune(own, max)
+    },
+    remove: (key) => rmSync(pathOf(key), { force: true }),
+  }
+}

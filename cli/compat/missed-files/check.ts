@@ -1,0 +1,155 @@
+// [MISS-2] Checks the lookups of the user's tasks, from the background process, and has a task run
+// again if it lacked a file.
+
+import type { BatchRow, TaskLookups } from '../../../protocol/api/batch.ts'
+import { shownId } from '../../../protocol/base/decimal-id.ts'
+import { rangesHave } from '../../../protocol/base/ranges.ts'
+import { minuteMs } from '../../../protocol/base/units.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, isUnreachable } from '../../base/failure.ts'
+import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
+import type { Companion } from '../../results/copy-back-helper.ts'
+import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
+import { expiredJobs, openRecords, type JobRecord } from '../../results/records.ts'
+import { markDiscardedRun } from '../../results/write-streams.ts'
+import { openPathRules } from '../../submit/share/path-rules.ts'
+import { rememberMisses } from './memory.ts'
+import { sendMissed } from './repair.ts'
+
+interface Watch {
+  readonly row: BatchRow
+  readonly task: number
+  readonly isFinished: boolean
+  readonly dueEpochMs: number
+  readonly pauseMs: number
+  /** The last check has found a miss. */
+  readonly isSuspect?: boolean
+}
+
+type RecordedJob = SentJob & { readonly record: JobRecord }
+
+const roundMs = 100
+const finishedPerRound = 256
+const runningPerRound = 1
+const runningPerJob = 64
+/** Most programs open their inputs at the start, so the pause between two checks of a task grows. */
+const pauseMsMin = 5_000
+const pauseMsMax = 5 * minuteMs
+
+export function checkCompanion(context: Context): Companion {
+  const { terminal } = context
+  const records = openRecords(terminal)
+  let watches = new Map<string, Watch>()
+  const round = async (): Promise<void> => {
+    const now = terminal.nowEpochMs()
+    const due = [...watches]
+      .filter(([, { dueEpochMs }]) => dueEpochMs <= now)
+      .toSorted(([, a], [, b]) => a.dueEpochMs - b.dueEpochMs)
+    const jobs = new Map<string, RecordedJob | undefined>()
+    for (const [key, watch] of [
+      ...due.filter(([, one]) => one.isFinished).slice(0, finishedPerRound),
+      ...due.filter(([, one]) => !one.isFinished).slice(0, runningPerRound),
+    ]) {
+      const { job } = watch.row
+      if (!jobs.has(job)) jobs.set(job, recordedJob(context, job))
+      // A failure is retried, until the daemon stops waiting for the check.
+      const outcome = await check(context, watch, jobs.get(job)).catch(() => 'suspect' as const)
+      const isSuspect = outcome === 'suspect'
+      const grownMs = outcome === 'reported' ? pauseMsMax : Math.min(pauseMsMax, 2 * watch.pauseMs)
+      const pauseMs = isSuspect ? pauseMsMin : grownMs
+      const next = { ...watch, isSuspect, pauseMs, dueEpochMs: terminal.nowEpochMs() + pauseMs }
+      if (watches.has(key)) watches.set(key, next)
+    }
+  }
+  return {
+    isNeeded: () => false,
+    track(rows) {
+      const now = terminal.nowEpochMs()
+      const all = rows.flatMap((row) => {
+        const unchecked = taskRanges(row.unchecked ?? '')
+        const running = row.taskRows.filter(({ state, inPlace }) => state === 'running' && !inPlace)
+        const isWatched = running.length > 0 && records.get(row.job)?.snapshot !== undefined
+        return [
+          ...row.taskRows.filter(({ task }) => rangesHave(unchecked, task)),
+          ...running.slice(0, isWatched ? runningPerJob : 0),
+        ].map(({ task, state, startedEpochMs }) => {
+          const [key, isFinished] = [
+            `${row.job} ${task} ${state} ${startedEpochMs}`,
+            state !== 'running',
+          ]
+          const first = { dueEpochMs: isFinished ? now : now + pauseMsMin, pauseMs: pauseMsMin }
+          return [key, { ...first, ...watches.get(key), row, task, isFinished }] as const
+        })
+      })
+      watches = new Map(all)
+    },
+    async run(signal) {
+      while (!signal.aborted) {
+        await round().catch(() => undefined)
+        await terminal.sleep(roundMs, signal).catch(() => undefined)
+      }
+    },
+  }
+}
+
+function recordedJob({ terminal }: Context, job: string): RecordedJob | undefined {
+  const records = openRecords(terminal)
+  const record = records.get(job)
+  if (!record?.snapshot || record.whole) return undefined
+  const rules = openPathRules(record.top ?? record.root, terminal)
+  return { record, sent: records.listing(job), rules }
+}
+
+async function check(
+  context: Context,
+  watch: Watch,
+  job: RecordedJob | undefined,
+): Promise<'clean' | 'suspect' | 'reported'> {
+  const { row, task, isFinished, isSuspect } = watch
+  const lookups = job && (await lookupsOf(context, watch))
+  const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
+  const misses = lookups ? findMisses(lookups, { ...job, startedEpochMs }) : []
+  // A running task may be about to create what it has not found, so its miss must last.
+  const isDecided = isFinished || (isSuspect && misses.length > 0)
+  const key = job?.record.snapshot?.key
+  if (key !== undefined && lookups?.entries.length && (isDecided || misses.length === 0))
+    rememberMisses(context, key, misses)
+  if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
+  if (!job || !lookups || misses.length === 0) {
+    await updateNative(context, row.job, { checked: { task } })
+    return 'clean'
+  }
+  const lacks = (given: SentJob['sent']): boolean =>
+    findMisses({ ...lookups, given }, { ...job, startedEpochMs }).some(
+      (one) => one.isCertain || !misses[0]!.isCertain,
+    )
+  const isSent = await sendMissed(context, job.record, { misses, lacks }).catch(unlessRefused)
+  const text = missText(misses, job, { advises: !isSent })
+  const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }) }
+  const isRepeated = await updateNative(context, row.job, { checked }).then(
+    () => true,
+    unlessRefused,
+  )
+  // The copy-back reports the miss of a task that does not run again.
+  if (!isRepeated) return 'reported'
+  const records = openRecords(context.terminal)
+  const what = row.array ? `task ${task} of job ${shownId(row)}` : `job ${shownId(row)}`
+  const how = isSent ? 'with other inputs' : 'here'
+  records.addNotes(expiredJobs, `gridnode: ${what} runs again ${how}; the first time, it ${text}\n`)
+  // The output of a native task is marked when its placeholder is released.
+  if (!row.native && !isSent) await markDiscardedRun(records, { record: job.record, row, task })
+  return 'reported'
+}
+
+/** The copy-back reports results that the daemon cannot read. */
+function lookupsOf({ client }: Context, { row, task }: Watch): Promise<TaskLookups | undefined> {
+  return client()
+    .call('GET /v1/jobs/:id/lookups', { id: row.job, query: { task } })
+    .catch(unlessRefused)
+}
+
+function unlessRefused(error: unknown): undefined {
+  if (!(error instanceof CommandFailure)) throw error
+  if (['busy', 'inputs_changed'].includes(error.code) || isUnreachable(error)) throw error
+}

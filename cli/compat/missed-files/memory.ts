@@ -1,0 +1,40 @@
+// [MISS-4] Remembers what the tasks of a script lacked at other sites, for its next jobs.
+
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { dayMs } from '../../../protocol/base/units.ts'
+import type { Context } from '../../base/command.ts'
+import { openTable } from '../../base/state-table.ts'
+import type { Miss } from '../../results/misses/find-misses.ts'
+
+interface Remembered {
+  readonly epochMs: number
+  /** Empty if a task has had all its files. */
+  readonly misses: readonly Miss[]
+}
+
+/** The script may select other files by then. */
+const rememberedMsMax = 7 * dayMs
+const scriptsMax = 2_000
+const missesMax = 32
+
+export function scriptKey(job: { readonly directory: string; readonly script: string }): string {
+  return sha256Hex(`${job.directory}\0${job.script}`).slice(0, 32)
+}
+
+/** Returns undefined if no task of the script has been checked lately. */
+export function knownMisses(context: Context, key: string): readonly Miss[] | undefined {
+  const known = openTable<Remembered>(context, 'misses', scriptsMax).get(key)
+  const isRecent = known && context.terminal.nowEpochMs() - known.epochMs <= rememberedMsMax
+  return isRecent ? known.misses : undefined
+}
+
+export function rememberMisses(context: Context, key: string, found: readonly Miss[]): void {
+  const known = knownMisses(context, key)
+  const added = found.filter(({ isCertain }) => isCertain)
+  if (known && added.length === 0) return
+  const all = new Map([...(known ?? []), ...added].map((one) => [one.path, one]))
+  openTable<Remembered>(context, 'misses', scriptsMax).put(key, {
+    epochMs: context.terminal.nowEpochMs(),
+    misses: [...all.values()].slice(-missesMax),
+  })
+}

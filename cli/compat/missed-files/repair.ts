@@ -1,0 +1,95 @@
+// [MISS-5] Adds the files that a task has missed to the inputs of its job.
+//
+// Invariant: a host's record selects only files of the job's directories that were sent in part, and
+// of those in `--share`. The usual rules for private, ignored and excluded files apply to them.
+
+import type { TreeListing } from '../../../protocol/api/batch.ts'
+import { unrecordedName } from '../../../protocol/rules/jobs/data/lookups.ts'
+import type { Context } from '../../base/command.ts'
+import { noLine } from '../../base/progress.ts'
+import { requestValue } from '../../jobs/job-home.ts'
+import type { Miss } from '../../results/misses/find-misses.ts'
+import { openRecords, type JobRecord } from '../../results/records.ts'
+import { listingOf } from '../../results/rescan.ts'
+import { packSnapshot } from '../../submit/inputs.ts'
+import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
+import { listShare, selectorOf } from '../../submit/share/list-share.ts'
+import { addPart, type Part, type Selector } from '../../submit/share/select-files.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
+import { uploadSnapshot } from '../../submit/upload.ts'
+
+/** Adds each directory with a miss whole if it fits, and otherwise the missed entry. */
+export function addMissed(
+  selector: Selector,
+  extensible: readonly string[],
+  misses: readonly Miss[],
+): Part[] {
+  const { rules, covered } = selector
+  const added: Part[] = []
+  const tooLarge = new Set<string>()
+  for (const { kind, path } of misses) {
+    const directory = extensible.findLast((one) => isUnder(path, [one]))
+    const isAdded = added.some((one) => isUnder(path, [one.path]))
+    if (kind === 'unwritable' || directory === undefined || isAdded) continue
+    const isExcluded =
+      rules.privacyOf(path) ||
+      rules.isIgnored(path, statusOf(path)?.isDirectory()) ||
+      isUnder(path, [...covered]) ||
+      // A walk checks where a link leads.
+      resolveLinks(path).real !== path
+    for (const one of [directory, ...(isExcluded ? [] : [path])]) {
+      const part = { path: one, extent: 'whole' } as const
+      if (tooLarge.has(one) || !addPart(selector, part)) {
+        tooLarge.add(one)
+        continue
+      }
+      added.push(part)
+      break
+    }
+  }
+  return added
+}
+
+/**
+ * Replaces the inputs of the job's further attempts. Returns false, and changes nothing, unless that
+ * provides all that the task lacked.
+ *
+ * @param lacks returns whether the task would still miss something with these files
+ * @throws CommandFailure if the daemon rejects the inputs
+ */
+export async function sendMissed(
+  context: Context,
+  record: JobRecord,
+  { misses, lacks }: { readonly misses: readonly Miss[]; lacks(sent: TreeListing): boolean },
+): Promise<boolean> {
+  const { terminal } = context
+  const { job, root, snapshot } = record
+  const records = openRecords(terminal)
+  const rescan = records.rescanOf(job)
+  const extensible = snapshot?.extensible ?? []
+  // Without a home to run at, a debugger works only if the recorder is turned off.
+  const isTraced = !snapshot?.hasHome && misses.some(({ kind }) => kind === 'traced')
+  const isAddable = ({ path, isCertain }: Miss): boolean => !isCertain || isUnder(path, extensible)
+  const mayHelp = misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible))
+  if (!rescan?.share || !(isTraced || mayHelp)) return false
+  const selector = selectorOf(rescan.share, terminal)
+  if (!rescan.share.parts.every((part) => addPart(selector, part))) return false
+  const parts = [...rescan.share.parts, ...addMissed(selector, extensible, misses)]
+  const generated = new Map(rescan.share.generated)
+  if (isTraced) generated.set(`${root}/${unrecordedName}`, '\n')
+  const share = {
+    ...rescan.share,
+    parts: [...new Map(parts.map((one) => [`${one.extent} ${one.path}`, one])).values()],
+    generated: [...generated],
+  }
+  const { manifest, chunks } = await listShare(share, selector.selection, terminal)
+  if (!isTraced && lacks(listingOf({ manifest }))) return false
+  const files = [...manifest.files, ...(rescan.archives ?? [])]
+  const packed = packSnapshot({ ...manifest, files }, chunks)
+  await uploadSnapshot(packed, context.client(), noLine)
+  const change = { inputs: packed.treeHash, inputs_bytes: packed.sizeBytes }
+  await requestValue(context, { site: '', job, verb: 'alter', params: { change } })
+  // The stored listing stays, because the tasks that have the earlier inputs are compared with it.
+  records.scheduleRescan({ ...rescan, share, tree: packed.treeHash }, false)
+  return true
+}

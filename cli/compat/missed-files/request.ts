@@ -1,0 +1,113 @@
+// [MISS-1] Decides whether the tasks of a batch job are checked for missed files, and applies what
+// earlier jobs of its script have missed [MISS-4].
+
+import { basename } from 'node:path'
+import type { TreeListing } from '../../../protocol/api/batch.ts'
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
+import { helperMayRun } from '../../results/copy-back-helper.ts'
+import { findMisses, missText } from '../../results/misses/find-misses.ts'
+import type { JobRecord } from '../../results/records.ts'
+import { resolveLinks } from '../../submit/local-paths.ts'
+import type { JobShare } from '../../submit/share/job-share.ts'
+import { isStorage } from '../../submit/share/plan-share.ts'
+import { knownMisses, scriptKey } from './memory.ts'
+import { addMissed } from './repair.ts'
+
+type Snapshot = NonNullable<JobRecord['snapshot']>
+
+interface Job {
+  readonly directory: string
+  readonly script: string
+  /** Absent for a native job. */
+  readonly policy: SharePolicy | undefined
+  /** Whether the job can run in the real directories at its home. */
+  readonly hasHome: boolean
+  /** The time before its files were listed. */
+  readonly epochMs: number
+}
+
+/** These attach to other processes, which they cannot do under the recorder. */
+const tracers = /^((cuda-)?gdb(-oneapi)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|pstack|gstack)$/
+
+export function mayBeChecked(
+  { terminal }: Context,
+  policy: SharePolicy | undefined,
+  { image }: JobOptions,
+): boolean {
+  const isOff = terminal.env['GRIDNODE_BATCH_CHECK'] === 'off'
+  return !isOff && image === undefined && (!policy || policy.checksFiles === true)
+}
+
+/** Returns the plan with the request for the lookups, and what the check will need. */
+export function withCheck(
+  context: Context,
+  planned: JobShare,
+  job: Job,
+): { readonly planned: JobShare; readonly snapshot?: Snapshot } {
+  const { draft, options, roots } = planned
+  const { policy, hasHome, epochMs } = job
+  const { env } = context.terminal
+  const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
+  if (needsNone && !hasHome) return { planned }
+  const key = scriptKey(job)
+  const extensible = [
+    ...planned.share.parts.filter(({ extent }) => extent === 'small'),
+    ...draft.listed.filter(({ path, isReadOnly }) => !isReadOnly && draft.writable.has(path)),
+  ].flatMap(({ path }) => (isStorage(draft, path) ? [] : path))
+  const added = addMissed(draft, extensible, knownMisses(context, key) ?? [])
+  const share = { ...planned.share, parts: [...planned.share.parts, ...added] }
+  const whole = share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : []))
+  const isPartial =
+    draft.scan.incomplete !== undefined ||
+    draft.selection.withheld.some((path) => !whole.some((one) => path.startsWith(`${one}/`)))
+  // Elsewhere, a task at the home sees the files that were not sent.
+  const home = !!policy && (policy.homeAccess === 'sandbox' || !!context.client().remote)
+  const waits = helperMayRun(context.terminal)
+  const request = checkVariable({ home, waits, required: isPartial && hasHome })
+  const entries = Object.entries(env)
+    .filter(([name]) => searchPathNames.test(name))
+    .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
+  const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
+  return {
+    planned: { ...planned, share, options: { ...options, environment: [...others, request] } },
+    snapshot: {
+      epochMs,
+      whole,
+      links: roots?.links.map(({ path }) => path) ?? [],
+      searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+      extensible,
+      key,
+      ...(isPartial && { isPartial }),
+      ...(hasHome && { hasHome }),
+    },
+  }
+}
+
+function usesTracer({ commands, wrappers }: Scan): boolean {
+  return [...wrappers, ...commands].some(({ words }) =>
+    words.some(
+      (word, at) => (at === 0 && tracers.test(basename(word))) || /^-fsanitize=/.test(word),
+    ),
+  )
+}
+
+/** @throws CommandFailure `stays_home` if the job still lacks what an earlier one needed */
+export function requireKnownFiles(
+  context: Context,
+  { draft: { rules } }: JobShare,
+  { record, sent }: { readonly record: JobRecord; readonly sent: TreeListing },
+): void {
+  const { key, hasHome } = record.snapshot ?? {}
+  const known = (hasHome && key !== undefined && knownMisses(context, key)) || []
+  const entries = known.map(({ kind, named }) => ({ kind, path: named }))
+  const job = { record, sent, rules }
+  const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
+  if (misses.length === 0) return
+  throw failure('stays_home', `an earlier job of this script ${missText(misses, job)}`)
+}

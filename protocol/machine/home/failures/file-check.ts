@@ -1,0 +1,123 @@
+// [MISS-2] Keeps the outcome of a task open until its owner's process has checked the lookups that
+// its host recorded, and runs the task again if it needed a file.
+//
+// Invariant: the timer `result/TASK` is set while a task is unchecked.
+
+import type { JobId, SiteName } from '../../../base/ids.ts'
+import { subtractRanges } from '../../../base/ranges.ts'
+import { dayMs } from '../../../base/units.ts'
+import { checkOf, type Checked } from '../../../rules/jobs/data/lookups.ts'
+import type { HomeTask } from '../../model/home-records.ts'
+import { taskKey } from '../../model/tables.ts'
+import { change, count, setTimer, type Turn } from '../../model/turn.ts'
+import { changeNative, mayRunAgain, returnTask } from '../native/native-tasks.ts'
+import { changeJob, documentOf, keepAtHome, placeAgain } from '../records.ts'
+import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
+import { updateWaiting } from '../waiting.ts'
+
+/** Without the owner's process, the results do not reach the jobs that run in place either. */
+const uncheckedMsMax = 7 * dayMs
+/** Other jobs and their dependents must finish while their owner is offline. */
+const briefMsMax = 30_000
+
+function hasHome({ view }: Turn, job: JobId): boolean {
+  const asOwner = view.get('jobOrders', job)?.changed.as_owner
+  return view.get('jobs', job)?.native !== undefined || asOwner?.in_place !== undefined
+}
+
+/** Returns whether the outcome of a task that has a record waits for its owner's check. */
+export function needsCheck(turn: Turn, task: HomeTask): boolean {
+  const { native, isOwnerAbsent } = turn.view.get('jobs', task.job) ?? {}
+  const waits = native !== undefined || checkOf(documentOf(turn, task.job))?.waits === true
+  return waits && !isOwnerAbsent && mayRunAgain(turn, task)
+}
+
+export function awaitCheck(turn: Turn, task: HomeTask): void {
+  const key = taskKey(task.job, task.task)
+  const uncheckedUntilEpochMs = turn.now + (hasHome(turn, task.job) ? uncheckedMsMax : briefMsMax)
+  const detail = "waiting for its owner's background process to check that it had all its files"
+  turn.view.put('homeTasks', key, { ...task, uncheckedUntilEpochMs, detail })
+  setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
+  changeJob(turn, task.job, {})
+}
+
+/** Returns whether the task will run again if its owner reports this. */
+export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
+  const task = turn.view.get('homeTasks', taskKey(job, checked.task))
+  if (!task || task.isNative || task.miss || checked.miss === undefined) return false
+  if (!mayRunAgain(turn, task) || !(checked.is_sent || hasHome(turn, job))) return false
+  return uncheckedIn(task) !== undefined || runningAt(turn, task) !== undefined
+}
+
+/**
+ * Ends the wait of an unchecked task, and returns the task. A running task that lacks a file is
+ * stopped instead.
+ */
+export function endCheck(turn: Turn, job: JobId, checked: Checked): HomeTask | undefined {
+  const key = taskKey(job, checked.task)
+  const known = turn.view.get('homeTasks', key)
+  const miss = acceptsMiss(turn, job, checked) && {
+    miss: checked.miss!,
+    ...(checked.is_sent && { isMissSent: true as const }),
+  }
+  if (!known || !uncheckedIn(known)) {
+    if (known && miss) stop(turn, { ...known, ...miss })
+    return undefined
+  }
+  const { uncheckedUntilEpochMs: _, ...task } = known
+  setTimer(turn, `result/${key}`, undefined)
+  turn.toPlace.add(job)
+  return { ...task, ...miss }
+}
+
+/** The job's other tasks do not wait while its owner's process is gone. */
+export function noteOwnerAbsent(turn: Turn, job: JobId, isOwnerAbsent: boolean): void {
+  if (isOwnerAbsent !== (turn.view.get('jobs', job)?.isOwnerAbsent ?? false))
+    changeJob(turn, job, { isOwnerAbsent })
+}
+
+/** If a command cannot be sent now, the owner's next check repeats the report. */
+function runningAt(turn: Turn, { job, task }: HomeTask) {
+  const at = tranchesWith(turn, turn.view.get('jobs', job)!, [[task, task]], ['running'])
+  return backloggedHost(turn, at) === undefined ? at[0] : undefined
+}
+
+function stop(turn: Turn, task: HomeTask): void {
+  const { tranche, tasks } = runningAt(turn, task)!
+  turn.view.put('homeTasks', taskKey(task.job, task.task), task)
+  if (turn.view.get('jobs', task.job)!.native && !task.isMissSent)
+    changeNative(turn, task.job, { staysBecause: missText(task.host, task.miss!) })
+  sendControl(turn, tranche, { verb: 'cancel', tasks })
+}
+
+/** Discards the run of a task that lacked a file. Returns false if its outcome stands. */
+export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
+  // A checkpoint would replace the inputs, and comes from the same run.
+  const { miss, isMissSent, checkpoint: _, ...discarded } = task
+  if (miss === undefined || !mayRunAgain(turn, task)) return false
+  const job = turn.view.get('jobs', task.job)!
+  const [why, tasks] = [missText(task.host, miss), [[task.task, task.task]] as const]
+  count(turn, 'tasks_missed_files')
+  if (job.native && !isMissSent) {
+    returnTask(turn, task, why)
+    return true
+  }
+  turn.view.put('homeTasks', taskKey(job.id, task.task), discarded)
+  const { ready } = turn.view.get('jobOrders', job.id)!
+  // The files of its parents are merged with the new inputs first.
+  if (isMissSent) change(turn, 'jobOrders', job.id, { ready: subtractRanges(ready, tasks) })
+  else keepAtHome(turn, job)
+  // The limit on attempts bounds a host that reports one file after another.
+  placeAgain(turn, job.id, tasks, why, { isAttempt: isMissSent === true })
+  updateWaiting(turn, job.id)
+  return true
+}
+
+function missText(host: SiteName, miss: string): string {
+  return `at ${host}, it ${miss}`
+}
+
+/** An index of `homeTasks`. */
+export function uncheckedIn({ job, state, uncheckedUntilEpochMs }: HomeTask): JobId | undefined {
+  return state === 'returning' && uncheckedUntilEpochMs !== undefined ? job : undefined
+}

@@ -1,0 +1,118 @@
+// Tests batch jobs of an embedded site that need files which their scripts do not name.
+
+import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { assert, eventually, suite } from '../../harness.ts'
+import { attempt, type Place } from '../batch-place.ts'
+import { ended, newPlace, occupy, openSites, ownHome, read, rowOf, sbatch } from './two-sites.ts'
+
+const t = suite('missed files at an embedded site')
+t.before(openSites)
+
+/** Returns a shell word for a path that no scanner can see. */
+const computed = (path: string): string => `"$(echo ${btoa(path)} | base64 -d)"`
+
+function remotePlace(): Place {
+  const here = newPlace()
+  const options = `${here.env['GRIDNODE_BATCH_OPTIONS']} --sites=remote`
+  return { ...here, env: { ...here.env, GRIDNODE_BATCH_OPTIONS: options } }
+}
+
+function put(path: string, text: string, sizeBytes = text.length): string {
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(path, text)
+  truncateSync(path, sizeBytes)
+  return path
+}
+
+async function copiedBack(id: string) {
+  await eventually(async () => (await ended(id)).copyBack?.tasksPending === 0)
+  return rowOf(id)
+}
+
+/** Returns the directory of a checkpoint, and a script that names it only as an output. */
+function withCheckpoint(here: Place) {
+  const directory = join(ownHome(), `${basename(here.directory)}-out`)
+  put(`${directory}/last.pt`, 'epoch 40', 9 * 2 ** 20)
+  put(join(here.directory, 'train.py'), '')
+  const resume = `head -c 8 ${computed(`${directory}/last.pt`)} >resumed || echo none >resumed`
+  return { directory, script: `python3 train.py --output_dir ${directory}; ${resume}` }
+}
+
+t(
+  '[MISS-4] [MISS-5] a task runs again with its checkpoint, and the next job gets it at once',
+  async () => {
+    const here = remotePlace()
+    const { script } = withCheckpoint(here)
+    const submit = () => sbatch(here, '-o', 'out', '--wrap', `${script}; echo run >>runs`)
+    const first = await copiedBack(submit())
+    assert.equal(
+      [first.state, read(here, 'resumed'), read(here, 'runs')],
+      ['done', 'epoch 40', 'run\n'],
+    )
+    assert.equal(read(here, 'out'), '')
+    const { err } = attempt(here, ['squeue'])
+    assert.match(
+      err,
+      /runs again with other inputs; the first time, it needed .*last\.pt, which was not sent\n/,
+    )
+    await copiedBack(submit())
+    assert.equal([read(here, 'runs'), attempt(here, ['squeue']).err], ['run\nrun\n', ''])
+  },
+)
+
+t(
+  '[MISS-5] a running dependent task is stopped, and gets both the file and its inheritance',
+  async () => {
+    const here = remotePlace()
+    const { script } = withCheckpoint(here)
+    const parent = sbatch(here, '--wrap', 'echo parent >left')
+    const wrap = `${script}; grep -q epoch resumed || sleep 200; cat left >>resumed`
+    await copiedBack(sbatch(here, `--dependency=afterok:${parent}`, '--wrap', wrap))
+    assert.equal(read(here, 'resumed'), 'epoch 40parent\n')
+  },
+)
+
+t(
+  '[MISS-5] a host receives no private file, and none from a directory that was not shared',
+  async () => {
+    const here = remotePlace()
+    const { directory } = withCheckpoint(here)
+    const paths = [
+      join(ownHome(), '.ssh/id_rsa'),
+      join(ownHome(), 'other/notes'),
+      `${directory}/id_rsa`,
+    ]
+    for (const path of paths) put(path, 'private')
+    for (const path of paths) {
+      const wrap = `python3 train.py --output_dir ${directory}; cat ${computed(path)} >seen; [ -s seen ]`
+      const row = await copiedBack(sbatch(here, '-o', 'out', '--wrap', wrap))
+      assert.equal([row.state, read(here, 'seen')], ['failed', ''])
+      assert.match(read(here, 'out'), 'its results may be wrong')
+    }
+  },
+)
+
+t('[MISS-5] a program that traces another runs again without the recorder', async () => {
+  const here = remotePlace()
+  const row = await copiedBack(sbatch(here, '--wrap', `${computed('strace')} -o trace true`))
+  assert.equal([row.state, read(here, '.gridnode-unrecorded')], ['done', ''])
+  assert.match(read(here, 'trace'), 'exited with 0')
+})
+
+t(
+  "[MISS-2] a task that lacks a file of its owner's home directory runs again in place",
+  async (ctx) => {
+    const release = await occupy(ctx, 2)
+    const here = newPlace()
+    put(join(ownHome(), '.cache/hub/model'), 'weights')
+    const wrap = `cat "$(printenv ${computed('HOME')})"${computed('/.cache/hub/model')} >>used`
+    const id = sbatch(here, '--wrap', wrap)
+    await eventually(async () => (await rowOf(id)).allowedSites?.join() === 'a.example')
+    const next = attempt(here, ['sbatch', '--wrap', wrap])
+    assert.match(next.err, 'an earlier job of this script needed ~/.cache/hub/model')
+    await release()
+    await ended(/\d+/.exec(next.out)![0])
+    assert.equal([(await ended(id)).state, read(here, 'used')], ['done', 'weightsweights'])
+  },
+)
