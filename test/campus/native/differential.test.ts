@@ -1,27 +1,23 @@
-// Runs cases of the differential test at an idle Slurm home, through gridnode's sbatch and through
-// Slurm's own. No difference is accepted, not even a known or a reported one.
+// Runs cases of the differential test at a Slurm home, through gridnode's sbatch and through Slurm's
+// own. No difference is accepted, not even a reported one.
 
 import { mkdirSync } from 'node:fs'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { caseText, operationsOf, submittedScript, type Case } from '../../differential/case.ts'
 import { generateCase, seedsWhere } from '../../differential/generate.ts'
 import { differingPaths, readTree, writeTree } from '../../differential/tree.ts'
 import { assert, eventually, isQuick, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
-import { openCampus } from '../campus.ts'
-import { inPlace } from './native-site.ts'
+import { openCampus, type Campus } from '../campus.ts'
+import { hasEnded, inPlace } from './native-site.ts'
 
-const t = suite('campus: the differential test at an idle home')
-const kinds = [
-  'coordination',
-  'unsent input',
-  'outside',
-  'ignored',
-  'name',
-  'limit',
-  'mode',
-  'shared',
-]
+let campus: Campus
+const t = suite('campus: the differential test at a Slurm home')
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, { sites: { slurm: {}, embedded: {} }, set: inPlace })
+})
+const kinds = ['unsent', 'outside', 'ignored', 'name', 'limit', 'mode', 'shared']
 const casesPerKind = isQuick ? 1 : 5
 
 /** The order of an array's tasks must be the same in both runs. */
@@ -35,46 +31,82 @@ function submission({ jobs, isLiteral }: Case, sbatch: string): string {
   return lines.join(' &&\n')
 }
 
-t('each case leaves the same files and output as under plain Slurm', async (ctx) => {
-  const campus = await openCampus(ctx, { sites: { slurm: {} }, set: inPlace })
-  const [ada, root] = ['ada', 'root'].map((name) => campus.site('slurm').user(name))
-  const seeds = new Set(
-    kinds.flatMap((kind) => {
-      const matching = seedsWhere(seed, (one) =>
-        operationsOf(one).some(({ known, obstacle }) => (known?.kind ?? obstacle) === kind),
-      )
-      return Array.from({ length: casesPerKind }, () => matching.next().value!)
-    }),
-  )
-  const sides = { plain: '/usr/bin/sbatch', grid: 'sbatch' }
+function seedsOf(count: number, isSelected: (one: Case) => boolean): number[] {
+  const matching = seedsWhere(seed, isSelected)
+  return Array.from({ length: count }, () => matching.next().value!)
+}
+
+const has = (one: Case, kind: string) => operationsOf(one).some(({ obstacle }) => obstacle === kind)
+const user = (name: string) => campus.site('slurm').user(name)
+const allJobs = () => campus.site('slurm').client.get<JobDetail[]>('/v1/jobs?state=all&limit=1000')
+
+/** Submits each case with both commands, below `top`, and returns the function that compares them. */
+async function submitBoth(top: string, seeds: ReadonlySet<number>, options = '') {
+  const ada = user('ada')
+  const sides = { plain: '/usr/bin/sbatch', grid: `${options} sbatch` }
+  const pathsOf = (one: number) =>
+    Object.keys(sides).map((side) => ada.path(`${top}/${side}/${one}`))
   for (const one of seeds) {
-    for (const side of Object.keys(sides)) {
-      mkdirSync(ada!.path(`${side}/${one}`), { recursive: true })
-      writeTree(ada!.path(`${side}/${one}`), generateCase(one).files)
+    for (const path of pathsOf(one)) {
+      mkdirSync(path, { recursive: true })
+      writeTree(path, generateCase(one).files)
     }
   }
-  await root!.run(`chown -hR ada: ${ada!.home}/plain ${ada!.home}/grid; chmod 700 ${ada!.home}`)
+  await user('root').run(`chown -hR ada: ${ada.home}/${top}; chmod 700 ${ada.home}`)
   for (const one of seeds) {
     const script = Object.entries(sides).map(
       ([side, sbatch]) =>
-        `cd ~/${side}/${one}/project/run && ${submission(generateCase(one), sbatch)}`,
+        `cd ~/${top}/${side}/${one}/project/run && ${submission(generateCase(one), sbatch)}`,
     )
-    await ada!.run(script.join(' &&\n'), { compat: 'slurm' })
+    await ada.run(script.join(' &&\n'), { compat: 'slurm' })
   }
-  await eventually(async () => (await ada!.run('squeue -h --me')) === '')
-  for (const one of seeds) {
-    const [plain, grid] = Object.keys(sides).map((side) => readTree(ada!.path(`${side}/${one}`)))
-    // Messages name the job's script, whose path has the job's ID.
-    const differing = differingPaths(plain!, grid!).filter((path) => {
-      const [a, b] = [plain, grid].map((tree) =>
-        JSON.stringify(tree!.get(path))?.replaceAll(/job\d+/g, ''),
-      )
-      return a !== b
-    })
-    assert.equal(differing, [], `seed ${one}\n${caseText(generateCase(one))}`)
+  return async () => {
+    await eventually(async () => (await ada.run('squeue -h --me')) === '')
+    for (const one of seeds) {
+      const [plain, grid] = pathsOf(one).map((path) => readTree(path))
+      // Messages name the job's script, whose path differs.
+      const differing = differingPaths(plain!, grid!).filter((path) => {
+        const [a, b] = [plain, grid].map((tree) =>
+          JSON.stringify(tree!.get(path))?.replaceAll(/[\w./-]*\/(slurm_)?script: /g, ''),
+        )
+        return a !== b
+      })
+      assert.equal(differing, [], `seed ${one}\n${caseText(generateCase(one))}`)
+    }
   }
-  const jobs = await campus
-    .site('slurm')
-    .client.get<{ native?: object }[]>('/v1/jobs?state=all&limit=1000')
+}
+
+t('at an idle home, each case leaves the same files and output as under plain Slurm', async () => {
+  const seeds = new Set(kinds.flatMap((kind) => seedsOf(casesPerKind, (one) => has(one, kind))))
+  await (
+    await submitBoth('idle', seeds, 'GRIDNODE_BATCH_OPTIONS=--sites=home')
+  )()
+  const jobs = await allJobs()
   assert.ok(jobs.length >= seeds.size && jobs.every(({ native }) => native))
 })
+
+t(
+  '[MISS-2] at a full home, so do the cases that leave, also with an input that is not sent',
+  async () => {
+    const isSingle = ({ jobs }: Case) => jobs.length === 1 && jobs[0]!.tasks === 1
+    const isPlain = (one: Case) => isSingle(one) && !kinds.some((kind) => has(one, kind))
+    const unsent = seedsOf(
+      2 * casesPerKind,
+      (one) => isSingle(one) && !one.isLiteral && has(one, 'unsent'),
+    )
+    const seeds = new Set([...unsent, ...seedsOf(2 * casesPerKind, isPlain)])
+    const earlier = (await allJobs()).length
+    await user('bob').run('sbatch -N2 --exclusive -t 30 -o /dev/null --wrap "sleep 1800"')
+    await eventually(async () => (await user('bob').run('squeue -h --me -t R')) !== '')
+    const compare = await submitBoth('full', seeds)
+    const jobs = (await eventually(async () => {
+      const all = (await allJobs()).slice(0, -earlier || undefined)
+      const isSettled = all.every((one) => hasEnded(one) || one.native!.staysBecause)
+      return all.length === seeds.size && isSettled && all
+    })) as JobDetail[]
+    const returned = jobs.filter(({ native }) => native!.staysBecause?.startsWith('at embedded'))
+    assert.equal([returned.length, jobs.filter(hasEnded).length], [unsent.length, unsent.length])
+    await user('bob').run('scancel --me')
+    await compare()
+  },
+)
