@@ -544,15 +544,17 @@ t('sbatch sends a private key only if #GRID --in names the file itself', async (
 })
 
 t(
-  '[MISS-1] a job whose lookups are recorded gets its home directory, if a site offers it',
+  '[MISS-1] a job in a copy is checked without roots, so it may still use old hosts',
   async (ctx) => {
-    const option = '--export=ALL,GRIDNODE_RECORD_LOOKUPS=1'
-    const [bench, old] = [
-      await shareBench(ctx, {}),
-      await shareBench(ctx, {}, { isOffered: false }),
-    ]
-    assert.equal((await bench.wrap('true')).roots, undefined)
-    assert.equal((await bench.wrap('true', option)).roots?.directories, ['~'])
-    assert.equal((await old.wrap('true', option)).roots, undefined)
+    const requestOf = async (policy: object, script = 'true') => {
+      const bench = await shareBench(ctx, {}, policy)
+      assert.equal((await bench.wrap(script)).roots, undefined)
+      const variables = bench.rig.job().body['environment'] as { name: string; value: string }[]
+      return variables.find(({ name }) => name === 'GRIDNODE_RECORD_LOOKUPS')?.value
+    }
+    assert.equal(await requestOf({ checksFiles: true }), '1')
+    assert.equal(await requestOf({ checksFiles: true, homeAccess: 'sandbox' }), '1,home')
+    assert.equal(await requestOf({ checksFiles: true }, 'gdb -batch true'), undefined)
+    assert.equal(await requestOf({}), undefined)
   },
 )
