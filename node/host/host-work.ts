@@ -289,6 +289,7 @@ export async function submitTranche(
       ...(loadsModules(document) && { loadsModules: true }),
       ...(contract.queue !== undefined && { queue: contract.queue }),
       ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
+      ...(parts.driver.abilities.apptainer && { apptainer: parts.driver.abilities.apptainer }),
       ...(await mountsOf(parts, work)),
       ...(isForwarded(parts.driver) && forOtherFederation(work)),
       owner: { user: document.user, home: tranche.home },

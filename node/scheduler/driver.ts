@@ -111,6 +111,8 @@ export interface Submission {
    * submission directory. Requires `abilities.seenAt`.
    */
   readonly seenAt?: string
+  /** The value of `abilities.apptainer`. */
+  readonly apptainer?: ApptainerMode
   /**
    * Real paths that the task's links point into. A sandbox, view or image shows them read-only at
    * the same paths.
@@ -245,7 +247,12 @@ export interface Abilities {
   /** Tasks can run as an account other than the daemon's. */
   readonly accounts: boolean
   readonly seenAt: boolean
+  /** Apptainer provides `seenAt`, instead of bubblewrap. */
+  readonly apptainer?: ApptainerMode
 }
+
+/** How Apptainer obtains the right to mount: in a user namespace, or as a setuid program. */
+export type ApptainerMode = 'userns' | 'setuid'
 
 /** How tasks are confined when the driver runs them itself instead of through a scheduler. */
 export interface Isolation {

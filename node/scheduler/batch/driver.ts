@@ -123,7 +123,8 @@ export class BatchDriver implements Driver {
     this.kind = dialect.kind
     this.abilities = {
       ...dialect.abilities,
-      seenAt: dialect.abilities.seenAt || (config.bubblewrap ?? false),
+      seenAt: dialect.abilities.seenAt || !!config.bubblewrap || !!config.apptainer,
+      ...(config.apptainer && { apptainer: config.apptainer }),
     }
     this.#dialect = dialect
     this.#config = config

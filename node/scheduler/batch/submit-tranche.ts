@@ -5,7 +5,7 @@ import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { clock } from '../../system/clock.ts'
 import type { Capacity } from '../capacity.ts'
-import type { Submission, SubmitRefusal } from '../driver.ts'
+import type { ApptainerMode, Submission, SubmitRefusal } from '../driver.ts'
 import { checkImage } from '../processes/image-command.ts'
 import { checkSeenAt } from '../processes/sandbox.ts'
 import { checkSubmission } from '../tranche-store.ts'
@@ -36,6 +36,8 @@ export interface SubmitConfig {
    * its directory at the path from which it was submitted.
    */
   readonly bubblewrap?: boolean
+  /** Apptainer does that instead. */
+  readonly apptainer?: ApptainerMode
   /** Delay between SIGTERM and SIGKILL when the walltime expires. Default: 10. */
   readonly graceSeconds?: number
   /**
@@ -132,9 +134,9 @@ function checkView({ config, scheduler }: SubmitParts, submission: Submission): 
   const { seenAt } = submission
   if (submission.image) return checkImage(submission)
   if (seenAt === undefined) return undefined
-  return config.bubblewrap || scheduler.dialect.containers
+  return config.bubblewrap || submission.apptainer || scheduler.dialect.containers
     ? checkSeenAt(seenAt)
-    : 'cannot mount the task directory at the submission path: scheduler.bubblewrap is not set'
+    : 'cannot mount the task directory at the submission path: scheduler.bubblewrap is not set, nor scheduler.apptainer'
 }
 
 function checkRental(

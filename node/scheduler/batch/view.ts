@@ -37,7 +37,10 @@ const entriesMax = 512
 /** Each entry of a stored copy takes an inode. A larger directory, such as /home, stays read-only. */
 const storedEntriesMax = 32
 
-type ViewOptions = Pick<Submission, 'readOnly' | 'roots' | 'home' | 'guest' | 'assignedEpochMs'>
+type ViewOptions = Pick<
+  Submission,
+  'readOnly' | 'roots' | 'home' | 'guest' | 'assignedEpochMs' | 'apptainer'
+>
 
 /** Returns the variables and the argument prefix with which a task enters its image or view. */
 export function taskStart(submission: Submission, taskIndex: number): RenamedVariables {
@@ -62,7 +65,7 @@ export function viewArguments(
 /** Returns the assignments that describe a view. Each value is a list of shell words. */
 function viewSettings(
   seenAt: string,
-  { readOnly = [], roots = [], home, guest, assignedEpochMs }: ViewOptions,
+  { readOnly = [], roots = [], home, guest, assignedEpochMs, apptainer }: ViewOptions,
 ): string {
   const mounts = taskMounts(seenAt, roots)
   const outer = outerMounts(mounts)
@@ -85,6 +88,7 @@ function viewSettings(
     gn_read_only: readOnly,
     gn_copies: pathsOf('task'),
     gn_originals: pathsOf('original'),
+    gn_apptainer: apptainer ? [apptainer] : [],
   }
   const word = (text: string): string => text.split(here).map(quotedWord).join('"$gn_here"')
   return Object.entries(lists)
