@@ -212,7 +212,7 @@ fi`
 }
 
 /**
- * [VAR-6] Warns about setuid programs: bubblewrap sets no_new_privs, and the kernel ignores setuid
+ * [VAR-6] Warns about setuid programs: a view sets no_new_privs, and the kernel ignores setuid
  * bits in a user namespace anyway. The errors of the programs themselves do not name the cause.
  */
 function setuidWarning({ script, seen_at: seenAt }: JobDocument): string[] {

@@ -1,6 +1,7 @@
 // Builds the status of a task whose command did not start [FAIL-10].
 
 import { join } from 'node:path'
+import { stripVTControlCharacters } from 'node:util'
 import type { EndedTask } from '../driver.ts'
 import { readRecord } from './task-records.ts'
 
@@ -11,7 +12,9 @@ export function setupFailure({ endedEpochMs }: EndedTask, words: string): EndedT
 
 /** Returns the last error message in the task's directory, which is not collected. */
 export function whyNotStarted(directory: string, { exitCode }: EndedTask): string {
-  const errors = readRecord(join(directory, '.gridnode/stderr'))?.text.trim() ?? ''
+  const text = readRecord(join(directory, '.gridnode/stderr'))?.text ?? ''
+  // Apptainer resets the color after the end of a line.
+  const errors = stripVTControlCharacters(text).trim()
   const last = errors.slice(errors.lastIndexOf('\n') + 1)
   return last.replace('gridnode: the task cannot start: ', '') || `exit code ${exitCode}`
 }

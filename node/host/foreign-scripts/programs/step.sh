@@ -6,7 +6,7 @@
 if [ "$1" = --entered ]; then
   shift
   [ -z "$GRIDNODE_STEP_LOCK" ] || echo $$ >"$GRIDNODE_STEP_LOCK/pid"
-  unset GRIDNODE_STEP_LOCK GRIDNODE_USERNS_FD
+  unset GRIDNODE_STEP_LOCK GRIDNODE_STEP_FIRST GRIDNODE_USERNS_FD
 elif [ "$gn_seen" != "$gn_real" ]; then
   cd "$gn_real" || exit 126
   gn_path=$PATH PATH=$GRIDNODE_HOST_PATH
@@ -20,6 +20,7 @@ elif [ "$gn_seen" != "$gn_real" ]; then
     gn_tries=600
     until [ -s "$gn_lock/pid" ] || [ $((gn_tries -= 1)) -eq 0 ]; do sleep 0.05; done
     read -r gn_first <"$gn_lock/pid"
+    export GRIDNODE_STEP_FIRST="$gn_first"
     gn_first=/proc/$gn_first/ns/user
     for gn_fd in 9 8 7 6 5 4 3; do
       # shellcheck disable=SC2015,SC3013 # Both must hold. dash and BusyBox have -ef.
