@@ -247,9 +247,9 @@ function unsuitable(
       })`,
       advice:
         missing === 'seen_at'
-          ? 'use gridnode submit, or ask the site to install bubblewrap'
+          ? 'use gridnode submit, or ask the site to enable bubblewrap or Apptainer'
           : missing === 'roots'
-            ? "ask a site to upgrade and to install bubblewrap, or send only the job's directory with --no-share"
+            ? "ask a site to upgrade and to enable bubblewrap or Apptainer, or send only the job's directory with --no-share"
             : missing === 'image'
               ? 'ask a site to enable data.images, or run the job without --image'
               : data && (missing === undefined || missing === 'data')

@@ -11,6 +11,7 @@ import {
   zeroMicrocredits,
   type Microcredits,
 } from '../../base/units.ts'
+import { usableAttributes } from '../../rules/jobs/container-program.ts'
 import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import { originsMax } from '../../rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
@@ -390,9 +391,10 @@ export function attributesOf(
   offer: ClusterOffer,
   text: string,
 ): Attributes {
-  if (!text.includes('price_') && !text.includes('reputation')) return offerAttributes(offer)
+  const offered = usableAttributes(offerAttributes(offer), document, offer.site === turn.self.site)
+  if (!text.includes('price_') && !text.includes('reputation')) return offered
   return {
-    ...offerAttributes(offer),
+    ...offered,
     ...(text.includes('price_') &&
       priceAttributes(
         offer,

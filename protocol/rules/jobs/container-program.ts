@@ -2,8 +2,13 @@
 // term on the site's software, so released homes evaluate it and `alter --require` can remove it.
 
 import { withTerm } from './gpu-model.ts'
+import { needsOf, type ResourceRequest } from './needs.ts'
+import type { Attributes } from './requirements.ts'
 
 export const containerPrograms = ['apptainer', 'singularity'] as const
+
+/** The attribute of a site at which a task in a view cannot run these programs. */
+export const noNestedContainers = 'no_nested_containers'
 
 const term = /"((?:apptainer|singularity)\w*)" in software/
 
@@ -20,4 +25,17 @@ export function missingContainerProgram(
 ): string | undefined {
   const name = term.exec(requirement)?.[1]
   return name !== undefined && attributes[`software_${name}`] === undefined ? name : undefined
+}
+
+/** [DATA-13] Returns a site's attributes without the container programs that the job cannot run. */
+export function usableAttributes(
+  attributes: Attributes,
+  job: ResourceRequest,
+  isHome: boolean,
+): Attributes {
+  if (attributes[noNestedContainers] === undefined) return attributes
+  if (!needsOf(job, isHome)?.abilities.includes('seen_at')) return attributes
+  return Object.fromEntries(
+    Object.entries(attributes).filter(([name]) => !/^software_(apptainer|singularity)/.test(name)),
+  )
 }

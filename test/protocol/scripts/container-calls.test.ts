@@ -1,5 +1,6 @@
 // Tests the detection of scripts that run Apptainer or Singularity.
 
+import { usableAttributes } from '../../../protocol/rules/jobs/container-program.ts'
 import { requirementWithContainers } from '../../../protocol/scripts/container-calls.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { factsWithoutFiles } from '../../../protocol/scripts/script-facts.ts'
@@ -45,3 +46,17 @@ t(
     assert.equal(requirementOf(script, { requirements }), requirements)
   },
 )
+
+t('[DATA-13] only a job without a view can run Apptainer at a site whose views are setuid', () => {
+  const [plain, offered] = [
+    { cores: 1, memory_mib: 1 },
+    { software_apptainer: '1.4', os: 'linux' },
+  ]
+  const [inView, setuid] = [
+    { ...plain, seen_at: '/x' },
+    { ...offered, no_nested_containers: 'yes' },
+  ]
+  assert.equal(usableAttributes(offered, inView, false), offered)
+  assert.equal(usableAttributes(setuid, plain, false), setuid)
+  assert.equal(Object.keys(usableAttributes(setuid, inView, false)), ['os', 'no_nested_containers'])
+})
