@@ -16,7 +16,7 @@ export const compatNotes = [
     'A finished job can be queried as long as the site retains its record. Jobs from version ' +
     '0.4.0 or earlier keep their long ids. GRIDNODE_SHORT_IDS no longer has an effect.',
   'Working directory. The submission directory is sent with the job, and tasks see it under ' +
-    'the same path; this requires bubblewrap at the host. The directory is rescanned one or two seconds ' +
+    'the same path; this requires bubblewrap or Apptainer at the host. The directory is rescanned one or two seconds ' +
     'after submission, and the job starts with its contents at that time. If that fails, it ' +
     'keeps its original files, and the next query reports the reason. When a task finishes, ' +
     'the files it changed, added or deleted are synchronized back, along with its output files. ' +

@@ -102,7 +102,7 @@ function slurmFor(
   site: Pick<SlurmDriverConfig, 'stateDirectory' | 'rentals' | 'jobUsers'>,
 ): Driver {
   const { confPath, binDirectory, partition, extraArguments } = scheduler
-  const { memoryEnforced, worklifeSeconds, bubblewrap, routes } = scheduler
+  const { memoryEnforced, worklifeSeconds, bubblewrap, apptainer, routes } = scheduler
   return slurmDriver({
     ...site,
     ...(confPath !== undefined && { confPath }),
@@ -112,6 +112,7 @@ function slurmFor(
     memoryEnforced,
     worklifeSeconds,
     bubblewrap,
+    ...(apptainer && { apptainer }),
     routes,
   })
 }

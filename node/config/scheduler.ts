@@ -5,6 +5,7 @@ import * as v from 'valibot'
 import { unreachable } from '../../protocol/base/assert.ts'
 import { schedulerKinds } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Route } from '../scheduler/capacity.ts'
+import type { ApptainerMode } from '../scheduler/driver.ts'
 import type { TaskLimits } from '../scheduler/embedded/isolation.ts'
 import type { GridEngineConfig } from '../scheduler/grid-engine/driver.ts'
 import type { HtcondorConfig } from '../scheduler/htcondor/driver.ts'
@@ -57,6 +58,7 @@ export interface SlurmConfig {
   readonly worklifeSeconds: number
   /** Whether jobs can use bubblewrap on every compute node. */
   readonly bubblewrap: boolean
+  readonly apptainer?: ApptainerMode
   readonly speedPermille: number
 }
 
@@ -180,11 +182,18 @@ const batch = {
     { example: '"/usr/bin/gridnode"' },
   ),
   bubblewrap: key(
-    'Whether bubblewrap is installed and usable by jobs on every compute node. Required to run ' +
-      "jobs submitted with sbatch, qsub or bsub ('gridnode compat') at this site, because their " +
-      'tasks access the submission directory.',
+    'Whether bubblewrap is installed and usable by jobs on every compute node. This or apptainer ' +
+      "is required to run jobs submitted with sbatch, qsub or bsub ('gridnode compat') at this " +
+      'site, because their tasks access the submission directory.',
     fields.flag(),
     false,
+  ),
+  apptainer: key(
+    'How Apptainer or Singularity runs on every compute node, if bubblewrap is false. "userns": ' +
+      'in a user namespace. "setuid": as a setuid program; these jobs then cannot start ' +
+      "containers themselves. 'gridnode admin probe' prints the value that works.",
+    fields.word('none', 'userns', 'setuid'),
+    'none',
   ),
 }
 
@@ -334,12 +343,14 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
     value: Value | undefined,
   ): { readonly [K in Key]?: Value } =>
     (value === undefined ? {} : { [key]: value }) as { readonly [K in Key]?: Value }
+  const apptainer = read.bubblewrap || read.apptainer === 'none' ? undefined : read.apptainer
   const common = {
     ...given('binDirectory', read.bin),
     ...given('queue', read.queue),
     memoryEnforced: read.memory_enforced ?? false,
     worklifeSeconds: read.job_worklife ?? 0,
     bubblewrap: read.bubblewrap ?? false,
+    ...given('apptainer', apptainer),
     routes: read.routes ?? [],
   }
   const extraArguments = read.arguments ?? []
@@ -377,6 +388,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         memoryEnforced: common.memoryEnforced,
         worklifeSeconds: common.worklifeSeconds,
         bubblewrap: common.bubblewrap,
+        ...given('apptainer', apptainer),
         speedPermille,
       }
     case 'grid-engine':

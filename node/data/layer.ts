@@ -12,7 +12,7 @@ import { isUnpackedIntact } from './cache-directory.ts'
 import { inGroups } from './cache-tree.ts'
 import { withWorkDirectory } from './image.ts'
 import type { DataCache } from './interface.ts'
-import { commandFailure, findProgram, unpackSandbox } from './unpack-sandbox.ts'
+import { sandboxForTar } from './unpack-sandbox.ts'
 import { rootName, unpackTar } from './unpack.ts'
 
 export interface LayerRequest {
@@ -55,7 +55,8 @@ export async function prepareLayer(request: LayerRequest): Promise<string> {
       const unpack = (archive: string): Promise<void> =>
         withWorkDirectory(directory, async (work) => {
           const bytesMax = spareBytes + spareFactor * layer.bytes
-          await unpackTar(archive, { directory: work, bytesMax, signal: stop })
+          const sandbox = await sandboxForTar()
+          await unpackTar(archive, { directory: work, bytesMax, signal: stop, sandbox })
           await rename(join(work, rootName), join(directory, rootName))
         })
       for (const changes of request.changes) {
@@ -119,11 +120,4 @@ function linkOrCopy({ from, to }: Pick<Versions, 'from' | 'to'>): Promise<void> 
   return link(from, to).catch(() =>
     cp(from, to, { preserveTimestamps: true, verbatimSymlinks: true }),
   )
-}
-
-/** Returns whether the daemon can unpack layers. Its service may be denied user namespaces. */
-export async function canUnpackLayers(): Promise<boolean> {
-  const tar = findProgram('tar')
-  if (tar === undefined) return false
-  return (await commandFailure([...unpackSandbox([tar]), '--', tar, '--version'])) === undefined
 }

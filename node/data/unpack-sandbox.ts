@@ -1,10 +1,13 @@
 // Runs the programs that unpack an untrusted image [IMAGE-2]. They run in bubblewrap without a
 // network or capabilities, see only the system's software and their input, and can write to one
-// directory. They are stopped when they exceed a size limit or a deadline.
+// directory. They are stopped when they exceed a size limit or a deadline. Apptainer provides the
+// same for a job's layers on a machine where bubblewrap does not work [ROOT-4].
 
-import { accessSync, constants, lstatSync, readlinkSync, realpathSync } from 'node:fs'
+import { accessSync, constants, existsSync, lstatSync, readlinkSync, realpathSync } from 'node:fs'
+import { mkdir, mkdtempDisposable } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
 import { dirname, isAbsolute, join } from 'node:path'
-import { SchedulerFailure } from '../scheduler/driver.ts'
+import { SchedulerFailure, type ApptainerMode } from '../scheduler/driver.ts'
 import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { readDescendants, readKernelFile } from '../scheduler/processes/process-table.ts'
 import { clock } from '../system/clock.ts'
@@ -16,7 +19,11 @@ export interface UnpackSpace {
   readonly directory: string
   readonly bytesMax: number
   readonly signal: AbortSignal
+  /** Default: bubblewrap. */
+  readonly sandbox?: Sandbox | undefined
 }
+
+export type Sandbox = 'bubblewrap' | ApptainerMode
 
 /** The image exceeds the space that was reserved for it. */
 export class SpaceExceeded extends DataError {
@@ -51,9 +58,6 @@ export function findProgram(name: string): string | undefined {
  * programs do not try to set owners.
  */
 export function unpackSandbox(programs: readonly string[]): string[] {
-  const installed = programs
-    .filter((path) => !systemDirectories.some((one) => path.startsWith(`${one}/`)))
-    .flatMap((path) => [...prefixParts.map((part) => join(dirname(path), '..', part)), path])
   return [
     findProgram('bwrap') ?? 'bwrap',
     '--die-with-parent',
@@ -70,7 +74,7 @@ export function unpackSandbox(programs: readonly string[]): string[] {
         ? ['--symlink', readlinkSync(path), path]
         : ['--ro-bind-try', path, path],
     ),
-    ...installed.flatMap((path) => ['--ro-bind-try', path, path]),
+    ...installedPaths(programs).flatMap((path) => ['--ro-bind-try', path, path]),
     '--proc',
     '/proc',
     '--dir',
@@ -82,6 +86,58 @@ export function unpackSandbox(programs: readonly string[]): string[] {
       `/dev/${name}`,
     ]),
   ]
+}
+
+function installedPaths(programs: readonly string[]): string[] {
+  return programs
+    .filter((path) => !systemDirectories.some((one) => path.startsWith(`${one}/`)))
+    .flatMap((path) => [...prefixParts.map((part) => join(dirname(path), '..', part)), path])
+}
+
+/** @param empty an empty directory, which becomes the read-only root */
+function apptainerSandbox(
+  program: string,
+  inputs: ReadonlyMap<string, string>,
+  { directory, sandbox, empty }: UnpackSpace & { readonly empty: string },
+): string[] {
+  const software = [...systemDirectories, ...installedPaths([program])].filter(existsSync)
+  const mount = (source: string, target: string, ...more: string[]): string =>
+    [`src=${source}`, `dst=${target}`, ...more]
+      .map((field) => `"${field.replaceAll('"', '""')}"`)
+      .join()
+  const mounts = [
+    ...software.map((path) => mount(path, path, 'ro')),
+    ...[...inputs].map(([target, path]) => mount(path, target, 'ro')),
+    mount(directory, '/work'),
+  ]
+  const isolation =
+    '--containall --net --network none --no-privs --no-home --no-mount cwd,tmp,hostfs,sys'
+  return [
+    'env',
+    `APPTAINER_CONFIGDIR=${empty}`,
+    `SINGULARITY_CONFIGDIR=${empty}`,
+    findProgram('apptainer') ?? findProgram('singularity') ?? 'apptainer',
+    ...`--silent --nocolor exec ${isolation} --env LC_ALL=C --pwd /work`.split(' '),
+    ...(sandbox === 'userns' ? ['--userns'] : []),
+    ...mounts.flatMap((one) => ['--mount', one]),
+    empty,
+  ]
+}
+
+/** Returns the first sandbox that can run tar on this machine. */
+export async function sandboxForTar(): Promise<Sandbox | undefined> {
+  const tar = findProgram('tar')
+  if (tar === undefined) return undefined
+  const failure = await commandFailure([...unpackSandbox([tar]), '--', tar, '--version'])
+  if (failure === undefined) return 'bubblewrap'
+  await using work = await mkdtempDisposable(join(tmpdir(), 'gridnode-unpack-'))
+  for (const sandbox of ['userns', 'setuid'] as const) {
+    const signal = clock.deadline(30_000)
+    const space = { directory: work.path, bytesMax: Infinity, signal, sandbox }
+    const result = await runUnpacker(['tar', '--version'], new Map(), space).catch(() => undefined)
+    if (result?.code === 0) return sandbox
+  }
+  return undefined
 }
 
 /** Returns the error of a short command, or undefined if it succeeds. */
@@ -113,20 +169,27 @@ export async function runUnpacker(
   const program = findProgram(name)
   if (!program)
     throw new DataError('unavailable', `cannot unpack the image or layer: ${name} is missing`)
-  const argv = [
-    ...unpackSandbox([program]),
-    '--bind',
-    space.directory,
-    '/work',
-    ...[...inputs].flatMap(([target, path]) => ['--ro-bind', path, target]),
-    '--remount-ro',
-    '/',
-    '--chdir',
-    '/work',
-    '--',
-    program,
-    ...args,
-  ]
+  const isBubblewrap = (space.sandbox ?? 'bubblewrap') === 'bubblewrap'
+  await using empty = isBubblewrap
+    ? undefined
+    : await mkdtempDisposable(join(tmpdir(), 'gridnode-unpack-'))
+  // Apptainer creates all other mount points.
+  for (const name of ['dev', 'proc']) if (empty) await mkdir(join(empty.path, name))
+  const sandbox = empty
+    ? apptainerSandbox(program, inputs, { ...space, empty: empty.path })
+    : [
+        ...unpackSandbox([program]),
+        '--bind',
+        space.directory,
+        '/work',
+        ...[...inputs].flatMap(([target, path]) => ['--ro-bind', path, target]),
+        '--remount-ro',
+        '/',
+        '--chdir',
+        '/work',
+        '--',
+      ]
+  const argv = [...sandbox, program, ...args]
   const exceeded = new AbortController()
   const finished = new AbortController()
   const watch = (measure: () => Promise<number>, pauseMs: number): void =>

@@ -9,8 +9,7 @@ import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Config } from '../config/config.ts'
 import { probeImages, type ImageSupport } from '../data/image-support.ts'
-import { canUnpackLayers } from '../data/layer.ts'
-import { findProgram } from '../data/unpack-sandbox.ts'
+import { findProgram, sandboxForTar } from '../data/unpack-sandbox.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
@@ -33,6 +32,9 @@ type Programs = NonNullable<DataCapacity['programs']>
 type Probed = readonly [images: ImageSupport, programs: Programs, hasRoots: boolean]
 
 const timeoutMs = 10_000
+const noRootsProblem =
+  "jobs that bring software are refused: they require tar, and bubblewrap or Apptainer, in the daemon's " +
+  'PATH, and with batch.conf also the drop-in setuid.conf'
 
 /** `driver` must have been started, because its sandbox decides what tasks can run. */
 export function openDataObserver(
@@ -47,7 +49,8 @@ export function openDataObserver(
   const traits = traitsOf(driver.kind)
   const hasPods = traits.images === 'pulled'
   const probed = (config: Config): Promise<Probed> => {
-    const site = { isEmbedded: traits.sandbox === 'driver', hasBubblewrap: driver.abilities.seenAt }
+    const { seenAt, apptainer } = driver.abilities
+    const site = { isEmbedded: traits.sandbox === 'driver', hasBubblewrap: seenAt && !apptainer }
     const probe =
       probes.get(config) ??
       Promise.all([
@@ -55,7 +58,9 @@ export function openDataObserver(
         // Apptainer does not start inside the sandbox of the embedded executor or in a pod.
         hasPods || (site.isEmbedded && site.hasBubblewrap) ? [] : findContainerPrograms(),
         // A pod has none of the system software that a user's environment builds on.
-        site.hasBubblewrap && !hasPods && canUnpackLayers(),
+        seenAt &&
+          !hasPods &&
+          sandboxForTar().then((one) => (apptainer ? !!one : one === 'bubblewrap')),
       ])
     probes.set(config, probe)
     return probe
@@ -95,6 +100,7 @@ export function openDataObserver(
           ...(reason !== undefined && images !== 'auto' ? [reason] : []),
           ...missing.map(({ problem }) => problem),
           ...unknownHomes,
+          ...(driver.abilities.apptainer && !hasRoots ? [noRootsProblem] : []),
           ...(exceedsDisk
             ? [`data.cache_max exceeds its file system of ${formatBytes(diskBytes)}`]
             : []),

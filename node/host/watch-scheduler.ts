@@ -12,6 +12,7 @@ import type {
   CapacityRecord,
   QueueCapacityRecord,
 } from '../../protocol/machine/model/tables.ts'
+import { noNestedContainers } from '../../protocol/rules/jobs/container-program.ts'
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import { abilityNames, type Ability } from '../../protocol/rules/jobs/needs.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
@@ -123,6 +124,9 @@ function isolationAttributes({ kind, isolation, abilities }: Driver): CapacityMo
     },
     { name: 'memory_kept_by', value: isolation?.memoryKeptBy ?? byScheduler },
     ...(isolation ? limitAttributes(isolation) : []),
+    ...(abilities.apptainer === 'setuid'
+      ? [{ name: noNestedContainers, value: 'setuid Apptainer' }]
+      : []),
   ]
 }
 

@@ -26,6 +26,8 @@ export interface CampusPlan {
   readonly sites?: Readonly<Partial<Record<SiteId, SiteOptions>>>
   /** Further machines of the network, such as a laptop, which `boot` starts. */
   readonly machines?: readonly string[]
+  /** Further read-only mounts of all machines, by target. */
+  readonly mounts?: Readonly<Record<string, string>>
   /** Starts no daemons, for tests in which users run their own. */
   readonly withoutDaemons?: boolean
   /** Keeps the default of `init`. Otherwise jobs run in a copy at their home too. */
@@ -58,6 +60,7 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
   const mounts = {
     '/opt/gridnode': await installProgram(ctx),
     '/opt/gridnode/node_modules': readableTree(ctx, join(checkout, 'node_modules')),
+    ...plan.mounts,
     [checkoutMount]: checkout,
     [packagesMount]: modulePackages,
     ...(ids.includes('slurm') && slurmPrefix !== undefined && { [slurmPrefix]: slurmPrefix }),

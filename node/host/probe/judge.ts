@@ -1,6 +1,7 @@
 // Compares the report of a test job with the site's configuration and offer, and names the setting
 // that resolves each difference. Pure.
 
+import { stripVTControlCharacters } from 'node:util'
 import type { ProbeCheck } from '../../../protocol/api/health.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { printable } from '../../../protocol/base/printable.ts'
@@ -8,7 +9,7 @@ import { formatBytes, formatDuration, mebibyte, plural } from '../../../protocol
 import { distributionOf } from '../../../protocol/rules/jobs/platform/distribution.ts'
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
-import { chunksOf, type LocalAccount } from '../../scheduler/driver.ts'
+import { chunksOf, type ApptainerMode, type LocalAccount } from '../../scheduler/driver.ts'
 import { parseAvailable } from '../platform/module-output.ts'
 import { cleanupPrograms, requiredPrograms, type Report } from './script.ts'
 import type { Target } from './targets.ts'
@@ -20,6 +21,7 @@ export interface Promises {
   readonly isBatch: boolean
   readonly hasSandbox: boolean
   readonly bubblewrap: boolean
+  readonly apptainer?: ApptainerMode | undefined
   readonly memoryEnforced: boolean
   readonly imageRuntime: 'bubblewrap' | 'apptainer' | undefined
   /** The container programs in the offer. */
@@ -60,7 +62,30 @@ function errorOf(report: Report, key: string): string | undefined {
   const attempts = report.get(key) ?? ['127 not installed']
   if (attempts.some((one) => /^0( |$)/.test(one))) return undefined
   const [, code, message] = /^(\d*) ?(.*)/.exec(attempts[0]!)!
-  return code === '124' ? 'no response' : message || `exit code ${code}`
+  return code === '124' ? 'no response' : stripVTControlCharacters(message!) || `exit code ${code}`
+}
+
+const apptainerPath = "put apptainer or singularity in the PATH of the job account's login shell"
+const apptainerSettings =
+  'install Apptainer 1.1 or SingularityCE 3.9 or later, and allow users to run directories, ' +
+  'to bind paths and to see /dev in its configuration'
+
+/** A user namespace comes first, because a task in it can start containers itself. */
+function workingMode(report: Report): ApptainerMode | undefined {
+  return (['userns', 'setuid'] as const).find((mode) => !errorOf(report, `view_${mode}`))
+}
+
+function judgeView(report: Report, mode: ApptainerMode): Verdict {
+  const [error, best] = [errorOf(report, `view_${mode}`), workingMode(report)]
+  const setting = `set scheduler.apptainer = "${best ?? 'none'}"`
+  if (error !== undefined) {
+    const fix = report.has(`view_${mode}`) ? apptainerSettings : apptainerPath
+    const text = `Apptainer cannot mount a job's directory: ${error}`
+    return problem(text, best ? setting : `${fix}, or ${setting}`)
+  }
+  return mode === best
+    ? ok(`Apptainer mounts a job's directory (${mode})`)
+    : note('user namespaces work, but guest jobs of sbatch cannot start containers', setting)
 }
 
 export function judge(evidence: Evidence): ProbeCheck[] {
@@ -110,8 +135,11 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
       ...(cleanup
         ? [`without ${cleanup}, the node is not cleaned after a user of the account pool`]
         : []),
-      ...((site.bubblewrap || site.hasSandbox) && lacking(['strace'])
+      ...((site.bubblewrap || site.apptainer || site.hasSandbox) && lacking(['strace'])
         ? ['without strace, a guest job that lacks a file is not noticed']
+        : []),
+      ...(site.apptainer === 'userns' && lacking(['nsenter'])
+        ? ['without nsenter, the MPI ranks of srun cannot share memory']
         : []),
     ]
     return effects.length > 0
@@ -120,7 +148,7 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
   },
 
   bubblewrap({ report, site }) {
-    if (!site.isBatch) return undefined
+    if (!site.isBatch || site.apptainer) return undefined
     const error = errorOf(report, 'bwrap') ?? errorOf(report, 'view')
     if (error === undefined) {
       return site.bubblewrap
@@ -140,9 +168,21 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
       ...(lacksNamespaces ? ['allow user namespaces (sysctl user.max_user_namespaces)'] : []),
     ]
     const action = `${fix.join(' and ') || 'fix bubblewrap'} on the nodes`
-    return site.bubblewrap
-      ? problem(causes, `${action}, or set scheduler.bubblewrap = false`)
-      : note(causes, `for guest jobs of sbatch, ${action} and set scheduler.bubblewrap = true`)
+    const mode = workingMode(report)
+    const instead = mode && `scheduler.apptainer = "${mode}"`
+    if (site.bubblewrap) {
+      const also = instead ? ` and ${instead}` : ''
+      return problem(causes, `${action}, or set scheduler.bubblewrap = false${also}`)
+    }
+    if (instead)
+      return note(`${causes}; Apptainer works`, `for guest jobs of sbatch, set ${instead}`)
+    const enable = `for guest jobs of sbatch, ${action} and set scheduler.bubblewrap = true`
+    return report.has('view_setuid')
+      ? note(
+          `${causes}; Apptainer fails: ${errorOf(report, 'view_setuid')}`,
+          `${enable}, or ${apptainerSettings}`,
+        )
+      : note(causes, `${enable}, or ${apptainerPath}`)
   },
 
   images({ report, site }) {
@@ -159,10 +199,18 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
 
   apptainer({ report, site }) {
     if (!site.isBatch) return undefined
+    const view = site.apptainer && judgeView(report, site.apptainer)
+    if (view?.result === 'problem') return view
     if (site.imageRuntime === 'apptainer' && errorOf(report, 'apptainer') !== undefined) {
       return problem(
         `Apptainer: ${errorOf(report, 'apptainer')}`,
         'install Apptainer on the nodes, or set data.images = "auto"',
+      )
+    }
+    if (site.imageRuntime === 'apptainer' && workingMode(report) === 'setuid') {
+      return problem(
+        `images need user namespaces: ${errorOf(report, 'view_userns')}`,
+        'allow user namespaces on the nodes, or set data.images = "none"',
       )
     }
     const broken = site.containerPrograms.find((name) => errorOf(report, name) !== undefined)
@@ -172,10 +220,12 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
         `install ${broken} on the nodes, or remove it from the daemon's PATH and [attributes]`,
       )
     }
-    if (errorOf(report, 'apptainer') !== undefined) return ok('has no Apptainer, and offers none')
+    if (view?.result === 'note') return view
+    if (errorOf(report, 'apptainer') !== undefined)
+      return view ?? ok('has no Apptainer, and offers none')
     const version = /\d[\w.+~-]*/.exec(first(report, 'apptainer').slice(2))?.[0] ?? ''
     return site.containerPrograms.includes('apptainer')
-      ? ok(`has Apptainer ${version}`)
+      ? (view ?? ok(`has Apptainer ${version}`))
       : note(
           `the node has Apptainer ${version}, but the site does not offer it`,
           `set software_apptainer = "${version}" in [attributes]`,

@@ -38,7 +38,10 @@ export const reportBytesMax = 2 * 2 ** 20
 
 const words = (list: readonly string[]): string => list.map(quotedWord).join(' ')
 
-/** `try KEY COMMAND...` prints the exit code and the last line of the output. */
+/**
+ * `try KEY COMMAND...` prints the exit code and the last line of the output, other than
+ * the one on which Apptainer resets the color.
+ */
 const functions = `has() { command -v "$1" >/dev/null 2>&1; }
 limited() { if has timeout; then timeout -k 2 20 "$@"; else "$@"; fi; }
 each() { while IFS= read -r line; do printf '%s %s\\n' "$1" "$line"; done; }
@@ -46,7 +49,8 @@ try() {
   key=$1
   shift
   output=$(limited "$@" 2>&1 </dev/null)
-  printf '%s %s %s\\n' "$key" $? "\${output##*
+  code=$? output=\${output%?$(printf '\\033')?0m}
+  printf '%s %s %s\\n' "$key" $code "\${output##*
 }"
 }`
 
@@ -81,11 +85,20 @@ const modules = `if [ -r "$MODULESHOME/init/bash" ]; then
     else module -t avail; module -t avail --all; fi' 2>&1 | each module
 fi`
 
-/** The view has a directory of its own, because it writes files there that belong to a task. */
+/** A view has a directory of its own, because it writes files there that belong to a task. */
+function tryView(key: string, options: Parameters<typeof viewArguments>[1] = {}): string {
+  const view = words(viewArguments('/gridnode/probe', options))
+  return `(mkdir -p ${key}/.gridnode && cd ${key} && try ${key} ${view} true)`
+}
+
 const containers = `if has bwrap; then
   try bwrap bwrap --dev-bind / / true
-  (mkdir -p view/.gridnode && cd view && try view ${words(viewArguments('/gridnode/probe'))} true)
+  ${tryView('view')}
   ${changeRootArguments.map((argv) => `try change_root bwrap --dev-bind / / -- ${words(argv)} / / true`).join('\n  ')}
+fi
+if has apptainer || has singularity; then
+  ${tryView('view_userns', { apptainer: 'userns' })}
+  ${tryView('view_setuid', { apptainer: 'setuid' })}
 fi
 has unshare && try userns unshare --user true
 for name in apptainer singularity; do has $name && try $name $name --version; done`
@@ -106,7 +119,7 @@ echo "uid $(id -u)"
 [ ! -r ${quotedWord(plan.keyPath)} ] || echo 'reads_keys yes'
 try write sh -c 'echo "#!/bin/sh" >program && ln -s program link'
 try execute sh -c 'chmod 700 program && ./program'
-for name in ${words([...requiredPrograms, ...cleanupPrograms, 'strace', ...plan.programs])}; do has "$name" || echo "missing $name"; done
+for name in ${words([...requiredPrograms, ...cleanupPrograms, 'strace', 'nsenter', ...plan.programs])}; do has "$name" || echo "missing $name"; done
 echo "libc $(getconf GNU_LIBC_VERSION)"
 for file in ${words(osReleasePaths)}; do [ ! -r "$file" ] || { each os_release <"$file"; break; }; done
 while read -r name rest; do
