@@ -20,7 +20,7 @@ export function prune(directory: string, max: number): void {
 }
 
 export function stateDirectory(
-  { env }: Terminal,
+  { env }: Pick<Terminal, 'env'>,
   name: 'batch' | 'tes' | 'submissions' = 'batch',
 ): string {
   const { XDG_STATE_HOME: states, HOME: home } = env

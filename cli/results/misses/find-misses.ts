@@ -148,9 +148,9 @@ function isLocalToNode(path: string, { record, home }: Check): boolean {
 }
 
 /** A file that has appeared since the snapshot may be the result of another task, or of a parent. */
-function isOlder(path: string, { record, startedEpochMs }: Check): boolean {
+function isOlder(path: string, { record, rules, startedEpochMs }: Check): boolean {
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
-  if (!status) return false
+  if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return false
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
   return createdMs < ((record.after && startedEpochMs) ?? record.snapshot?.epochMs ?? Infinity)
 }

@@ -200,7 +200,11 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   }
   return {
     ...arranged,
-    share: { ...arranged.share, ...(declared.length > 0 && { declared }) },
+    share: {
+      ...arranged.share,
+      ...(declared.length > 0 && { declared }),
+      ...(options.dependencies && { omitsEarlyCopies: true }),
+    },
     draft,
     isHomeChosen,
     options: {

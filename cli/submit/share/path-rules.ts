@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
+import { earlyDirectories } from './early-copies.ts'
 import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
 import { openPrivatePaths, type PrivatePaths } from './private-paths.ts'
 
@@ -18,6 +19,8 @@ export interface PathRules extends PrivatePaths {
   readonly isIgnored: Ignores
   /** Whether the path is listed in `.gridnoderesults`. */
   readonly isResult: Ignores
+  /** Whether the directory exists only for early copies. NFS does not show when it was created. */
+  isEarlyDirectory(path: string): boolean
 }
 
 /** @param top the directory that is sent with the job */
@@ -27,8 +30,10 @@ export function openPathRules(
   inputs?: readonly string[],
 ): PathRules {
   const home = resolveLinks(resolve(terminal.env['HOME'] || homedir())).real
+  let early: ReadonlySet<string> | undefined
   return {
     home,
+    isEarlyDirectory: (path) => (early ??= earlyDirectories(terminal)).has(path),
     isIgnored: matcherOf(ignoreName, top),
     isResult: matcherOf(resultsName, markedAbove(top, resultsName) ?? top),
     ...openPrivatePaths(home, terminal, inputs),

@@ -26,6 +26,7 @@ const rules: PathRules = {
   home: '/home/ada',
   isIgnored: () => false,
   isResult: () => false,
+  isEarlyDirectory: () => false,
   privacyOf: () => undefined,
   inspect: (root) => openInspection(root, { env: {}, nowEpochMs: () => 0 }, []),
   namesOf: (path) => [path],
