@@ -86,7 +86,7 @@ export const commandTable: CommandTable = {
     subcommands: {
       ...members('hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue', 'move'),
       restore: { command: 'restore-files' },
-      ...members('rescue', 'purge', 'peek', 'exec', 'shell', 'forward'),
+      ...members('rescue', 'purge', 'peek', 'put', 'exec', 'shell', 'forward'),
     },
     load: async () => (await import('./commands/groups.ts')).job,
   },
@@ -149,6 +149,11 @@ export const commandTable: CommandTable = {
     role: 'user',
     summary: 'list or print the files of a running task',
     load: async () => (await import('./commands/logs.ts')).peek,
+  },
+  put: {
+    role: 'user',
+    summary: 'deliver a small file to a running task',
+    load: async () => (await import('./commands/jobs/put.ts')).put,
   },
   exec: {
     role: 'user',

@@ -1,6 +1,6 @@
 // Copies results back in a background process that runs as the user. The first submission starts
 // it, and it exits after the last job. Every command that queries jobs also copies results back, so
-// the helper only reduces the delay. It also writes the output of running tasks.
+// the helper only reduces the delay. It also writes the output and the early copies of running tasks.
 //
 // Invariant: there is one helper per user, daemon and login node, and it misses no job. A submission
 // stores its record before it checks for the helper, and the helper checks for records again after
@@ -13,6 +13,7 @@ import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { hasNativeJobs } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
+import { openFileFollower } from './early/follow-files.ts'
 import { followRoundMs, openFollower, type Follower } from './follow-streams.ts'
 import { repeatOnChanges } from './job-changes.ts'
 import { copyBackOpen } from './open-jobs.ts'
@@ -111,30 +112,27 @@ export async function runCopyBackHelper(
     const stop = new AbortController()
     context.client().awaitJob(stop.signal)
     const late = listLateFiles(context, records, stop.signal)
-    const follower = openFollower(context, records)
-    const following = followOutput(context, follower, stop.signal)
+    const followers = [openFollower(context, records), openFileFollower(context, records)]
+    const following = followers.map((one) => follow(context, one, stop.signal))
+    const track: Follower['track'] = (rows) =>
+      [...followers, ...companions].forEach((one) => one.track?.(rows))
     const accompanying = Promise.all(companions.map((one) => one.run(stop.signal)))
     try {
       await repeatOnChanges(context, {
         jobs,
         version: () => `${isNeeded()} ${records.openIds().join()}`,
-        round: async () =>
-          isOpen()
-            ? copyBackOpen(context, records, (rows) =>
-                [follower, ...companions].forEach((one) => one.track?.(rows)),
-              )
-            : undefined,
+        round: async () => (isOpen() ? copyBackOpen(context, records, track) : undefined),
       })
     } finally {
       stop.abort()
-      await Promise.all([late, following, accompanying])
+      await Promise.all([late, ...following, accompanying])
       release()
     }
   }
   return exitCodes.done
 }
 
-async function followOutput(
+async function follow(
   { terminal }: Context,
   follower: Follower,
   signal: AbortSignal,

@@ -12,8 +12,10 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
+import { readEarlyState, removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
+import { closeEarlyCopies, discard, retractDiscarded } from './early/retract.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
 import {
@@ -38,6 +40,13 @@ export async function copyBack(
   rows: readonly BatchRow[],
 ): Promise<'copied' | 'blocked' | 'busy'> {
   let isBlocked = false
+  try {
+    if (!(await retractDiscarded(context, records, rows))) return 'busy'
+  } catch (error) {
+    if (hasCode(error, 'unreachable')) throw error
+    isBlocked = true
+    await warn(context, `cannot remove the files of a discarded run yet: ${messageOf(error)}`)
+  }
   const isOutputPath = openOutputNames(records)
   for (const row of rows.toSorted(inEndedOrder)) {
     const record = records.get(row.job)
@@ -108,9 +117,17 @@ async function copyJobBack(
       : superseded.has(task)
         ? copyOnlyStreams
         : copyTaskBack
-    const totals = await copyAndNote(records, one, () => copy(context, one))
+    const key = { job: row.job, task }
+    const early = readEarlyState(context.terminal, key)
+    if (early && early.tranche !== taskRow.tranche) await discard(context.terminal, early)
+    const totals = await copyAndNote(records, one, async () => {
+      const outcome = await copy(context, one)
+      const notes = await closeEarlyCopies(context.terminal, key, superseded.has(task))
+      return { ...outcome, notes: [...outcome.notes, ...notes] }
+    })
     record = { ...record, brought: [...record.brought, task], totals }
     records.put(record)
+    if (early) removeEarlyState(context.terminal, key)
   }
   if (row.endedEpochMs !== undefined && row.mergeFailure !== undefined) {
     // Under the plain scheduler, these tasks would have run.

@@ -7,7 +7,7 @@ import type { Merge } from './merge-state.ts'
 import { isSame } from './tree-entries.ts'
 
 const journalSuffixes = ['-wal', '-shm', '-journal']
-const locksByMerge = new WeakMap<Merge, string>()
+const locksByReader = new WeakMap<object, string>()
 
 /** Returns the path of the database if `path` is named like one of its journals. */
 export function databaseOf({ sent, returned }: Merge, path: string): string {
@@ -46,15 +46,21 @@ export async function isInUse(merge: Merge, path: string): Promise<boolean> {
   return false
 }
 
-/** Sees only the locks of this machine. proc_locks(5) lists a file as MAJOR:MINOR:INODE. */
-function isLocked(merge: Merge, { dev, ino }: Stats): boolean {
-  if (!locksByMerge.has(merge)) {
+/**
+ * Sees only the locks of this machine, and reads them once for each `reader`. proc_locks(5) lists a
+ * file as MAJOR:MINOR:INODE.
+ */
+export function isLocked(reader: object, { dev, ino }: Stats): boolean {
+  if (!locksByReader.has(reader)) {
     const lines = attempt(() => readFileSync('/proc/locks', 'utf8').split('\n')) ?? []
     // The leases of a file server do not mean that a program uses the file.
-    locksByMerge.set(merge, lines.filter((line) => / (POSIX|FLOCK|OFDLCK) /.test(line)).join('\n'))
+    locksByReader.set(
+      reader,
+      lines.filter((line) => / (POSIX|FLOCK|OFDLCK) /.test(line)).join('\n'),
+    )
   }
   const device = [(dev >>> 8) & 0xfff, (dev & 0xff) | ((dev >>> 12) & 0xfff00)]
     .map((part) => part.toString(16).padStart(2, '0'))
     .join(':')
-  return locksByMerge.get(merge)!.includes(` ${device}:${ino} `)
+  return locksByReader.get(reader)!.includes(` ${device}:${ino} `)
 }

@@ -9,13 +9,22 @@ import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { revalidate } from '../base/shared-files.ts'
 import { applyDeletions, planDeletions, whyNothingIsDeleted } from './apply-deletions.ts'
 import { applyAttributes, applySteps } from './apply-steps.ts'
+import { withDeletedDeliveries } from './delivered-files.ts'
 import { openDownloads } from './download-results.ts'
+import { retractForMerge } from './early/retract.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
 import { reasonLines, type Merge, type MergeTask } from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
-import { entriesOf, fileOf, openLocalTree, sentEntries, versionOf } from './tree-entries.ts'
+import {
+  entriesOf,
+  fileOf,
+  openLocalTree,
+  sentEntries,
+  versionOf,
+  type SentFile,
+} from './tree-entries.ts'
 import { openUndoLog } from './undo-log.ts'
 
 export interface MergeOutcome {
@@ -28,17 +37,27 @@ export interface MergeOutcome {
   readonly unapplied: number
 }
 
-/** @param tree the task's results, without the standard streams */
+/** @param results the task's results, without the standard streams */
 export async function mergeResults(
   task: MergeTask,
   sent: TreeListing,
-  tree: ResultTree,
+  results: ResultTree,
+  delivered: readonly SentFile[] = [],
 ): Promise<MergeOutcome> {
+  const tree = withDeletedDeliveries(results, delivered)
+  const versions = { sent: sentEntries(sent, tree), returned: entriesOf(tree) }
+  const received = await retractForMerge({ ...task, ...versions })
+  const given = new Map(versions.sent)
+  for (const file of delivered) {
+    given.set(file.path, { kind: 'file', file })
+    received.delete(file.path)
+  }
   const merge: Merge = {
     ...task,
     tree,
-    sent: sentEntries(sent, tree),
-    returned: entriesOf(tree),
+    sent: given,
+    returned: versions.returned,
+    received,
     local: openLocalTree(task.share),
     undo: openUndoLog(task),
     wholeDirectories: new Map(),

@@ -95,6 +95,8 @@ export interface JobRecord extends Destination, Numbers {
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
   }
+  /** [EARLY-1] Set if files return while a task runs. `redirections` lists the job's appends. */
+  readonly earlyCopies?: { readonly redirections: string }
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */

@@ -3,7 +3,7 @@
 // Invariants: nothing is lost. Only an entry that is exactly the job's result is overwritten, and
 // `fetch` still has it; anything else in the way is renamed. Nothing is written through a link.
 
-import { mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
+import { createReadStream, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -20,7 +20,7 @@ import { writeSparse } from './download-results.ts'
 import { openRecords } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { isSame, localEntry, requireUnchanged } from './tree-entries.ts'
-import { readUndoLog, type Displaced } from './undo-log.ts'
+import { displacedEarly, readUndoLog, type Displaced } from './undo-log.ts'
 
 export interface RestoreOptions {
   /** Absolute paths of files or directories. Default: all. */
@@ -43,7 +43,7 @@ export function restorable(
   job: string,
   { paths = [] }: RestoreOptions,
 ): Displaced[] {
-  const log = readUndoLog(terminal, job).toReversed()
+  const log = [...readUndoLog(terminal, job), ...displacedEarly(terminal, job)].toReversed()
   const all = [...new Map(log.map((one) => [one.location, one])).values()]
   const unknown = paths.find((path) => !all.some(({ location }) => isInside(location, path)))
   if (unknown !== undefined) {
@@ -124,7 +124,10 @@ async function createPart(
   if (before.kind === 'directory') mkdirSync(location, { mode: 0o700 })
   else {
     const query = { task, path, version: 'input' } as const
-    const bytes = context.client().bytes('GET /v1/jobs/:id/tree/file', { id: job, query })
+    const { backup } = before.file
+    const bytes = backup
+      ? createReadStream(backup)
+      : context.client().bytes('GET /v1/jobs/:id/tree/file', { id: job, query })
     await writeSparse(location, bytes, 0o600)
     if ((await digestNow(location)) !== before.file.digest) {
       throw failure('cut_short', 'the home site did not return the earlier version')

@@ -17,6 +17,7 @@ import type { Context } from '../base/command.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
+import { deliveredFiles, runOf } from './delivered-files.ts'
 import { mergeResults, type MergeOutcome } from './merge-results.ts'
 import type { MergeTask } from './merge-state.ts'
 import { missNotes } from './misses/find-misses.ts'
@@ -96,7 +97,8 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
   const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
   const merge = { ...source, number: row.number, record, outputFiles, crowded, receivesOutput }
-  const outcome = await mergeResults(merge, sent, results)
+  const delivered = deliveredFiles(context.terminal, runOf(row, task))
+  const outcome = await mergeResults(merge, sent, results, delivered)
   return { ...outcome, notes: [...notes, ...outcome.notes] }
 }
 

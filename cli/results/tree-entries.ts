@@ -20,6 +20,8 @@ export interface SentFile {
   readonly modifiedEpochUs?: number | undefined
   readonly sizeBytes: number | undefined
   readonly mode?: number | undefined
+  /** A local file with this content, if the home does not have it. */
+  readonly backup?: string
 }
 
 export type Entry<File = SentFile> =
@@ -69,7 +71,10 @@ export function entriesOf<File extends SentFile>(
 }
 
 /** A host that returns no links has given its task the copies instead. */
-export function sentEntries(listing: TreeListing, { links, changes }: ResultTree): Entries {
+export function sentEntries(
+  listing: TreeListing,
+  { links, changes }: Pick<ResultTree, 'links' | 'changes'>,
+): Entries {
   const files = listing.files.map(([path, digest, executable, time, sizeBytes, mode]) => ({
     path,
     digest,
@@ -137,7 +142,10 @@ export async function isAsSent(local: LocalEntry, sent: Entry | undefined): Prom
  *
  * @throws `busy` if the entry has changed; the next attempt then finds the conflict
  */
-export function requireUnchanged(location: string, local: LocalEntry | undefined): void {
+export function requireUnchanged(
+  location: string,
+  local: Pick<LocalEntry, 'status'> | undefined,
+): void {
   const [now, then] = [statusOf(location), local?.status]
   if (!now || (now.ino === then?.ino && now.size === then.size && now.mtimeMs === then.mtimeMs))
     return

@@ -7,6 +7,7 @@ import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
+import { examine, readEarlyStates } from '../submit/share/early-copies.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { TaskSource } from './download-results.ts'
 import { parentsOf, statusOf } from './result-paths.ts'
@@ -36,7 +37,7 @@ export interface UndoLog {
 const jobsMax = 20_000
 
 export function openUndoLog({ context, job, task }: TaskSource): UndoLog {
-  const directory = directoryOf(context.terminal, job)
+  const directory = undoDirectory(context.terminal, job)
   const file = join(directory, String(task))
   revalidate([file])
   const all = new Map(readEntries(file).map((one) => [one.path, one]))
@@ -80,7 +81,7 @@ export function displacedEntry(
 
 /** Returns the entries of all tasks of a job, in the order in which they were copied back. */
 export function readUndoLog(terminal: Terminal, job: string): Displaced[] {
-  const directory = directoryOf(terminal, job)
+  const directory = undoDirectory(terminal, job)
   revalidate([directory])
   return (statusOf(directory) ? readdirSync(directory) : [])
     .filter((name) => /^\d+$/.test(name))
@@ -89,7 +90,31 @@ export function readUndoLog(terminal: Terminal, job: string): Displaced[] {
     .flatMap(({ name }) => readEntries(join(directory, name)))
 }
 
-function directoryOf(terminal: Terminal, job: string): string {
+/** Returns the files that the early copies of a job's running tasks have replaced [EARLY-3]. */
+export function displacedEarly(terminal: Terminal, job: string): Displaced[] {
+  const states = readEarlyStates(terminal).filter((one) => one.job === job)
+  return states.flatMap(({ task, files }) =>
+    files.flatMap((early) => {
+      const { path, location, before } = early
+      const status = before && statusOf(before.backup)
+      const { written } = examine(early).file
+      if (!status || !written) return []
+      const [mode, modifiedEpochUs] = [status.mode & 0o7777, epochUsOf(status.mtimeMs)]
+      const file = { path, executable: false, mode, modifiedEpochUs }
+      return {
+        task,
+        path,
+        location,
+        root: dirname(location),
+        gid: status.gid,
+        before: { kind: 'file', file: { ...file, ...before } },
+        after: { kind: 'file', file: { ...file, ...written } },
+      } as const
+    }),
+  )
+}
+
+export function undoDirectory(terminal: Terminal, job: string): string {
   return join(stateDirectory(terminal), 'undo', job)
 }
 

@@ -7,7 +7,7 @@ import { topicText } from './topic-text.ts'
 const summaries = {
   inputs: 'input and output files',
   home: 'batch jobs that run at your own site',
-  results: 'copy-back, conflicts and restoring files',
+  results: 'copy-back, files of running tasks, and restoring files',
   software: 'environments, modules and files in other directories',
   images: 'container images and remote data',
   tasks: 'limits, variables and restarts of a task',

@@ -71,8 +71,8 @@ export interface BatchRow extends JobSummary {
   }
   /** The jobs of the home's scheduler in which the daemon runs tasks. `id` lasts while they run. */
   readonly schedulerJobs?: readonly { readonly name: string; readonly id?: string }[]
-  /** All tasks that are no longer waiting. */
-  readonly taskRows: readonly TaskRow[]
+  /** All tasks that are no longer waiting. `tranche` identifies a run that is not in place. */
+  readonly taskRows: readonly (TaskRow & { readonly tranche?: string })[]
 }
 
 /** The results of a task: its outputs, and the files `stdout` and `stderr`. */

@@ -14,7 +14,7 @@ import { filesBelow, read, same, sourcesBelow } from './pages.ts'
 
 const pages = [
   'docs/PROTOCOL.md', 'docs/LEDGER.md', ...filesBelow('protocol', 'README.md'),
-  ...filesBelow('node', 'README.md'),
+  ...filesBelow('node', 'README.md'), ...filesBelow('cli', 'README.md'),
 ]
 
 const t = suite('protocol specification')

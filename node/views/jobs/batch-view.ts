@@ -204,7 +204,10 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
     seenAt: document.seen_at ?? '',
     ...(parked.length + onHold.length > 0 && dependenciesOf(tables, document)),
     ...schedulerJobsOf(source, placed),
-    taskRows: placed.map(taskRow),
+    taskRows: placed.map((task) => {
+      const row = taskRow(task)
+      return row.inPlace ? row : { ...row, tranche: task.tranche }
+    }),
   }
 }
 

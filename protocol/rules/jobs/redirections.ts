@@ -85,7 +85,8 @@ function statementOf({ mode, pattern }: StatedRedirection): string {
   return `${operators[mode]} "${name}"${mode === 'header' ? ` || > "${name}"` : ''}`
 }
 
-function listedRedirections(value: string): Redirections {
+/** Reads a complete value of `redirectionsVariable`. */
+export function listedRedirections(value: string): Redirections {
   const statements = value.slice(0, encodedBytesMax).split('; ', targetsMax)
   const listed = statements.map((statement) => {
     const [operator = '', name = ''] = statement.split('"')

@@ -10,13 +10,15 @@ import { mergeResults, type MergeOutcome } from '../../../cli/results/merge-resu
 import type { JobRecord } from '../../../cli/results/records.ts'
 import { listingOf } from '../../../cli/results/rescan.ts'
 import { restoreFiles, type RestoreOptions } from '../../../cli/results/restore.ts'
+import type { SentFile } from '../../../cli/results/tree-entries.ts'
 import { digestOf } from '../../../cli/submit/share/file-hashes.ts'
 import { listShare, selectAgain } from '../../../cli/submit/share/list-share.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
+import type { Share } from '../../../cli/submit/share/share.ts'
 import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
 
 /** Its decimal form is 7. */
-const job = '000000000007'
+export const job = '000000000007'
 
 export function sh(cwd: string, script: string): string {
   return execFileSync('bash', ['-ec', script], { cwd, encoding: 'utf8' })
@@ -38,24 +40,37 @@ export function openMergeRig(base: string) {
       createReadStream(join(base, query.version ? 'sent' : `task${query.task}`, query.path)),
   }
   const context = { terminal, client: () => client } as unknown as Context
-  const list = async (root: string) => {
+  const list = async (root: string, more: Partial<Share> = {}, isAtSubmission = true) => {
     const parts = [{ path: root, extent: 'whole' } as const]
-    const share = { root, parts, bytesMax: 2 ** 30, links: [], generated: [], excluded: [] }
-    return listShare(share, selectAgain(share, context.terminal)!, terminal)
+    const share = {
+      root,
+      parts,
+      bytesMax: 2 ** 30,
+      links: [],
+      generated: [],
+      excluded: [],
+      ...more,
+    }
+    return listShare(share, selectAgain(share, context.terminal)!, terminal, { isAtSubmission })
   }
   const pathsIn = (name: string) => sh(base, `find ${name} -printf '%P\\n'`).split('\n')
   const crowded = new Set<string>()
   return {
     base,
     work,
+    context,
+    list,
     send(setup: string): void {
       mkdirSync(work, { recursive: true })
       sh(work, `${setup}\ncp -a . ../sent`)
     },
-    /** Returns the task's snapshot. Files named `*.log` count as appended to. */
+    /** Starts or continues a task, and returns its snapshot. Files named `*.log` count as appended to. */
     async run(script: string, task = 0): Promise<string> {
       const directory = join(base, `task${task}`)
-      sh(base, `cp -a sent ${directory}; cd ${directory}; TASK=${task}; ${script}`)
+      sh(
+        base,
+        `[ -d ${directory} ] || cp -a sent ${directory}; cd ${directory}; TASK=${task}; ${script}`,
+      )
       const { manifest } = await list(directory)
       const left = new Set(pathsIn(directory))
       const tree: ResultTree = {
@@ -72,14 +87,18 @@ export function openMergeRig(base: string) {
       writeFileSync(`${directory}.json`, JSON.stringify([sent, tree]))
       return snapshot(directory)
     },
-    merge(task = 0, edit = (tree: ResultTree) => tree): Promise<MergeOutcome> {
+    merge(
+      task = 0,
+      edit = (tree: ResultTree) => tree,
+      delivered?: readonly SentFile[],
+    ): Promise<MergeOutcome> {
       const stored = readFileSync(join(base, `task${task}.json`), 'utf8')
       const [sent, tree] = JSON.parse(stored) as [TreeListing, ResultTree]
       const record = { job, root: work, submittedEpochMs: 0, brought: [] } as unknown as JobRecord
       const rules = openPathRules(work, context.terminal)
       const source = { context, share: record, rules, job, task, isArray: true }
       const outputs = { outputFiles: [], receivesOutput: () => false }
-      return mergeResults({ ...source, ...outputs, record, crowded }, sent, edit(tree))
+      return mergeResults({ ...source, ...outputs, record, crowded }, sent, edit(tree), delivered)
     },
     restore: (options: RestoreOptions = {}) => restoreFiles(context, job, options),
   }

@@ -56,6 +56,16 @@ const routes: Readonly<Record<string, Route>> = {
     read: ({ job }) => asBob(['shell', job, 'cat owner']).then(printed),
   },
   peek: { file: 'logs.ts', read: ({ job }) => asBob(['peek', job, 'owner']).then(printed) },
+  put: {
+    file: 'jobs/put.ts',
+    async read({ job }) {
+      writeFileSync(join(folder, 'note'), 'task of bob')
+      writeFileSync(join(folder, 'empty'), '')
+      const first = await asBob(['job', 'put', job, 'empty', 'note'])
+      const put = first.code === 0 ? await asBob(['job', 'put', job, 'note']) : first
+      return printed(put.code === 0 ? await asBob(['peek', job, 'note']) : put)
+    },
+  },
   forward: { file: 'forward.ts', read: readPort },
 }
 

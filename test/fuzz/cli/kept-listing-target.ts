@@ -1,6 +1,9 @@
-// Fuzzes the parser of a host's listing of a kept directory.
+// Fuzzes the parsers of a host's listings of a task's directory.
 
-import { parseKeptListing } from '../../../protocol/rules/jobs/data/kept-listing.ts'
+import {
+  parseKeptListing,
+  parseRunningListing,
+} from '../../../protocol/rules/jobs/data/kept-listing.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 
@@ -14,6 +17,10 @@ export const keptListingTarget: Target = {
     for (const { name, mode } of parseKeptListing(input) ?? []) {
       requireThat(name !== '' && !name.includes('/'), 'an entry has one name')
       requireThat(mode <= 0o777, 'an entry has no setuid bit')
+    }
+    for (const { name, sizeBytes } of parseRunningListing(input) ?? []) {
+      requireThat(name !== '' && !name.includes('/'), 'an entry has one name')
+      requireThat(Number.isSafeInteger(sizeBytes) && sizeBytes >= 0, 'a size is a count')
     }
   },
 }

@@ -1,4 +1,5 @@
-// Defines the listings and the readable paths of a task's directory that its host keeps [RUN-18].
+// Defines the listings of a task's directory, and the readable paths of one that its host keeps
+// [RUN-18].
 
 import {
   integer,
@@ -8,6 +9,7 @@ import {
   optional,
   shaped,
   text,
+  type Shape,
   type Shaped,
 } from '../../../base/shape.ts'
 import { pathErrorOf, reservedName } from '../manifest.ts'
@@ -17,17 +19,23 @@ import { outsideFiles } from './outside-writes.ts'
 
 export const listedEntriesMax = 1_000
 
-const entryShape = openRecord({
+const entryFields = {
   name: text({ bytesMax: 1_024, pattern: /^[^/]+$/ }),
   kind: oneOf('file', 'directory', 'other'),
   sizeBytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+}
+const runningEntryShape = openRecord({
+  ...entryFields,
+  modifiedEpochMs: integer({ min: -Number.MAX_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER }),
+})
+const entryShape = openRecord({
+  ...entryFields,
   modifiedEpochMs: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
   mode: integer({ min: 0, max: 0o777 }),
   /** Present for a symbolic link. */
   target: optional(text({ bytesMax: 16_384 })),
 })
 export type KeptEntry = Shaped<typeof entryShape>
-const pageShape = list(entryShape, { max: listedEntriesMax })
 
 /** Like `pathErrorOf`, but admits the results in `.gridnode`. The task's token remains unreadable. */
 export function keptPathErrorOf(path: string): ReturnType<typeof pathErrorOf> {
@@ -38,8 +46,17 @@ export function keptPathErrorOf(path: string): ReturnType<typeof pathErrorOf> {
 
 /** Returns undefined if the JSON text is not such a page. */
 export function parseKeptListing(json: string): readonly KeptEntry[] | undefined {
+  return parsePage(entryShape, json)
+}
+
+/** Like `parseKeptListing`, for the directory of a running task, whose entries have no mode. */
+export function parseRunningListing(json: string) {
+  return parsePage(runningEntryShape, json)
+}
+
+function parsePage<Entry>(entry: Shape<Entry>, json: string): readonly Entry[] | undefined {
   try {
-    const page = shaped(pageShape, JSON.parse(json))
+    const page = shaped(list(entry, { max: listedEntriesMax }), JSON.parse(json))
     return page.ok ? page.value : undefined
   } catch {
     return undefined
