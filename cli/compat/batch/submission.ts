@@ -29,6 +29,8 @@ import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { beginCopyBack, helperMayRun } from '../../results/copy-back-helper.ts'
 import { openRecords, type JobRecord, type PendingRescan } from '../../results/records.ts'
+import { earlyCopiesOf } from '../../results/early/follow-files.ts'
+import { openRecords, type JobRecord } from '../../results/records.ts'
 import { afterJobsDelayMs, listingOf, startDelayMs } from '../../results/rescan.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
@@ -282,6 +284,7 @@ async function prepareOnce(
     ...(isPartial && { hasPartialResults: true }),
     ...(asOwner && { inPlace: 'at_home' }),
     ...check,
+    ...earlyCopiesOf(document, terminal),
     brought: [],
     whole: false,
   }
