@@ -34,6 +34,20 @@ function examine(path) {
   examined[$1] = path
 }
 
+# An overlay cannot rename a directory of its lower tree. mv then copies and removes it [STAGE-13].
+function moved(state, name,  file) {
+  if (!match(name, /^"([^"\\]|\\.)+"/)) return
+  name = substr(name, 2, RLENGTH - 2)
+  sub(/\/+$/, "", name)
+  sub(/.*\//, "", name)
+  if ((state == "copied") != (name in unmoved) || ++moves > 4096) return
+  if (state == "copied") delete unmoved[name]
+  else unmoved[name] = 1
+  file = ENVIRON["GRIDNODE_RECORDER_LOG"] "-renames"
+  print state " " name >>file
+  fflush(file)
+}
+
 function normalized(path) {
   path = path "/"
   while (sub(/\/\.?\//, "/", path) || sub(/\/[^\/]+\/\.\.\//, "/", path) || sub(/^\/\.\.\//, "/", path)) continue
@@ -77,6 +91,8 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   }
   if (error == "" && call ~ /^open/ && match(rest, /", O_[A-Z_|]*/)) use(substr(rest, RSTART, RLENGTH))
   if (error == "" && call == "execve" && rest ~ /^"[^"]*\/mkdir", / && rest !~ /, "(-[a-z]*p[a-z]*|--parents)"/) claimer = $1
+  if (error == "EXDEV" && call ~ /^rename/) moved("failed", rest)
+  else if (moves && error == "" && call ~ /^(rmdir|unlink)/) moved("copied", rest)
   if (error == "" && call !~ /^(getdents|f?chdir|mkdir)/) next
   if (match(rest, /\/[.]gridnode-home"/)) { note("home", substr(rest, 2, RSTART - 2) "/."); next }
   if (index(rest, "\"/.gridnode-end\"") == 1) exit
