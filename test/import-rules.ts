@@ -64,6 +64,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/scheduler/processes/starter.ts',
       'node/scheduler/processes/starter-process.ts',
       'node/data/logins/login-sources.ts',
+      'node/staging/shared/overlay.ts',
       'cli/demo/',
       'cli/results/copy-back-helper.ts',
       'cli/submit/share/pack-layer.ts',

@@ -12,6 +12,8 @@ interface CacheIndex {
   unpin(name: string): void
   /** Removes and returns the least recently used entries that are not pinned, for `bytes` in total. */
   evict(bytes: number): StoredEntry[]
+  /** The entries that are not pinned. */
+  unused(): StoredEntry[]
   bytes(): number
   pinnedBytes(): number
 }
@@ -65,6 +67,7 @@ export function createCacheIndex(): CacheIndex {
       }
       return victims
     },
+    unused: () => [...unused],
     bytes: () => bytes,
     pinnedBytes: () => bytes - unusedBytes,
   }

@@ -16,7 +16,7 @@ import { orAborted } from '../system/waiting.ts'
 import * as disk from './cache-directory.ts'
 import { createCacheIndex } from './cache-index.ts'
 import { inGroups, removeTree } from './cache-tree.ts'
-import { DataError, type CacheRequest, type DataCache } from './interface.ts'
+import { DataError, isShortLived, type CacheRequest, type DataCache } from './interface.ts'
 
 interface DataCacheOptions {
   readonly directory: string
@@ -35,6 +35,7 @@ interface Fill {
 }
 
 const partialLifetimeMs = 24 * 3_600_000
+const shortLifetimeMs = 600_000
 const maintenanceEveryMs = 120_000
 const spaceCheckMs = 20
 
@@ -115,7 +116,14 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     const isOld = ({ usedEpochMs }: disk.StoredEntry): boolean =>
       usedEpochMs < clock.now() - partialLifetimeMs
     for (const partial of all) if (!isOld(partial)) partials.add(partial)
-    await Promise.all([discard(all.filter(isOld)), evict(usedBytes() - bytesMax())])
+    const expired = index
+      .unused()
+      .filter((one) => isShortLived(one.name) && one.usedEpochMs < clock.now() - shortLifetimeMs)
+    for (const entry of expired) index.delete(entry)
+    await Promise.all([
+      discard([...all.filter(isOld), ...expired]),
+      evict(usedBytes() - bytesMax()),
+    ])
   }
 
   function cacheFull(message: string): DataError {

@@ -85,6 +85,17 @@ export type TicketSource = (options: {
   readonly signal: AbortSignal
 }) => Promise<Ticket>
 
+const shortLivedPrefix = 'feedfacefeedface'
+
+/** Returns the name of an entry that is deleted soon after its last use, also after a restart. */
+export function shortLivedName(hash: string): string {
+  return shortLivedPrefix + hash.slice(shortLivedPrefix.length)
+}
+
+export function isShortLived(name: string): boolean {
+  return name.startsWith(shortLivedPrefix)
+}
+
 export interface CacheRequest {
   /** The name of the entry: 64 hexadecimal digits [DATA-10]. */
   readonly name: string
@@ -127,7 +138,7 @@ export interface DataCache {
   usage(): { readonly bytes: number; readonly bytesInUse: number; readonly bytesMax: number }
   /** Lists the owners that have not been released, including those of earlier runs. */
   owners(): readonly string[]
-  /** Evicts entries until the limit is met, and removes old partial entries. */
+  /** Evicts entries until the limit is met, and removes old partial and short-lived entries. */
   trim(): Promise<void>
   close(): Promise<void>
 }

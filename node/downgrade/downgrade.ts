@@ -52,7 +52,8 @@ export async function downgrade(
   const nowEpochMs = clock.now()
   async function* inspect(): AsyncIterable<Found> {
     yield* released.differences
-    yield* inspectRecords({ store, directory, name: site.name, nowEpochMs })
+    const jobsDirectory = resolve(directory, staging.jobsDirectory)
+    yield* inspectRecords({ store, directory, jobsDirectory, name: site.name, nowEpochMs })
   }
   const { blockers = [], losses = [] } = Object.groupBy(
     await collectFindings(inspect()),

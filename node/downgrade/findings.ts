@@ -30,6 +30,10 @@ const kinds = {
     text: 'Guest jobs use features that 0.3.0 lacks',
     remedy: "drain the site and let them finish, or use 'gridnode admin guests cancel'",
   },
+  shared_inputs: {
+    text: 'Tasks of these jobs get their input files from the cache, which 0.3.0 cannot do',
+    remedy: 'drain the site and let them finish',
+  },
   outage: {
     text: 'Jobs have tasks that an outage has left undecided, and 0.3.0 could repeat or charge them',
     remedy: 'run this version until the other site is reachable and these tasks have finished',

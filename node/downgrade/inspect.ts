@@ -10,6 +10,7 @@ import { keepingPlatform, platformOf } from '../../protocol/rules/jobs/platform/
 import { processVariable } from '../../protocol/rules/jobs/process-settings.ts'
 import { readDefaultDirectives, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import type { JobSecrets } from '../home/secret-files.ts'
+import { readSharedTree } from '../staging/shared/tree-record.ts'
 import type { Store } from '../store/level.ts'
 import { ignoreAbsent } from '../system/failure.ts'
 import { dependsOnKey } from './convert.ts'
@@ -20,6 +21,8 @@ import { missingBytes } from './spool-files.ts'
 interface Site {
   readonly store: Store
   readonly directory: string
+  /** `staging.jobs`, if the site has tasks. */
+  readonly jobsDirectory?: string
   readonly name: string
   readonly nowEpochMs: number
 }
@@ -125,7 +128,8 @@ async function newSecrets({ directory }: Site, job: string): Promise<string[]> {
   ]
 }
 
-async function* inspectTranches({ store, name, nowEpochMs }: Site): AsyncIterable<Found> {
+async function* inspectTranches(site: Site): AsyncIterable<Found> {
+  const { store, name, nowEpochMs, jobsDirectory } = site
   for await (const [, tranche] of resident(store, 'homeTranches')) {
     const { job, host, state, downUntilEpochMs = 0 } = tranche
     const isLive = state.kind === 'live'
@@ -136,10 +140,13 @@ async function* inspectTranches({ store, name, nowEpochMs }: Site): AsyncIterabl
     const untilEpochMs = Math.max(downUntilEpochMs, isSilent ? (state.waitsUntilEpochMs ?? 0) : 0)
     if (untilEpochMs > nowEpochMs) yield ['downtime', `${job} at ${host}`]
   }
-  for await (const [, { contract, home, phase, dropped }] of resident(store, 'hostTranches')) {
+  for await (const [id, { contract, home, phase, dropped }] of resident(store, 'hostTranches')) {
     const known = await find(store, 'hostJobs', contract)
     if (!known || phase === 'claimed' || phase === 'settled') continue
     if (dropped?.length) yield ['outage', `${known.job} of ${home}`]
+    // Their directories lack the inputs, whose absence 0.3.0 would return as deletions.
+    if (jobsDirectory !== undefined && (await readSharedTree(jobsDirectory, id)))
+      yield ['shared_inputs', `${known.job} of ${home}`]
     const isSubmitted = phase === 'running' || phase === 'settling'
     if (!isSubmitted && platformOf(known.document.requirements)?.nodeSelectors) {
       yield ['platform', known.job]

@@ -41,7 +41,7 @@ import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, ignoring, messageOf } from '../system/failure.ts'
 import { withInputs } from './collect-checkpoint.ts'
-import { lackedInputs, requireUncleaned } from './data/cleaner-check.ts'
+import { lackedInputs, lackedSharedTree, requireUncleaned } from './data/cleaner-check.ts'
 import { copiedInputs } from './data/copied-inputs.ts'
 import { withMountPoints } from './data/mount-points.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
@@ -56,6 +56,7 @@ import {
 import { copyStreamsInPlace } from './in-place/streams.ts'
 import { accountOf } from './local-account.ts'
 import { readLookups } from './lookups/recorder.ts'
+import { readOwnFile } from './own-file.ts'
 import { UploadError, uploadOutputs } from './upload-outputs.ts'
 
 interface Results extends Collected {
@@ -88,6 +89,12 @@ export async function collectTask(
     const nothing = { kind: 'taskCollected', ...ids, tree: '', treeBytes: 0, missing: [] } as const
     if (await lackedInputs(parts, work, task)) {
       parts.logger.warn('input files were removed before the task started', ids)
+      return parts.loop.push(nothing)
+    }
+    if (await lackedSharedTree(parts, work, task)) {
+      const streams = { name: 'stderr', bytesMax: 500 }
+      const error = await readOwnFile(parts.workspace, parts.workspace.directory(id, task), streams)
+      parts.logger.warn('the task did not finish copying its inputs', { ...ids, error: `${error}` })
       return parts.loop.push(nothing)
     }
     const isInPlace = tranche.asOwner?.in_place !== undefined

@@ -44,7 +44,7 @@ import { processesOf, type ProcessFields } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts'
-import { createTaskDirectories } from './job-directories.ts'
+import { createTaskDirectories, type DirectoryPlan } from './job-directories.ts'
 import type { KeptTasks } from './kept-tasks.ts'
 import { accountOf } from './local-account.ts'
 import { asRental } from './rentals/rental-submission.ts'
@@ -172,7 +172,10 @@ async function prepareTasks(
       (await parts.taskSubmission.tokenFor(work.tranche, work.document.user, signal))
     const plan = { ...work, ...inputs, site, account, environment, isBatchHost, copies, token }
     const privateVariables = asOwner?.in_place && parts.privateVariablesOf?.(work.job)
-    await createTaskDirectories(parts, { ...plan, privateVariables }, signal)
+    const isRental = work.contract.startEpochMs !== undefined
+    const share = (all: DirectoryPlan) => parts.data.inputs.share(workspace, all, signal)
+    const sharing = inputTreeOf(work) && { isRental, share }
+    await createTaskDirectories(parts, { ...plan, ...sharing, privateVariables }, signal)
   } finally {
     if (hasInputs(work)) await copies.remove()
   }
@@ -291,6 +294,7 @@ export async function submitTranche(
       ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
       ...(parts.driver.abilities.apptainer && { apptainer: parts.driver.abilities.apptainer }),
       ...(await mountsOf(parts, work)),
+      ...(inputTreeOf(work) && (await parts.data.inputs.submitted(id))),
       ...(isForwarded(parts.driver) && forOtherFederation(work)),
       owner: { user: document.user, home: tranche.home },
       origin: { job: work.job, project: document.project ?? '' },

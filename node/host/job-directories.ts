@@ -11,7 +11,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { reservedName, sizeOf, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { realProgramsName } from '../scheduler/batch/view.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
-import { inputListName } from '../scheduler/processes/input-check.ts'
+import { inputListName, inputTreeName } from '../scheduler/processes/input-check.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
@@ -54,6 +54,19 @@ export interface DirectoryPlan {
   readonly ownFiles?: ReadonlyMap<string, string>
   /** [DATA-4] Set if the tasks have different inputs. `manifest` then has the common files. */
   readonly inputsOf?: ((task: number) => TaskInputs) | undefined
+  readonly isRental?: boolean
+  /** [STAGE-13] Is called with the files that all tasks start with. */
+  readonly share?: (plan: DirectoryPlan) => Promise<SharedInputs | undefined>
+  readonly shared?: SharedInputs | undefined
+}
+
+export interface SharedInputs {
+  /** Returns the entries that the shared tree lacks. */
+  ownPartOf(manifest: Manifest): Manifest
+  /** The tree that a task copies when it starts, unless it has an overlay. */
+  readonly copiedFrom?: string
+  /** A file that an overlay copies keeps the access time that it has in the tree. */
+  readonly accessedEpochMs?: number
 }
 
 interface TaskInputs {
@@ -104,8 +117,11 @@ export async function createTaskDirectories(
     manifest: initialFiles(given, clock.now()),
     ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
   }
-  const accessedEpochMs = clock.now()
-  await createForAccount(storage, plan, signal)
+  const nowEpochMs = clock.now()
+  const shared = await plan.share?.(plan)
+  const manifest = shared?.ownPartOf(plan.manifest) ?? plan.manifest
+  await createForAccount(storage, { ...plan, manifest, shared }, signal)
+  const accessedEpochMs = shared?.accessedEpochMs ?? nowEpochMs
   if (!plan.tranche.inputs && !plan.document.inputs) return
   const modifiedEpochMs = Math.min(accessedEpochMs, await oldestInputEpochMs(plan))
   await storage.workspace.placeSentinel(plan.tranche.id, { accessedEpochMs, modifiedEpochMs })
@@ -137,7 +153,7 @@ async function createForAccount(
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
   const isLarge = (task: number): boolean =>
-    sizeOf(plan.inputsOf?.(task).manifest ?? plan.manifest) > smallBytes
+    sizeOf(plan.inputsOf ? ownFilesOf(plan, plan.inputsOf(task)) : plan.manifest) > smallBytes
   // Both copies exist briefly, so large trees are copied one at a time.
   const batchSize = (plan.inputsOf ? all : all.slice(0, 1)).some(isLarge) ? 1 : smallBatchSize
   for (let at = 0; at < all.length; at += batchSize) {
@@ -177,10 +193,15 @@ function planForTask(plan: DirectoryPlan, task: number, inputs: TaskInputs): Dir
   return {
     ...plan,
     tranche: { ...plan.tranche, tasks: [[task, task]] },
-    manifest: initialFiles({ ...plan, manifest: inputs.manifest }, clock.now()),
+    manifest: ownFilesOf(plan, inputs),
     environment: { ...plan.environment, special },
     inputsOf: undefined,
   }
+}
+
+function ownFilesOf(plan: DirectoryPlan, { manifest }: TaskInputs): Manifest {
+  const all = initialFiles({ ...plan, manifest }, clock.now())
+  return plan.shared?.ownPartOf(all) ?? all
 }
 
 /** Creates the directories in batches if the inputs are small. Returns the remaining tasks. */
@@ -279,6 +300,7 @@ function scriptsOf({
   token,
   ownFiles,
   privateVariables,
+  shared,
 }: DirectoryPlan): Map<string, string> {
   const refusesSubmissions =
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
@@ -288,10 +310,10 @@ function scriptsOf({
   if (privateVariables) files.set(privateVariablesName, privateVariables)
   const inputs = pathsOf(manifest)
   if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)
+  if (shared?.copiedFrom) files.set(inputTreeName, `${shared.copiedFrom}\n`)
   // Hides `.gridnode` from `git status`, also if the repository is above the task's directory.
-  if (document.seen_at !== undefined || manifest.files.some(({ path }) => path === '.git/HEAD')) {
-    files.set('.gitignore', '*\n')
-  }
+  const mayHaveRepository = shared || manifest.files.some(({ path }) => path === '.git/HEAD')
+  if (document.seen_at !== undefined || mayHaveRepository) files.set('.gitignore', '*\n')
   return token === undefined ? files : files.set(tokenName, `${token}\n`)
 }
 

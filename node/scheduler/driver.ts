@@ -120,6 +120,11 @@ export interface Submission {
   readonly readOnly?: readonly string[]
   /** Requires `seenAt`, and a sandbox or view. A sandbox mounts no originals. */
   readonly roots?: readonly TaskMount[]
+  /**
+   * [STAGE-13] The tasks share the inputs in `files`. With `work`, the parent of the work
+   * directories, each gets an overlay. Otherwise it copies them when it starts (input-check.ts).
+   */
+  readonly inputTree?: { readonly files: string; readonly work?: string | undefined }
   /** The value of HOME, in a sandbox too. Set with `roots`. */
   readonly home?: string
   /** [OWNER-1] The tasks have no sandbox. A session's command follows `innerPrefix`. */

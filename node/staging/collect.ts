@@ -37,6 +37,7 @@ import {
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
+import type { Untouched } from './shared/untouched.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
 import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
@@ -73,6 +74,8 @@ export interface CollectOptions {
   readonly external?: SendFiles | undefined
   /** Adds a change set to the tree. */
   readonly baseline?: Baseline | undefined
+  /** Set by the workspace for a task with an overlay. */
+  readonly untouched?: Untouched | undefined
 }
 
 /** [STAGE-11] The state of a task's directory when the task started. */
@@ -167,7 +170,20 @@ export async function collectTree(
       problem: (problem) => builder.problem(problem),
       signal,
     }
-    await walkTree(walk)
+    const addsKnown = (path: string): boolean => {
+      const known = !external && !filter.isShadowed(path) && options.untouched?.entriesAt(path)
+      if (!known) return false
+      const takes = (one: string, kind: 'file' | 'directory'): boolean =>
+        filter.takes(one, kind) && !isDiscardedPath(one)
+      for (const file of known.files.filter((one) => takes(one.path, 'file'))) {
+        builder.stored(file)
+        filter.note(file.path, 'file')
+      }
+      for (const one of known.emptyDirectories)
+        if (takes(one, 'directory')) walk.emptyDirectory(one)
+      return true
+    }
+    await walkTree({ ...walk, addsKnown })
     if (options.outsideOf !== undefined) {
       if (filter.enters(rootsDirectory)) await walkOutside(walk, options.outsideOf)
       else
@@ -188,8 +204,10 @@ export async function storeCollected(
   root: FileHandle,
   builder: TreeBuilder,
   missing: readonly string[],
-  { store, owner, attributes, baseline, comparison, restore = (manifest) => manifest }: Collection,
+  collection: Collection,
 ): Promise<Collected> {
+  const { store, owner, attributes, baseline, comparison, untouched } = collection
+  const { restore = (manifest) => manifest } = collection
   for (const problem of comparison?.problems ?? []) builder.problem(problem)
   const built = builder.finish(
     comparison?.changes,
@@ -197,7 +215,9 @@ export async function storeCollected(
   )
   const manifest =
     attributes === true
-      ? restore(await withDirectoryModes(root, built.manifest, comparison?.originalModes))
+      ? restore(
+          await withDirectoryModes(root, built.manifest, comparison?.originalModes, untouched),
+        )
       : withoutAttributes(built.manifest)
   return { ...built, manifest, missing, treeHash: await storeTree(store, manifest, owner) }
 }

@@ -82,8 +82,10 @@ async function listOf(directory: FileHandle): Promise<InspectedPath> {
 async function pageOf(directory: FileHandle, offset: number): Promise<InspectedPath> {
   const entries: KeptEntry[] = []
   let [seen, bytes] = [0, 0]
-  for await (const { name } of await opendir(pathOf(directory), { bufferSize: 1_024 })) {
-    if (seen++ < offset) continue
+  for await (const found of await opendir(pathOf(directory), { bufferSize: 1_024 })) {
+    // An overlay marks a deleted input with a device.
+    if (found.isCharacterDevice() || seen++ < offset) continue
+    const { name } = found
     const stats = await lstat(below(directory, name)).catch(() => undefined)
     const entry: KeptEntry = {
       name,

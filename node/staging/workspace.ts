@@ -56,6 +56,9 @@ import {
   type FileTimes,
   type SentinelState,
 } from './sentinel.ts'
+import { withMerged } from './shared/overlay.ts'
+import { readSharedTree, readTreeIndex, type SharedTree } from './shared/tree-record.ts'
+import { findUntouched } from './shared/untouched.ts'
 import { openSmallFiles } from './small-files-thread.ts'
 import type { PlaceSmall } from './small-files.ts'
 import { StagingError, writeError } from './staging-error.ts'
@@ -172,6 +175,26 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     await using handle = await openDirectories(root, namesOf(directory), openDirectory)
     return await work(handle)
   }
+  const overlayOf = async (directory: string): Promise<Required<SharedTree> | undefined> => {
+    const { path, work } = (await readSharedTree(spool, namesOf(directory)[0])) ?? {}
+    return path === undefined || work === undefined ? undefined : { path, work }
+  }
+  const collectOverlay = async (
+    { directory, tree }: { readonly directory: string; readonly tree: Required<SharedTree> },
+    patterns: readonly OutputPattern[],
+    given: CollectOptions,
+  ): Promise<Collected> => {
+    const [inputs, index] = [await given.inputs?.(), await readTreeIndex(tree)]
+    const untouched = await opened(directory, (upper) => findUntouched(upper, index, inputs))
+    return withMerged(tree, directory, async (merged) => {
+      const { baseline, outsideOf } = given
+      const hasOutside = outsideOf !== undefined && (await hasOutsideWrites(merged, outsideOf))
+      const known = { ...given, untouched, outsideOf: hasOutside ? outsideOf : undefined }
+      const comparison =
+        baseline && (await compareWithBaseline(merged, patterns, { ...known, baseline }))
+      return collectTree(merged, patterns, { ...known, store, inputs, comparison })
+    })
+  }
   /** A failed collection is not charged, so `chmod 0 . .gridnode` must not cause one. */
   const unlock = (directory: string): Promise<void> =>
     opened(directory, async (handle) => {
@@ -266,6 +289,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
       await unlock(directory)
+      const overlay = await overlayOf(directory)
+      if (overlay) return collectOverlay({ directory, tree: overlay }, patterns, collectOptions)
       const { outsideOf } = collectOptions
       const hasOutside =
         outsideOf !== undefined &&
@@ -328,8 +353,11 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
       ),
-    inspect: (directory, path, range) =>
-      opened(directory, (handle) => inspectPath(handle, path, range)),
+    async inspect(directory, path, range) {
+      const overlay = await overlayOf(directory)
+      const read = (handle: FileHandle) => inspectPath(handle, path, range)
+      return overlay ? withMerged(overlay, directory, read) : opened(directory, read)
+    },
     async changeOwner(directory, account) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)

@@ -5,9 +5,11 @@ import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import { isUnpackedIntact } from '../../data/cache-directory.ts'
 import { get } from '../../loop/tables.ts'
-import { inputsMissingName } from '../../scheduler/processes/input-check.ts'
-import { Failure } from '../../system/failure.ts'
+import { inputsMissingName, inputTreeName } from '../../scheduler/processes/input-check.ts'
+import { readSharedTree } from '../../staging/shared/tree-record.ts'
+import { Failure, ignoring } from '../../system/failure.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
+import { unrenamedDirectory } from './overlay-check.ts'
 
 /** Returns whether the task did not start because an input was missing. A task can feign that. */
 export async function lackedInputs(
@@ -24,13 +26,40 @@ export async function lackedInputs(
 }
 
 /**
+ * [STAGE-13] Returns whether the task has not finished copying its shared tree, and so never started.
+ * @throws Failure `cleaned`, and `overlay` if the task must run again with a copy
+ */
+export async function lackedSharedTree(parts: HostParts, work: Work, task: number) {
+  const { workspace, data } = parts
+  const tree = inputTreeOf(work) && (await readSharedTree(data.jobsDirectory, work.tranche.id))
+  if (!tree) return false
+  const directory = workspace.directory(work.tranche.id, task)
+  if (tree.work !== undefined) {
+    const name = await unrenamedDirectory(workspace, directory, tree)
+    if (name === undefined) return false
+    data.inputs.avoidOverlays(work)
+    const what = `the task could not rename the input directory ${name} in an overlay`
+    throw new Failure('overlay', `${what}; this site gives the next attempt a copy`)
+  }
+  if (!(await workspace.marker(directory, [inputTreeName]))) return false
+  const request = await workspace
+    .peek(directory, inputTreeName, { offset: 0, bytesMax: 1 })
+    .catch(ignoring('ESTALE', 'PATH_REFUSED'))
+  if (!request?.bytes.length) return false
+  if (!(await isUnpackedIntact(tree.path))) throw cleaned('input files of the task')
+  return true
+}
+
+/**
  * Returns false if a cleaner can be neither confirmed nor ruled out.
  * @throws Failure `cleaned`
  */
 export async function requireUncleaned(parts: HostParts, work: Work): Promise<boolean> {
   if (!inputTreeOf(work)) return true
   const sentinel = await parts.workspace.sentinelState(work.tranche.id)
-  if (sentinel === 'removed') throw cleaned('input files of the task')
+  const tree = await readSharedTree(parts.data.jobsDirectory, work.tranche.id)
+  const hasLostLower = tree?.work !== undefined && !(await isUnpackedIntact(tree.path))
+  if (sentinel === 'removed' || hasLostLower) throw cleaned('input files of the task')
   const { roots = [], image } =
     (await dataDirectoryOf(parts, work)?.readMounts({ isRequired: false })) ?? {}
   const layers = roots.filter(({ kind }) => kind === 'layer').map(({ source }) => source)

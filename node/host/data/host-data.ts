@@ -21,11 +21,13 @@ import type { Logger } from '../../system/logger.ts'
 import { openDataObserver } from '../data-capacity.ts'
 import type { TicketClient } from '../ticket-client.ts'
 import { removeDataDirectory, tranchesWithData } from './data-directory.ts'
+import { openInputSharing, type InputSharing } from './shared-inputs.ts'
 
 export interface HostData {
   /** The real path of `staging.jobs`. */
   readonly jobsDirectory: string
   readonly cache: DataCache
+  readonly inputs: InputSharing
   readonly client: HttpClient
   readonly tickets: TicketClient
   readonly counters: Counters
@@ -76,8 +78,9 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
     volumePath,
   )
   current.reloaded.add(() => void cache.trim().catch(warn))
+  const inputs = openInputSharing({ jobsDirectory, cache, driver, logger })
   const release = async (tranche: TrancheId): Promise<void> => {
-    await removeDataDirectory(jobsDirectory, tranche)
+    await Promise.all([removeDataDirectory(jobsDirectory, tranche), inputs.remove(tranche)])
     await cache.release(tranche)
   }
   // A database that was restored from a backup may lack the records of some tranches.
@@ -88,6 +91,7 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   return {
     jobsDirectory,
     cache,
+    inputs,
     client,
     tickets,
     counters,

@@ -9,7 +9,7 @@ import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import type { Resources, Submission } from '../driver.ts'
 import { awaitChild } from '../processes/await-child.ts'
-import { lacksInputs } from '../processes/input-check.ts'
+import { copyInputs, lacksInputs } from '../processes/input-check.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { cgroupMeasurement } from './metrics/job-cgroup.ts'
@@ -194,6 +194,7 @@ run() {
   ${submission.pathSetup === undefined ? '' : pathPreparation(submission.pathSetup)}
   read -r up idle </proc/uptime
   (
+  ${submission.inputTree ? `${copyInputs()} || exit ${inputsMissingCode}` : ''}
   if ${lacksInputs}; then exit ${inputsMissingCode}; fi
   ${dialect.printNode === undefined ? '' : `${dialect.printNode} >"$base.node"`}
   ${start.lines}

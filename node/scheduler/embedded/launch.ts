@@ -9,9 +9,11 @@ import { mkdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { clock } from '../../system/clock.ts'
+import { overlayArguments } from '../../system/overlay-mount.ts'
 import type { Submission } from '../driver.ts'
 import { readHalt, recordHaltReason, type HaltReason, type Limits } from '../processes/halt.ts'
 import { imageEntry } from '../processes/image-command.ts'
+import { copyInputs } from '../processes/input-check.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
 import {
   sandboxArguments,
@@ -26,6 +28,7 @@ import {
   sandboxStatusFd,
   type SupervisedTask,
 } from '../processes/supervisor.ts'
+import { accountArguments } from '../processes/switch-account.ts'
 import { readStart } from '../processes/task-records.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
@@ -69,7 +72,9 @@ export function launch(launcher: Launcher, task: Task): void {
   const own = taskEnvironment(submission, task.taskIndex)
   const { variables, prefix } = entryOf(submission, own, sandbox)
   const wrapper = wrapperOf(launcher, task)
+  const copies = submission.inputTree && submission.inputTree.work === undefined
   const settings = {
+    copy: copies ? copyInputs(accountArguments(submission.account)) : undefined,
     streams: submission.account === undefined ? '.gridnode' : '',
     groups: launcher.groups,
     variables,
@@ -249,8 +254,10 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
   const { tranche, directory } = task
   const { memoryBytesPerTask } = tranche.submission.resources
   if (memoryBytesPerTask > 0) groups?.add(groupOf(task), memoryBytesPerTask)
-  if (tranche.submission.account !== undefined) return
+  const { account, inputTree } = tranche.submission
   try {
+    if (inputTree?.work) mkdirSync(join(inputTree.work, basename(directory)), { recursive: true })
+    if (account !== undefined) return
     const path = join(directory, sandbox ? temporaryName : '.gridnode')
     mkdirSync(path, { recursive: true })
   } catch {
@@ -265,7 +272,7 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
  */
 function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const { sandbox, recent } = launcher
-  if (!sandbox || tranche.submission.asOwner) return ''
+  if (!sandbox || tranche.submission.asOwner) return overlayText(tranche.submission)
   const parent = dirname(directory)
   const nowMs = clock.monotonicMs()
   const isSame = recent?.tag === tranche.submission.tag && recent.parent === parent
@@ -274,9 +281,23 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const task = { directory, seenAt, account, readOnly, roots, home, image }
   const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
   argv.splice(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
-  const wrapper = shellText(argv, directory)
+  const wrapper = overlayText(tranche.submission) + shellText(argv, directory)
   launcher.recent = { tag, parent, wrapper, builtMs: nowMs }
   return wrapper
+}
+
+/** [STAGE-13] The sandbox then finds the merged directory in place of the task's own. */
+function overlayText({ inputTree }: Submission): string {
+  if (inputTree?.work === undefined) return ''
+  // No path contains a NUL byte.
+  const [upper, work] = ['\0upper', '\0work']
+  const variables = new Map([
+    [upper, '"$directory"'],
+    [work, `${quotedWord(inputTree.work)}/"\${directory##*/}"`],
+  ])
+  return overlayArguments({ lower: inputTree.files, upper, work })
+    .map((word) => `${variables.get(word) ?? quotedWord(word)} `)
+    .join('')
 }
 
 /**

@@ -129,6 +129,7 @@ function areAlike(a: Submission, b: Submission): boolean {
     one.seenAt,
     one.readOnly,
     one.roots,
+    one.inputTree,
     one.image,
     one.asOwner,
     one.startsEpochMs,

@@ -1,10 +1,28 @@
-// [STAGE-12] Generates the shell code that checks a task's inputs when it starts, which may be days
-// after staging. The file names are relative to the task's `.gridnode`. Pure.
+// [STAGE-12] Generates the shell code that copies and checks a task's inputs when it starts, which
+// may be days after staging. The file names are relative to the task's `.gridnode`. Pure.
+
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import { readProgram } from '../../system/program-file.ts'
 
 /** Lists the paths of the inputs, each followed by a zero byte. */
 export const inputListName = 'inputs'
 /** Exists if the task did not start because an input was missing. */
 export const inputsMissingName = 'inputs-missing'
+/** [STAGE-13] Names the shared tree, until the task has copied it. */
+export const inputTreeName = 'input-tree'
+
+const request = `.gridnode/${inputTreeName}`
+const copyProgram = `gn_request=${request}\n${readProgram('./copy-inputs.sh', import.meta.url)}`
+
+/**
+ * Returns a command for the task's directory, which fails if the shared tree cannot be copied.
+ *
+ * @param prefix switches to the task's account
+ */
+export function copyInputs(prefix: readonly string[] = []): string {
+  const argv = [...prefix, '/bin/sh', '-c', `exec 2>>.gridnode/stderr\n${copyProgram}`]
+  return `[ ! -s ${request} ] || ${argv.map(quotedWord).join(' ')} </dev/null`
+}
 
 const list = `.gridnode/${inputListName}`
 

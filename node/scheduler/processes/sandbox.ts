@@ -198,15 +198,16 @@ export function checkSeenAt(seenAt: string): string | undefined {
 /** Returns an error if a symbolic link of this machine or the job would misplace a task's mount. */
 export function checkMounts(
   { hide, hideNow }: SandboxOptions,
-  { seenAt, roots = [], image, readOnly = [], tasks }: Submission,
+  { seenAt, roots = [], image, readOnly = [], tasks, inputTree }: Submission,
 ): string | undefined {
   if (seenAt === undefined) return undefined
   const own = image ? [] : roots.filter(({ kind }) => kind !== 'original')
   const mounts = taskMounts(normalize(seenAt), own)
   const empty = ['/tmp', ...hiddenAlways, ...hide, ...(hideNow?.() ?? [])]
+  const trees = [...tasks, ...(inputTree ? [{ directory: inputTree.files }] : [])]
   return (
     (image ? undefined : aliasError(mounts, empty)) ??
-    tasks.map(({ directory }) => inputLinkError(mounts, directory, readOnly)).find(Boolean)
+    trees.map(({ directory }) => inputLinkError(mounts, directory, readOnly)).find(Boolean)
   )
 }
 

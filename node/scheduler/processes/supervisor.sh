@@ -7,7 +7,7 @@
 # supervisor.
 #
 # Parameters: `gn_input_list`, `gn_inputs_missing_code` and the function `gn_lacks_inputs`. Each
-# request sets further variables, and calls `supervise`.
+# request sets further variables, and calls `supervise`. The first also defines `copy_inputs`.
 # shellcheck shell=sh
 
 records=$2 task= up=
@@ -32,9 +32,9 @@ supervise() {
   [ -n "$groups" ] && [ -d "$group" ] || group=
   how=exited code=126
   if ! cd "$directory"; then :
-  elif gn_lacks_inputs; then code=$gn_inputs_missing_code
-  # A request to stop may have arrived during that check.
-  elif [ -f ".gridnode/$gn_input_list" ] && [ -e "$base.halt" ]; then code=143
+  elif ! copy_inputs || gn_lacks_inputs; then code=$gn_inputs_missing_code
+  # A request to stop may have arrived meanwhile.
+  elif { [ -n "$copies" ] || [ -f ".gridnode/$gn_input_list" ]; } && [ -e "$base.halt" ]; then code=143
   elif [ -z "$group" ]; then
     { command_of_task ''; } </dev/null >>"$out" 2>>"$error"
     code=$?

@@ -40,6 +40,8 @@ export interface Settings {
   readonly wrapper: string
   /** The PATH in which the command's program is found, if there is no wrapper. */
   readonly path: string
+  /** Shell code that copies the inputs into the task's directory, if they are in a shared tree. */
+  readonly copy?: string | undefined
   readonly command: readonly string[]
 }
 
@@ -86,7 +88,9 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
       program: name,
       // The supervisor may have been idle since its previous task.
       up: '',
+      copies: settings.copy === undefined ? '' : '1',
     }) +
+    `copy_inputs() { ${settings.copy ?? ':'}; }\n` +
     (wrapper === '' ? avoidBuiltin(name, settings.path) : "trap '' TERM\n") +
     `command_of_task() { ${argv.join(' ')}; }\n${nextTask(task)}`
   )

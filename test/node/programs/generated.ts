@@ -27,6 +27,7 @@ const submission: Submission = {
   jobName: 'j',
   command: ['true'],
   environment: {},
+  inputTree: { files: '/x/tree' },
   tasks: [task, { taskIndex: 7, directory: '/x/7' }],
   resources: { coresPerTask: 2, memoryBytesPerTask: 2 ** 30, walltimeSeconds: 60, gpusPerTask: 1 },
 }

@@ -1,0 +1,104 @@
+// [STAGE-13] Unpacks an input tree into an entry of the data cache:
+//
+//   tree/             only the daemon, and the group of an account that copies from it, can enter
+//     files/          the tree
+//     index.json      its manifest
+//     paths           its files, links and empty directories, each followed by a zero byte
+//     mode-NNN        likewise, the paths whose copies need this mode
+
+import { chmod, chown, mkdir, rename, rmdir, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import type { TrancheId } from '../../../protocol/base/ids.ts'
+import { reservedName, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { removeTree } from '../../data/cache-tree.ts'
+import type { LocalAccount } from '../../scheduler/driver.ts'
+import { modeOf, type EarlyCopies } from '../../staging/early-copies.ts'
+import {
+  filesName,
+  indexName,
+  treeDirectoryName,
+  type TreeIndex,
+} from '../../staging/shared/tree-record.ts'
+import { ancestorsOf, pathsOf } from '../../staging/tree-builder.ts'
+import type { Workspace } from '../../staging/workspace.ts'
+import { clock } from '../../system/clock.ts'
+import { isDataTarget } from './data-directory.ts'
+
+export interface Unpacking {
+  readonly workspace: Workspace
+  readonly tranche: TrancheId
+  readonly manifest: Manifest
+  readonly copies: EarlyCopies | undefined
+  /** The job account, if it copies the files. It can read them, but not change them. */
+  readonly reader: LocalAccount | undefined
+  /** The job account, if it has an overlay. Its sandbox hides the files. */
+  readonly owner: LocalAccount | undefined
+}
+
+export const treeName = 'tree'
+
+/** Returns the entries that are the same in every tranche, in a canonical form. */
+export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
+  const isShared = (path: string): boolean => !isInside(path, reservedName)
+  const entries = {
+    files: manifest.files
+      .filter(({ path }) => isShared(path))
+      .map(({ changedEpochUs: _, isReadDenied: __, ...file }) => file),
+    directories: manifest.directories.filter(isShared),
+    links: (manifest.links ?? []).filter(
+      ({ path, target }) => isShared(path) && !isDataTarget(tranche, target),
+    ),
+  }
+  const modes = new Map(manifest.directoryModes?.map(({ path, mode }) => [path, mode]))
+  const directories = new Set([...ancestorsOf(pathsOf(entries)), ...entries.directories])
+  const directoryModes = [...directories].map((path) => ({ path, mode: modes.get(path) ?? 0o755 }))
+  return { ...entries, directoryModes }
+}
+
+/** @throws the errors of `Workspace.place` */
+export async function unpackInputs(
+  { workspace, tranche, manifest, copies, reader, owner }: Unpacking,
+  entry: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const index: TreeIndex = { manifest, unpackedEpochMs: clock.now() }
+  const placed = workspace.directory(treeDirectoryName(tranche) as TrancheId, 0)
+  const tree = join(entry, treeName)
+  const lists = new Map([['paths', pathsOf(manifest)]])
+  const readable = (path: string, mode: number, bits: number): number => {
+    const changed = (mode | bits) & ~0o022
+    const name = `mode-${mode.toString(8)}`
+    if (changed !== mode) (lists.get(name) ?? lists.set(name, []).get(name)!).push(path)
+    return changed
+  }
+  const stored = reader && {
+    ...manifest,
+    files: manifest.files.map((file) => ({
+      ...file,
+      mode: readable(file.path, modeOf(file), 0o444),
+    })),
+    directoryModes: (manifest.directoryModes ?? []).map(({ path, mode }) => ({
+      path,
+      mode: readable(path, mode, 0o555),
+    })),
+  }
+  await removeTree(entry)
+  await mkdir(tree, { recursive: true, mode: 0o700 })
+  await workspace.place(stored ?? manifest, placed, signal, copies)
+  await rmdir(join(placed, reservedName))
+  if (owner) await workspace.changeOwner(placed, owner)
+  await rename(placed, join(tree, filesName))
+  await chmod(dirname(placed), 0o700)
+  // An aborted tranche may have begun to remove the files.
+  signal.throwIfAborted()
+  await writeFile(join(tree, indexName), JSON.stringify(index))
+  for (const [name, paths] of lists) {
+    await writeFile(join(tree, name), paths.map((path) => `./${path}\0`).join(''))
+    await chmod(join(tree, name), 0o644)
+  }
+  if (!reader) return
+  await chmod(join(tree, filesName), 0o755)
+  await chown(tree, -1, reader.gid)
+  await chmod(tree, 0o750)
+}
