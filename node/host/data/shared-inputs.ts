@@ -58,6 +58,8 @@ export const sharingThresholds = {
   tree: { entries: smallEntries, bytes: smallBytes },
   overlay: { entries: smallEntries, bytes: 8 * 2 ** 20 },
 }
+/** A task with this input runs without the recorder. */
+const unrecordedName = '.gridnode-unrecorded'
 const rememberedMax = 10_000
 /** Generous bounds on the space of a directory, and of a path in the lists beside the tree. */
 const [entryBytes, pathFactor] = [8_192, 8]
@@ -80,7 +82,10 @@ export function openInputSharing(parts: SharingParts): InputSharing {
     if (!mounts || manifest.directoryModes?.length === 0) return mounts
     // A directory of the tree cannot be renamed. The task must then be noticed, and run again.
     const canRepeat = document.rerun !== 0 && !renamingUsers.has(userOf(plan))
-    return showsRenames && environment.recordsLookups === true && canRepeat
+    const isRecorded =
+      environment.recordsLookups === true &&
+      !manifest.files.some(({ path }) => path === unrecordedName)
+    return showsRenames && isRecorded && canRepeat
   }
 
   return {

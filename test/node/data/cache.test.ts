@@ -7,7 +7,7 @@ import { Readable } from 'node:stream'
 import { adoptFile } from '../../../node/data/adopt.ts'
 import { syncImages } from '../../../node/data/cache-directory.ts'
 import { openDataCache } from '../../../node/data/cache.ts'
-import { DataError, type CacheRequest } from '../../../node/data/interface.ts'
+import { DataError, shortLivedName, type CacheRequest } from '../../../node/data/interface.ts'
 import { openCounters } from '../../../node/system/counters.ts'
 import { setGeneration } from '../../../node/system/generation.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -305,4 +305,25 @@ t('a download is aborted when free disk space falls to the reserved minimum', as
   await assert.rejects(get('a', { sizeBytes: 2 ** 29, fill }), /disk of the data cache is full/)
   await get('b')
   assert.equal(list('files'), [sha256Hex('b')])
+})
+
+t('[STAGE-13] a short-lived entry is deleted ten minutes after its last use', async (ctx) => {
+  const first = await open(ctx)
+  const [idle, used] = ['a', 'b'].map((label) => shortLivedName(sha256Hex(label))) as [
+    string,
+    string,
+  ]
+  const entries = [
+    await first.get('a', { name: idle }),
+    await first.get('b', { name: used, owner: 'tranche' }),
+    await first.get('c'),
+  ]
+  await first.cache.trim()
+  assert.equal(first.list('files').length, 3)
+  await first.cache.close()
+  const earlier = new Date(Date.now() - 660_000)
+  for (const { path } of entries) fs.utimesSync(path, earlier, earlier)
+  const { cache, list } = await open(ctx, first.directory)
+  await cache.trim()
+  assert.equal(list('files').toSorted(), [used, sha256Hex('c')].toSorted())
 })

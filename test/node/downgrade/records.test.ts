@@ -1,6 +1,7 @@
 // Tests the inspection and conversion of the records that the state machine and the spool have written.
 
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { convertRecords } from '../../../node/downgrade/convert.ts'
 import { inspectRecords } from '../../../node/downgrade/inspect.ts'
@@ -8,6 +9,7 @@ import { countOf, listOf, remove, resident, type Table } from '../../../node/dow
 import { writeSpoolFiles } from '../../../node/downgrade/spool-files.ts'
 import { viewOf } from '../../../node/loop/tables.ts'
 import { openChunkStore } from '../../../node/staging/chunk-store.ts'
+import { treeDirectoryName, writeSharedTree } from '../../../node/staging/shared/tree-record.ts'
 import { layouts, setLayout } from '../../../node/store/layout.ts'
 import { openStore, type Store } from '../../../node/store/level.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -192,6 +194,18 @@ t('an announced downtime or a silent host blocks until the wait ends', async (ct
   change(home, 'homeTranches', { downUntilEpochMs: 0, state: { ...state, waitsUntilEpochMs: end } })
   pair.commit(home, [{ table: 'pulsesHeard', key: host.name, value: world.nowMs + 60_000 }])
   assert.equal(await at(world.nowMs, end - 1, end), [[], blocked, []])
+})
+
+t('[STAGE-13] a tranche whose tasks share their inputs blocks', async (ctx) => {
+  const { world, home, host, submit } = scene()
+  const [job, jobsDirectory] = [submit(), ctx.tmp()]
+  const site = { ...(await storeOf(ctx, host)), name: host.name, nowEpochMs: world.nowMs }
+  const found = () => listOf(inspectRecords({ ...site, jobsDirectory }))
+  assert.equal(await found(), [])
+  const [id] = [...pair.view(host).entries('hostTranches')][0]!
+  await mkdir(`${jobsDirectory}/${treeDirectoryName(id)}`)
+  await writeSharedTree(jobsDirectory, id, { path: '/cache/tree' })
+  assert.equal(await found(), [['shared_inputs', `${job} of ${home.name}`]])
 })
 
 t('an image from a URL, a recall and an assigned machine block', async (ctx) => {

@@ -1,9 +1,13 @@
 // Stages one task with the host's own code, runs a shell command in its directory, and collects it.
 
 import { execFileSync } from 'node:child_process'
+import { openDataCache } from '../../../node/data/cache.ts'
 import { collectTask } from '../../../node/host/collect-task.ts'
+import { openInputSharing } from '../../../node/host/data/shared-inputs.ts'
 import { stageTranche, type HostParts } from '../../../node/host/host-work.ts'
+import type { Driver } from '../../../node/scheduler/driver.ts'
 import { loadTree } from '../../../node/staging/stored-tree.ts'
+import { openCounters } from '../../../node/system/counters.ts'
 import type { Hash, TrancheId } from '../../../protocol/base/ids.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -14,6 +18,7 @@ import { MiB, openSite, plant } from '../staging/sites.ts'
 interface TaskOptions {
   readonly document?: object
   readonly tranche?: object
+  readonly contract?: object
   readonly how?: string
   readonly report?: object
   readonly scheduler?: string
@@ -23,9 +28,28 @@ export function shell(cwd: string, command: string): string {
   return execFileSync('bash', ['-ec', command], { cwd, encoding: 'utf8' })
 }
 
-/** @param setup a command that creates the inputs */
-export async function openHost(ctx: Context, setup: string) {
+/**
+ * @param setup a command that creates the inputs
+ * @param driver if given, tasks can share their inputs, and the caller runs them through it
+ */
+export async function openHost(ctx: Context, setup: string, driver?: Driver) {
   const { store, workspace, directory: spool } = await openSite(ctx)
+  const [jobsDirectory, limit] = [`${spool}/jobs`, { bytes: 1024 * MiB }]
+  const logger = { warn: () => undefined, info: () => undefined }
+  const cache = await openDataCache({
+    directory: `${jobsDirectory}/cache`,
+    bytesMax: () => limit.bytes,
+    counters: openCounters(),
+    logger,
+  })
+  ctx.after(() => cache.close())
+  const inputs = openInputSharing({
+    jobsDirectory,
+    cache,
+    logger,
+    driver: driver ?? { kind: 'federation' },
+  })
+  const release = (id: TrancheId) => Promise.all([inputs.remove(id), cache.release(id)])
   let tranches = 0
   const nextId = () => String(++tranches).padStart(16, '0') as TrancheId
   const source = workspace.directory(nextId(), 0)
@@ -67,7 +91,7 @@ export async function openHost(ctx: Context, setup: string) {
     const events: EventOf<'taskCollected' | 'taskCollectFailed'>[] = []
     const tables = new Map<string, Map<string, unknown>>([
       ['hostTranches', new Map([[id, tranche]])],
-      ['hostContracts', new Map([[id, { id }]])],
+      ['hostContracts', new Map([[id, { id, ...options.contract }]])],
       ['hostJobs', new Map([[id, { document, job: id }]])],
       [
         'hostTasks',
@@ -79,17 +103,19 @@ export async function openHost(ctx: Context, setup: string) {
       store,
       workspace,
       loop: { tables, push: (event: never) => events.push(event) },
-      driver: { kind: options.scheduler ?? 'embedded' },
-      data: { jobsDirectory: `${spool}/jobs` },
+      driver: driver ?? { kind: options.scheduler ?? 'embedded' },
+      data: { jobsDirectory, inputs, release },
+      pool: { prepare() {}, assignedEpochMs() {}, inspectSoon() {} },
+      taskSubmission: {},
       outbox: { prepare: () => Promise.resolve() },
       jobsSpace: { checkWriting: () => Promise.resolve({}) },
-      logger: { warn: () => undefined },
+      logger,
       outputBytesMax: MiB,
     } as unknown as HostParts
     await stageTranche(parts, id, signal)
     assert.equal(events.pop(), { kind: 'trancheStaged', tranche: id })
     const collect = () => collectTask(parts, id, 0, signal).then(() => events.pop()!)
-    return { directory: workspace.directory(id, 0), collect }
+    return { directory: workspace.directory(id, 0), collect, id, parts, events }
   }
   const run = async (command: string, options?: TaskOptions) => {
     const { directory, collect } = await stage(options)
@@ -100,5 +126,5 @@ export async function openHost(ctx: Context, setup: string) {
     const paths = manifest.files.map(({ path }) => path)
     return { ...event, manifest, paths, changes: manifest.changes }
   }
-  return { store, sent, stage, run }
+  return { store, sent, stage, run, spool, cache, limit, workspace }
 }
