@@ -71,13 +71,17 @@ export function openInputSharing(parts: SharingParts): InputSharing {
   const directoryOf = (id: TrancheId): string => join(jobsDirectory, treeDirectoryName(id))
   const remove = (id: TrancheId): Promise<void> => removeTree(directoryOf(id))
 
-  async function allowsOverlay(plan: DirectoryPlan, manifest: Manifest): Promise<boolean> {
+  async function allowsOverlay(
+    plan: DirectoryPlan,
+    manifest: Manifest,
+    spool: string,
+  ): Promise<boolean> {
     const { document, environment, tranche } = plan
     // The steps of a batch job would each need a mount, and an upper directory cannot be shared.
     if (driver.isolation?.sandbox !== 'bubblewrap' || tranche.asOwner) return false
     if (document.seen_at === undefined || environment.hasImage || plan.isRental) return false
     if (!exceeds(manifest, sharingThresholds.overlay)) return false
-    support ??= probeOverlays(jobsDirectory, logger)
+    support ??= probeOverlays(spool, logger)
     const { mounts, showsRenames } = await support
     if (!mounts || manifest.directoryModes?.length === 0) return mounts
     // A directory of the tree cannot be renamed. The task must then be noticed, and run again.
@@ -102,12 +106,14 @@ export function openInputSharing(parts: SharingParts): InputSharing {
       const tasks = [...rangesValues(tranche.tasks)]
       // An earlier attempt may have chosen another way.
       await remove(tranche.id)
-      if (await lstat(dirname(workspace.directory(tranche.id, 0))).catch(ignoreAbsent)) {
+      const parent = dirname(workspace.directory(tranche.id, 0))
+      if (await lstat(parent).catch(ignoreAbsent)) {
         await workspace.removeTasks(tranche.id, tasks)
       }
       const manifest = sharedPartOf(tranche.id, plan.manifest)
       if (!exceeds(manifest, sharingThresholds.tree)) return undefined
-      const hasOverlay = await allowsOverlay(plan, manifest)
+      // Unlike `jobsDirectory`, the path that tasks use may contain links.
+      const hasOverlay = await allowsOverlay(plan, manifest, dirname(parent))
       const [owner, reader] = hasOverlay ? [account, undefined] : [undefined, account]
       const identity = JSON.stringify([userOf(plan), owner?.uid, reader?.gid, manifest])
       const name = shortLivedName(await sha256InPool(Buffer.from(identity)))

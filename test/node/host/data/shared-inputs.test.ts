@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import { probeOverlays } from '../../../../node/host/data/overlay-check.ts'
 import { removeTranche, submitTranche } from '../../../../node/host/host-work.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
+import { openRoot } from '../../../../node/staging/confined.ts'
+import { inspectPath } from '../../../../node/staging/inspect.ts'
 import { loadTree } from '../../../../node/staging/stored-tree.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { lookupsVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -49,6 +51,7 @@ async function open(ctx: Context) {
       contract: { cores: 1, memoryMib: 256, walltimeSeconds: 600, ...contract },
     })
     const { id, parts, events } = staged
+    ctx.after(() => removeTranche(parts, id))
     const start = async (): Promise<void> => {
       await submitTranche(parts, id, ctx.signal)
       assert.equal(events.pop()?.kind, 'trancheSubmitted' as never)
@@ -170,6 +173,14 @@ t('[STAGE-13] listings and sessions show the merged directory of a running task'
   const { status, stderr } = spawnSync(program!, args, { env: entry.value.environment })
   assert.equal(status, 0, String(stderr))
   assert.equal((await task.results()).changes, { complete: true, deleted: ['gone'] })
+  // A directory that is kept for its owner has only the changes.
+  await using upper = await openRoot(task.directory)
+  const kept = await inspectPath(upper, '', { offset: 0, bytesMax: 0, isPaged: true })
+  assert.equal(kept.kind === 'directory' && kept.entries.map(({ name }) => name), [
+    '.gridnode',
+    'ready',
+    'stop',
+  ])
 })
 
 t('[STAGE-13] a tree that a cleaner has damaged gives no results', async (ctx) => {
