@@ -31,16 +31,19 @@ export async function armCleaner(
   const pause = when === 'running' ? join(host.pipes, basename(home)) : undefined
   if (pause) await shell.run(host.pipes, [`mkfifo ${basename(pause)}`])
   let timer: NodeJS.Timeout | undefined
-  host.onQueued.set(home, ({ tasks }) => {
+  host.onQueued.set(home, ({ tasks, inputTree }) => {
     host.onQueued.delete(home)
-    const tranche = dirname(tasks[0]!.directory)
-    if (!pause) return clean(tranche, by)
+    const cacheEntry = inputTree ? [dirname(dirname(inputTree.files))] : []
+    const strike = (): void => {
+      for (const path of [dirname(tasks[0]!.directory), ...cacheEntry]) clean(path, by)
+    }
+    if (!pause) return strike()
     timer = setInterval(() => {
       ignoring(['ENXIO'], () => {
         const pipe = openSync(pause, constants.O_WRONLY | constants.O_NONBLOCK)
         clearInterval(timer)
         rmSync(pause)
-        clean(tranche, by)
+        strike()
         closeSync(pipe)
       })
     }, pollMs)

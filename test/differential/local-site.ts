@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Terminal } from '../../cli/base/terminal.ts'
 import type * as Main from '../../cli/main.ts'
+import type * as Sharing from '../../node/host/data/shared-inputs.ts'
 import type * as View from '../../node/scheduler/batch/view.ts'
 import type { Submission } from '../../node/scheduler/driver.ts'
 import type * as Embedded from '../../node/scheduler/embedded/driver.ts'
@@ -17,6 +18,7 @@ import { removeTree } from './tree.ts'
 
 interface Modules {
   'cli/main.ts': typeof Main
+  'node/host/data/shared-inputs.ts': typeof Sharing
   'node/scheduler/batch/view.ts': typeof View
   'node/scheduler/embedded/driver.ts': typeof Embedded
   'node/site/enroll.ts': typeof Enroll
@@ -38,6 +40,12 @@ export async function openLocalSite({
   const { runGridnode } = await load('cli/main.ts')
   const { prototype: driver } = (await load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
   const { viewArguments } = await load('node/scheduler/batch/view.ts')
+  if (existsSync(join(checkout, 'node/host/data/shared-inputs.ts'))) {
+    // The cases then have staged copies, copies of a shared tree, and overlays.
+    const { sharingThresholds } = await load('node/host/data/shared-inputs.ts')
+    sharingThresholds.tree.entries = 1
+    sharingThresholds.overlay.entries = 1
+  }
   const top = mkdtempSync(join(parent, 'site-'))
   const [directory, pipes] = [join(top, 'data'), join(top, 'pipes')]
   mkdirSync(pipes)
