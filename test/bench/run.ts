@@ -30,6 +30,8 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   environment: () => measure('environment', 'current'),
   'changed-environment': () => measure('changed-environment', 'current'),
   'copy-back': () => measure('copy-back', 'current'),
+  'unread-files': () => measure('unread-files', 'current'),
+  recording: async () => (await import('./recording.ts')).recordingFigures(),
   'at-home': () => measure('at-home', 'current'),
   containers: async () => (await import('./containers.ts')).containerFigures(),
   center: async () => (await import('../sim/center/compare.ts')).scenarioFigures(['center']),
