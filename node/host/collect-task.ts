@@ -93,8 +93,15 @@ export async function collectTask(
     }
     if (await lackedSharedTree(parts, work, task)) {
       const streams = { name: 'stderr', bytesMax: 500 }
-      const error = await readOwnFile(parts.workspace, parts.workspace.directory(id, task), streams)
-      parts.logger.warn('the task did not finish copying its inputs', { ...ids, error: `${error}` })
+      const printed = await readOwnFile(
+        parts.workspace,
+        parts.workspace.directory(id, task),
+        streams,
+      )
+      parts.logger.warn('the task did not finish copying its inputs', {
+        ...ids,
+        error: printed.toString(),
+      })
       return parts.loop.push(nothing)
     }
     const isInPlace = tranche.asOwner?.in_place !== undefined

@@ -145,7 +145,10 @@ export function openInputSharing(parts: SharingParts): InputSharing {
             code: codeOf(error),
           })
         })
-      if (!entry) return void (await remove(tranche.id))
+      if (!entry) {
+        await remove(tranche.id)
+        return undefined
+      }
       const work = join(directoryOf(tranche.id), 'work')
       const tree: SharedTree = { path: join(entry.path, treeName), ...(hasOverlay && { work }) }
       if (hasOverlay) await mkdir(work)
