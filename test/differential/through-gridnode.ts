@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { openClient } from '../../cli/base/client.ts'
 import type { Terminal } from '../../cli/base/terminal.ts'
 import { jobNumberMax, jobOfDecimal } from '../../protocol/base/decimal-id.ts'
-import { lookupsVariable } from '../../protocol/rules/jobs/data/lookups.ts'
 import { editScript, submittedScript, type Case } from './case.ts'
 import { armCleaner, type Host } from './cleaner.ts'
 import { taskVariables, type Shell } from './direct.ts'
@@ -71,8 +70,6 @@ export async function runThroughGridnode(
     const { code, text } = await slurm(
       'sbatch',
       '--parsable',
-      // A tree with directories gets an overlay only if its task is recorded.
-      ...(one.files.size % 2 === 0 ? [`--export=ALL,${lookupsVariable}=1`] : []),
       ...(job.tasks > 1 ? [`--array=1-${job.tasks}`, `-o.output-${at}-%a`] : [`-o.output-${at}`]),
       ...(at > 0 ? [`--dependency=afterany:${ids.at(-1)}`] : []),
       `--wrap=${submittedScript(job, one.isLiteral, at === 0 ? cleaner?.pause : undefined)}`,

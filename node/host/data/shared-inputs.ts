@@ -7,6 +7,7 @@ import { lstat, mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
+import { unrecordedName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { sizeOf, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { removeTree } from '../../data/cache-tree.ts'
@@ -58,8 +59,6 @@ export const sharingThresholds = {
   tree: { entries: smallEntries, bytes: smallBytes },
   overlay: { entries: smallEntries, bytes: 8 * 2 ** 20 },
 }
-/** A task with this input runs without the recorder. */
-const unrecordedName = '.gridnode-unrecorded'
 const rememberedMax = 10_000
 /** Generous bounds on the space of a directory, and of a path in the lists beside the tree. */
 const [entryBytes, pathFactor] = [8_192, 8]
