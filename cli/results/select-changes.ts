@@ -14,7 +14,7 @@ import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { isReplaceable } from './plan-merge.ts'
-import { existingParents, localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
+import { existingParents, localPath, statusOf, treeParentsOf } from './result-paths.ts'
 import { entriesOf, fileOf, isAsSent, isSame, versionOf, type Change } from './tree-entries.ts'
 
 const followedLinksMax = 8

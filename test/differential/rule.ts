@@ -12,7 +12,6 @@ import {
   contentsOf,
   differingPaths,
   entryText,
-  isAtOrBelow,
   isSame,
   removeTree,
   type Entry,

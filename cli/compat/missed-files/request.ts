@@ -92,7 +92,7 @@ export function withCheck(
 function usesTracer({ commands, wrappers }: Scan): boolean {
   return [...wrappers, ...commands].some(({ words }) =>
     words.some(
-      (word, at) => (at === 0 && tracers.test(basename(word))) || /^-fsanitize=/.test(word),
+      (word, at) => (at === 0 && tracers.test(basename(word))) || word.startsWith('-fsanitize='),
     ),
   )
 }

@@ -24,7 +24,9 @@ export function sharedChangeNotes(records: Records, { record, task, sent, tree }
   const used = tree.lookups?.entries.filter(({ kind }) => kind === 'updated' || kind === 'claimed')
   if (!used?.length) return []
   const receipt = { record, task: wholeJob, key: 'shared changes' }
-  const firstTasks = new Map<string, number>(JSON.parse(lockedReceipt(records, receipt) ?? '[]'))
+  const firstTasks = new Map(
+    JSON.parse(lockedReceipt(records, receipt) ?? '[]') as [string, number][],
+  )
   const known = firstTasks.size
   const digests = new Map(sent.files.map(([path, digest]) => [path, digest]))
   const returned = entriesOf(tree)
