@@ -20,7 +20,7 @@ const setup = `mkdir -p raw/deep old empty private many; for n in $(seq 70); do 
   for name in top gone moved mode raw/a raw/deep/b old/c old/d private/key; do echo $name >$name; done
   chmod 600 private/key; chmod 700 private; chmod 666 top; chmod 775 old; ln -s raw/a link
   find . -type f -exec touch -d 2020-02-02 {} +`
-const recorded = [{ name: lookupsVariable, value: '1' }]
+const recorded = [{ name: lookupsVariable, value: '1,home' }]
 const ways = {
   overlay: { document: { environment: recorded } },
   copy: { document: {}, tranche: { tasks: [[0, 1]] } },
