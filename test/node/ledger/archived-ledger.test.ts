@@ -70,7 +70,10 @@ t('snapshots, exports and the report by job include archived records', async (ct
 
   for (const { client, archived } of [home, host]) {
     await eventually(() => archived('ledgerContracts') >= 2)
-    const { size, state } = await client.post<SnapshotResponse>('/v1/ledger/snapshot', {})
+    // A site issues no snapshot just after its first contact with another.
+    const { size, state } = await eventually(() =>
+      client.post<SnapshotResponse>('/v1/ledger/snapshot', {}),
+    )
     const exported = join(ctx.tmp(), 'export')
     await client.post('/v1/ledger/export', { directory: exported })
     const text = readFileSync(join(exported, 'snapshot', String(size)), 'utf8')
