@@ -44,6 +44,7 @@ import { applyAssignments, isStartupFile, readStartup } from './startup-file.ts'
 /** The shell runs these itself, although programs of the same names may exist. */
 const builtins =
   /^(\[|cd|command|echo|false|kill|printf|pwd|read|test|true|type|ulimit|umask|wait)$/
+const loginShell = /^#!.*sh([ \t]+-\w+)*[ \t]+(-[a-z]*l|--login)/
 const containerRuntimes = /^(singularity|apptainer|shifter|ch-run)$/
 
 export function findSoftware(scan: Scan, request: SoftwareRequest): FoundSoftware {
@@ -52,7 +53,8 @@ export function findSoftware(scan: Scan, request: SoftwareRequest): FoundSoftwar
   const { shell } = search
   applyAssignments(search)
   if (request.inheritsEnvironment) addActiveEnvironments(search)
-  else applyStartup(search)
+  // The host's /etc/profile may reset PATH, which the user's own profile would then extend.
+  if (!request.inheritsEnvironment || loginShell.test(request.script ?? '')) applyStartup(search)
   const searched = scan.paths.filter(({ use }) => use === 'search')
   shell.path = [...searched.map(({ path }) => path).toReversed(), ...shell.path]
   addInterpreter(search, request.script ?? '')

@@ -94,6 +94,18 @@ test("a job without the submitter's variables gets its conda and PATH setup from
   assert.equal(activated.shellSetup, `${setup}conda activate ~/conda/envs/b\n`)
 })
 
+test("a login shell gets the entries of the user's profile that /etc/profile removes from PATH", (ctx) => {
+  const bench = softwareBench(ctx, {
+    '~/.profile': 'PATH="$HOME/bin:$PATH"\n',
+    '~/bin/tool': '#!/bin/sh\n',
+  })
+  const setupOf = (shell: string) =>
+    bench.find(`#!${shell}\ntool`, { PATH: '~/bin:/usr/bin:/bin' }).shellSetup
+  for (const shell of ['/bin/bash -l', '/bin/bash -el', '/usr/bin/env -S bash -e --login'])
+    assert.equal(setupOf(shell), 'export PATH=~/bin:"$PATH"\n', shell)
+  assert.equal(setupOf('/bin/bash -e'), '')
+})
+
 test("environment names resolve in conda's search order, and CONDA_ENVS_PATH replaces conda's config files", (ctx) => {
   const bench = softwareBench(ctx, {
     ...layout,
