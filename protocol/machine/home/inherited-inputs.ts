@@ -148,14 +148,18 @@ export function newParentOutputs(view: Reads, id: JobId): readonly ParentOutput[
     if (!notes) continue
     const jobMs = parent.state.kind === 'ended' ? parent.state.epochMs : Number.MAX_SAFE_INTEGER
     const signed = parseHash(notes.document.inputs) ?? ''
-    const sent = parseHash(documentNow(view, parent.id)?.inputs ?? '') ?? ''
     for (const number of rangesValues(tasksOf(notes.document))) {
       if (rangesHave(known.get(parent.id) ?? emptyRanges, number)) continue
       const task = view.get('homeTasks', taskKey(parent.id, number))
       const left = parseHash(task?.report?.tree ?? '')
       // The results of a task in place are only its output, which would mean that it deleted all files.
       if (!task || !left || !isOver(task) || task.isNative || task.inPlace) continue
-      const given = firstInputs(view, task) ?? signed
+      const first = firstInputs(view, task)
+      // Whatever the owner has added since the task was placed would count as deleted.
+      const owners = ownerInputs(view, task) ?? documentNow(view, parent.id)?.inputs
+      const [sent, given] = first
+        ? ([parseHash(owners ?? '') ?? '', first] as const)
+        : ([signed, signed] as const)
       found.push({
         left: { job: parent.id, task: number, site: task.host, sent, given, left },
         jobMs,
@@ -179,6 +183,10 @@ export function firstInputs(view: Reads, { checkpoint, tranche }: HomeTask): Has
   return checkpoint ? checkpoint.firstInputs : view.get('homeTranches', tranche)?.inputs?.tree
 }
 
+function ownerInputs(view: Reads, { tranche }: HomeTask): string | undefined {
+  return view.get('homeTranches', tranche)?.ownerInputs
+}
+
 /** Returns all input trees of a job's tasks, including the trees that the owner submitted. */
 export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
   const document = view.get('jobNotes', id)?.document
@@ -190,6 +198,7 @@ export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
     for (const task of rangesValues(tasksOf(document))) {
       const known = view.get('homeTasks', taskKey(id, task))
       trees.add((known && firstInputs(view, known)) ?? '')
+      trees.add((known && ownerInputs(view, known)) ?? '')
     }
   }
   return new Set([...trees].flatMap((tree) => parseHash(tree) ?? []))

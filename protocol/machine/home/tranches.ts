@@ -147,6 +147,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     host: contract.host,
     hold,
     ...given,
+    ...(inputs && { ownerInputs: documentOf(turn, job.id).inputs }),
     ...(checkpoint && { restarts: checkpoint.restarts }),
     ...(asOwner && { asOwner }),
     ...(rentalEnd && {

@@ -278,6 +278,8 @@ export interface HomeTranche {
   readonly salt: string
   /** The inputs of these tasks, if they differ from those in the job document. */
   readonly inputs?: InputTree
+  /** The owner's inputs when `inputs` was chosen. The owner may replace them later [MISS-5]. */
+  readonly ownerInputs?: string
   /**
    * How often its single task was requeued with its files, which are then `inputs`. Defaults to 0.
    */
