@@ -330,7 +330,7 @@ function addFile(planner: Planner, used: UsedPath): void {
   const isOutside = !isInside(path, top)
   if (uses.has('run') && isOutside && !isStorage(draft, dirname(path))) {
     // A program finds its modules and data files beside itself.
-    addTo(planner, { path: dirname(path), extent: 'small' })
+    addTo(planner, { path: dirname(path), extent: 'small', isUnnamed: true })
   }
   if (isOutside && isShared(draft, used) && addFileLayer(planner, path)) return
   if (addTo(planner, { path, extent: 'whole' })) return

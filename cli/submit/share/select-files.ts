@@ -28,6 +28,8 @@ export interface Part {
   readonly extent: 'whole' | 'small' | 'empty'
   /** The job stays at its home because of this file, so it is copied whatever it contains. */
   readonly isKeptAtHome?: boolean
+  /** [MISS-5] The job names only a program in this directory, so a host cannot ask for more. */
+  readonly isUnnamed?: boolean
   /** See step-records.ts. */
   readonly recordsDirectory?: string
 }
