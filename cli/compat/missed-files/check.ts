@@ -1,7 +1,7 @@
 // [MISS-2] Checks the lookups of the user's tasks, from the background process, and has a task run
 // again if it lacked a file.
 
-import type { BatchRow, TaskLookups } from '../../../protocol/api/batch.ts'
+import type { BatchRow, TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
 import { shownId } from '../../../protocol/base/decimal-id.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
@@ -12,7 +12,8 @@ import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
 import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
 import { expiredJobs, openRecords, type JobRecord } from '../../results/records.ts'
-import { markDiscardedRun } from '../../results/write-streams.ts'
+import { markDiscardedRun, outputFilesOf } from '../../results/write-streams.ts'
+import { resolveLinks } from '../../submit/local-paths.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import { rememberMisses } from './memory.ts'
 import { sendMissed } from './repair.ts'
@@ -25,9 +26,15 @@ interface Watch {
   readonly pauseMs: number
   /** The last check has found a miss. */
   readonly isSuspect?: boolean
+  /** The number of consecutive checks that could not be completed. */
+  readonly failures?: number
 }
 
-type RecordedJob = SentJob & { readonly record: JobRecord }
+interface RecordedJob extends SentJob {
+  readonly record: JobRecord
+  /** By job: the inputs from its last repair. */
+  readonly repairs: Map<string, TreeListing>
+}
 
 const roundMs = 100
 const finishedPerRound = 256
@@ -36,11 +43,24 @@ const runningPerJob = 64
 /** Most programs open their inputs at the start, so the pause between two checks of a task grows. */
 const pauseMsMin = 5_000
 const pauseMsMax = 5 * minuteMs
+/** Other jobs may keep changing the files of a directory, so that it can never be sent. */
+const failuresMax = 2
+/** The daemon waits 30 s for the check of a job without a home, but an upload can take longer. */
+const delayNoticeMs = 5_000
 
 export function checkCompanion(context: Context): Companion {
   const { terminal } = context
   const records = openRecords(terminal)
   let watches = new Map<string, Watch>()
+  const repairs = new Map<string, TreeListing>()
+  const announceDelay = async (): Promise<void> => {
+    const lateEpochMs = terminal.nowEpochMs() - delayNoticeMs
+    const late = [...watches.values()].filter(
+      (one) => one.isFinished && one.dueEpochMs <= lateEpochMs,
+    )
+    for (const [job, task] of new Map(late.map(({ row, task: one }) => [row.job, one])))
+      await updateNative(context, job, { checked: { task, is_delayed: 1 } }).catch(unlessRefused)
+  }
   const round = async (): Promise<void> => {
     const now = terminal.nowEpochMs()
     const due = [...watches]
@@ -52,14 +72,15 @@ export function checkCompanion(context: Context): Companion {
       ...due.filter(([, one]) => !one.isFinished).slice(0, runningPerRound),
     ]) {
       const { job } = watch.row
-      if (!jobs.has(job)) jobs.set(job, recordedJob(context, job))
+      if (!jobs.has(job)) jobs.set(job, recordedJob(context, job, repairs))
       // A failure is retried, until the daemon stops waiting for the check.
-      const outcome = await check(context, watch, jobs.get(job)).catch(() => 'suspect' as const)
-      const isSuspect = outcome === 'suspect'
+      const outcome = await check(context, watch, jobs.get(job)).catch(() => 'failed' as const)
+      const isSuspect = outcome === 'suspect' || outcome === 'failed'
+      const failures = outcome === 'failed' ? (watch.failures ?? 0) + 1 : 0
       const grownMs = outcome === 'reported' ? pauseMsMax : Math.min(pauseMsMax, 2 * watch.pauseMs)
       const pauseMs = isSuspect ? pauseMsMin : grownMs
-      const next = { ...watch, isSuspect, pauseMs, dueEpochMs: terminal.nowEpochMs() + pauseMs }
-      if (watches.has(key)) watches.set(key, next)
+      const dueEpochMs = terminal.nowEpochMs() + pauseMs
+      if (watches.has(key)) watches.set(key, { ...watch, isSuspect, failures, pauseMs, dueEpochMs })
     }
   }
   return {
@@ -83,22 +104,31 @@ export function checkCompanion(context: Context): Companion {
         })
       })
       watches = new Map(all)
+      for (const job of repairs.keys())
+        if (!rows.some((row) => row.job === job)) repairs.delete(job)
     },
     async run(signal) {
-      while (!signal.aborted) {
-        await round().catch(() => undefined)
-        await terminal.sleep(roundMs, signal).catch(() => undefined)
+      const repeat = async (step: () => Promise<void>, pauseMs: number): Promise<void> => {
+        while (!signal.aborted) {
+          await step().catch(() => undefined)
+          await terminal.sleep(pauseMs, signal).catch(() => undefined)
+        }
       }
+      await Promise.all([repeat(round, roundMs), repeat(announceDelay, delayNoticeMs)])
     },
   }
 }
 
-function recordedJob({ terminal }: Context, job: string): RecordedJob | undefined {
+function recordedJob(
+  { terminal }: Context,
+  job: string,
+  repairs: RecordedJob['repairs'],
+): RecordedJob | undefined {
   const records = openRecords(terminal)
   const record = records.get(job)
   if (!record?.snapshot || record.whole) return undefined
   const rules = openPathRules(record.top ?? record.root, terminal)
-  return { record, sent: records.listing(job), rules }
+  return { record, sent: records.listing(job), rules, repairs }
 }
 
 async function check(
@@ -106,7 +136,7 @@ async function check(
   watch: Watch,
   job: RecordedJob | undefined,
 ): Promise<'clean' | 'suspect' | 'reported'> {
-  const { row, task, isFinished, isSuspect } = watch
+  const { row, task, isFinished, isSuspect, failures = 0 } = watch
   const lookups = job && (await lookupsOf(context, watch))
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
   const misses = lookups ? findMisses(lookups, { ...job, startedEpochMs }) : []
@@ -120,11 +150,14 @@ async function check(
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
   }
-  const lacks = (given: SentJob['sent']): boolean =>
-    findMisses({ ...lookups, given }, { ...job, startedEpochMs }).some(
-      (one) => one.isCertain || !misses[0]!.isCertain,
-    )
-  const isSent = await sendMissed(context, job.record, { misses, lacks }).catch(unlessRefused)
+  const inputs = await sendMissed(context, job.record, {
+    misses,
+    missesWith: (given) => findMisses({ ...lookups, given }, { ...job, startedEpochMs }),
+    repaired: job.repairs.get(row.job),
+    outputs: currentOutputs(job.record, watch),
+  }).catch(failures < failuresMax ? unlessRefused : () => undefined)
+  if (inputs) job.repairs.set(row.job, inputs)
+  const isSent = inputs !== undefined
   const text = missText(misses, job, { advises: !isSent })
   const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }) }
   const isRepeated = await updateNative(context, row.job, { checked }).then(
@@ -140,6 +173,14 @@ async function check(
   // The output of a native task is marked when its placeholder is released.
   if (!row.native && !isSent) await markDiscardedRun(records, { record: job.record, row, task })
   return 'reported'
+}
+
+/** A task would otherwise find the output of its discarded run among its inputs. */
+function currentOutputs(record: JobRecord, { row, task }: Watch): string[] {
+  const running = row.taskRows.filter(({ state }) => state === 'running').slice(0, runningPerJob)
+  return [task, ...running.map((one) => one.task)]
+    .flatMap((one) => outputFilesOf({ record, row, task: one }))
+    .flatMap(({ appends, target }) => (appends ? [] : resolveLinks(target).real))
 }
 
 /** The copy-back reports results that the daemon cannot read. */

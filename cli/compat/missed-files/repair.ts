@@ -50,18 +50,27 @@ export function addMissed(
   return added
 }
 
+export interface Lack {
+  readonly misses: readonly Miss[]
+  /** Returns what the task would still miss with these files. */
+  missesWith(given: TreeListing): readonly Miss[]
+  /** The inputs from the job's last repair, which other tasks may need as well. */
+  readonly repaired: TreeListing | undefined
+  /** The files that hold the output of the job's current runs. */
+  readonly outputs: readonly string[]
+}
+
 /**
- * Replaces the inputs of the job's further attempts. Returns false, and changes nothing, unless that
+ * Replaces the inputs of the job's further attempts, and returns them. Changes nothing unless that
  * provides all that the task lacked.
  *
- * @param lacks returns whether the task would still miss something with these files
  * @throws CommandFailure if the daemon rejects the inputs
  */
 export async function sendMissed(
   context: Context,
   record: JobRecord,
-  { misses, lacks }: { readonly misses: readonly Miss[]; lacks(sent: TreeListing): boolean },
-): Promise<boolean> {
+  { misses, missesWith, repaired, outputs }: Lack,
+): Promise<TreeListing | undefined> {
   const { terminal } = context
   const { job, root, snapshot } = record
   const records = openRecords(terminal)
@@ -71,9 +80,17 @@ export async function sendMissed(
   const isTraced = !snapshot?.hasHome && misses.some(({ kind }) => kind === 'traced')
   const isAddable = ({ path, isCertain }: Miss): boolean => !isCertain || isUnder(path, extensible)
   const mayHelp = misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible))
-  if (!rescan?.share || !(isTraced || mayHelp)) return false
+  if (!rescan?.share || !(isTraced || mayHelp)) return undefined
+  // A run without the recorder would hide the other misses, so they must be provided too.
+  const suffices = (given: TreeListing): boolean =>
+    missesWith(given).every(({ kind, isCertain }) =>
+      kind === 'traced' && isTraced
+        ? given.files.some(([path]) => path === unrecordedName)
+        : !isCertain && misses[0]!.isCertain,
+    )
+  if (repaired && suffices(repaired)) return repaired
   const selector = selectorOf(rescan.share, terminal)
-  if (!rescan.share.parts.every((part) => addPart(selector, part))) return false
+  if (!rescan.share.parts.every((part) => addPart(selector, part))) return undefined
   const parts = [...rescan.share.parts, ...addMissed(selector, extensible, misses)]
   const generated = new Map(rescan.share.generated)
   if (isTraced) generated.set(`${root}/${unrecordedName}`, '\n')
@@ -82,8 +99,10 @@ export async function sendMissed(
     parts: [...new Map(parts.map((one) => [`${one.extent} ${one.path}`, one])).values()],
     generated: [...generated],
   }
-  const { manifest, chunks } = await listShare(share, selector.selection, terminal)
-  if (!isTraced && lacks(listingOf({ manifest }))) return false
+  const listed = { ...share, truncated: [...(share.truncated ?? []), ...outputs] }
+  const { manifest, chunks } = await listShare(listed, selector.selection, terminal)
+  const listing = listingOf({ manifest })
+  if (!suffices(listing)) return undefined
   const files = [...manifest.files, ...(rescan.archives ?? [])]
   const packed = packSnapshot({ ...manifest, files }, chunks)
   await uploadSnapshot(packed, context.client(), noLine)
@@ -91,5 +110,5 @@ export async function sendMissed(
   await requestValue(context, { site: '', job, verb: 'alter', params: { change } })
   // The stored listing stays, because the tasks that have the earlier inputs are compared with it.
   records.scheduleRescan({ ...rescan, share, tree: packed.treeHash }, false)
-  return true
+  return listing
 }

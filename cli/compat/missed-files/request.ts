@@ -57,10 +57,12 @@ export function withCheck(
   if (needsNone && !hasHome) return { planned }
   const key = scriptKey(job)
   const extensible = [
-    ...planned.share.parts.filter(({ extent }) => extent === 'small'),
+    ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
     ...draft.listed.filter(({ path, isReadOnly }) => !isReadOnly && draft.writable.has(path)),
   ].flatMap(({ path }) => (isStorage(draft, path) ? [] : path))
-  const added = addMissed(draft, extensible, knownMisses(context, key) ?? [])
+  // The plan was checked against `data.no_export` before these additions.
+  const covered = new Set([...draft.covered, ...planned.share.excluded])
+  const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
   const share = { ...planned.share, parts: [...planned.share.parts, ...added] }
   const whole = share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : []))
   const isPartial =

@@ -241,7 +241,7 @@ t('[MISS-2] a task that is cancelled or not rerunnable does not run again', () =
 })
 
 t(
-  '[MISS-5] a task whose file is now sent waits for another site, a limited number of times',
+  '[MISS-5] a task whose file is now sent waits for another site, until it has no attempts left',
   () => {
     const { world, home, host, job, task, update } = recorded()
     for (let attempt = 1; attempt < limits.taskAttempts; attempt++) {
@@ -253,7 +253,7 @@ t(
       pair.carry(world)
     }
     update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } })
-    assert.equal([task(0).state, task(0).reason], ['failed', 'attempts_exhausted'])
+    assert.equal([task(0).state, task(0).isNative], ['queued', true])
   },
 )
 

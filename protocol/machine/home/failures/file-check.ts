@@ -4,6 +4,7 @@
 // Invariant: the timer `result/TASK` is set while a task is unchecked.
 
 import type { JobId, SiteName } from '../../../base/ids.ts'
+import { limits } from '../../../base/limits.ts'
 import { subtractRanges } from '../../../base/ranges.ts'
 import { dayMs } from '../../../base/units.ts'
 import { checkOf, type Checked } from '../../../rules/jobs/data/lookups.ts'
@@ -41,11 +42,26 @@ export function awaitCheck(turn: Turn, task: HomeTask): void {
   changeJob(turn, task.job, {})
 }
 
+function extendWait(turn: Turn, job: JobId): void {
+  const uncheckedUntilEpochMs = turn.now + briefMsMax
+  for (const [key, task] of turn.view.having('homeTasks', uncheckedIn, job)) {
+    if (task.uncheckedUntilEpochMs! >= uncheckedUntilEpochMs) continue
+    change(turn, 'homeTasks', key, { uncheckedUntilEpochMs })
+    setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
+  }
+}
+
+/** The limit on attempts bounds a host that reports one file after another. */
+function mayRunAnywhere({ attempts }: HomeTask, { is_sent }: Checked): boolean {
+  return is_sent === 1 && attempts < limits.taskAttempts
+}
+
 /** Returns whether the task will run again if its owner reports this. */
 export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
   const task = turn.view.get('homeTasks', taskKey(job, checked.task))
   if (!task || task.isNative || task.miss || checked.miss === undefined) return false
-  if (!mayRunAgain(turn, task) || !(checked.is_sent || hasHome(turn, job))) return false
+  if (!mayRunAgain(turn, task) || !(mayRunAnywhere(task, checked) || hasHome(turn, job)))
+    return false
   return uncheckedIn(task) !== undefined || runningAt(turn, task) !== undefined
 }
 
@@ -56,12 +72,14 @@ export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
 export function endCheck(turn: Turn, job: JobId, checked: Checked): HomeTask | undefined {
   const key = taskKey(job, checked.task)
   const known = turn.view.get('homeTasks', key)
+  if (checked.is_delayed) extendWait(turn, job)
+  if (!known || checked.is_delayed) return undefined
   const miss = acceptsMiss(turn, job, checked) && {
     miss: checked.miss!,
-    ...(checked.is_sent && { isMissSent: true as const }),
+    ...(mayRunAnywhere(known, checked) && { isMissSent: true as const }),
   }
-  if (!known || !uncheckedIn(known)) {
-    if (known && miss) stop(turn, { ...known, ...miss })
+  if (!uncheckedIn(known)) {
+    if (miss) stop(turn, { ...known, ...miss })
     return undefined
   }
   const { uncheckedUntilEpochMs: _, ...task } = known
@@ -103,11 +121,11 @@ export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
     return true
   }
   turn.view.put('homeTasks', taskKey(job.id, task.task), discarded)
-  const { ready } = turn.view.get('jobOrders', job.id)!
+  const { ready } = turn.view.get('jobOrders', job.id) ?? {}
   // The files of its parents are merged with the new inputs first.
-  if (isMissSent) change(turn, 'jobOrders', job.id, { ready: subtractRanges(ready, tasks) })
-  else keepAtHome(turn, job)
-  // The limit on attempts bounds a host that reports one file after another.
+  if (isMissSent && ready)
+    change(turn, 'jobOrders', job.id, { ready: subtractRanges(ready, tasks) })
+  if (!isMissSent) keepAtHome(turn, job)
   placeAgain(turn, job.id, tasks, why, { isAttempt: isMissSent === true })
   updateWaiting(turn, job.id)
   return true

@@ -64,6 +64,8 @@ export const checkedShape = record({
   miss: optional(text({ bytesMax: 500 })),
   /** [MISS-5] 1 if the job's inputs now have it. */
   is_sent: optional(integer({ min: 1, max: 1 })),
+  /** 1 if this is no report, and the owner needs more time for the job's tasks. */
+  is_delayed: optional(integer({ min: 1, max: 1 })),
 })
 export type Checked = Shaped<typeof checkedShape>
 

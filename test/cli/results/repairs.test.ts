@@ -1,0 +1,68 @@
+// Tests what a job gets because of the files that a task has missed, and how long that may take.
+
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { Context } from '../../../cli/base/command.ts'
+import { checkCompanion } from '../../../cli/compat/missed-files/check.ts'
+import { rememberMisses, scriptKey } from '../../../cli/compat/missed-files/memory.ts'
+import { assert, suite, type Context as TestContext } from '../../harness.ts'
+import { shareBench } from '../submit/share/share-bench.ts'
+
+const t = suite('files added after a miss')
+
+const large = Buffer.alloc(9 * 2 ** 20)
+
+/** Returns the files outside the job's directory that are sent after a host has reported these. */
+async function sentAfter(ctx: TestContext, missed: readonly string[]): Promise<string[]> {
+  const text = '#!/bin/sh\n~/tools/train; python3 fit.py --output_dir ~/out\n'
+  const layout = {
+    '~/job/job.sh': text,
+    '~/tools/train': '#!/bin/sh\n',
+    '~/tools/thesis': large,
+    '~/out/last.pt': large,
+    '~/out/patients/scan': large,
+  }
+  const bench = await shareBench(ctx, layout, { checksFiles: true, noExport: ['~/out/patients'] })
+  const { env, cwd, node } = bench.rig
+  const context = { terminal: { env, cwd, nowEpochMs: Date.now }, directory: node.directory }
+  rememberMisses(
+    context as unknown as Context,
+    scriptKey({ directory: cwd, script: bench.absolute(text) }),
+    missed
+      .map(bench.absolute)
+      .map((path) => ({ kind: 'missing', path, named: path, isCertain: true })),
+  )
+  const { files } = await bench.submit('sbatch', 'job.sh')
+  return files.filter((path) => !path.startsWith('~/job/'))
+}
+
+t(
+  '[MISS-4] the directory of a missed file is sent without what must not leave the site',
+  async (ctx) => {
+    assert.equal(await sentAfter(ctx, ['~/out/patients/scan']), ['~/out/last.pt', '~/tools/train'])
+  },
+)
+
+t('[MISS-5] a host cannot ask for the large files beside a program', async (ctx) => {
+  assert.equal(await sentAfter(ctx, ['~/tools/thesis']), ['~/tools/train'])
+})
+
+t('[MISS-2] while one check takes long, the daemon is asked to wait for every job', async (ctx) => {
+  const [stop, delayed] = [new AbortController(), new Set<string>()]
+  const { promise: slow, resolve: finish } = Promise.withResolvers<void>()
+  let nowEpochMs = 0
+  const call = async (_: string, { id, body }: { id: string; body: { checked: object } }) => {
+    if (!('is_delayed' in body.checked)) return slow
+    if (delayed.add(id).size === 2) stop.abort()
+  }
+  const sleep = async (ms: number): Promise<void> => {
+    await nextTurn()
+    if ((nowEpochMs += ms) >= 30_000) stop.abort()
+  }
+  stop.signal.addEventListener('abort', () => finish())
+  const terminal = { env: { HOME: ctx.tmp() }, nowEpochMs: () => nowEpochMs, sleep }
+  const companion = checkCompanion({ terminal, client: () => ({ call }) } as unknown as Context)
+  const taskRows = [{ task: 0, state: 'returning' }]
+  companion.track!(['a', 'b'].map((job) => ({ job, unchecked: '0', taskRows }) as never))
+  await companion.run(stop.signal)
+  assert.equal([...delayed], ['a', 'b'])
+})

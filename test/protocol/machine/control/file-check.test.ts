@@ -1,0 +1,99 @@
+// Tests the check for missed files of an array that has no home to return to.
+
+import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import { limits } from '../../../../protocol/base/limits.ts'
+import { newParentOutputs } from '../../../../protocol/machine/home/inherited-inputs.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
+import { checkVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, suite } from '../../../harness.ts'
+import * as pair from '../pair.ts'
+import { ask, remoteJob, request } from './requests.ts'
+
+const t = suite('the check for missed files')
+
+function scene() {
+  const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
+  const counts = { nodesTotal: 1, gpusTotal: 0, gpusFree: 0 }
+  const more = {
+    ...counts,
+    abilities: ['seen_at'],
+    licences: [],
+    queues: [],
+    attributes: [],
+  } as const
+  pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more }) })
+  pair.pass(world, 60_000)
+  const environment = [checkVariable({ home: false, waits: true, required: false })]
+  const job = remoteJob({ tasks: '1-2', inherits: 1, seen_at: '/work', environment })
+  pair.submitJob(world, home, job)
+  return {
+    world,
+    home,
+    job,
+    task: (task: number) => pair.view(home).get('homeTasks', taskKey(job.id, task))!,
+    run(): void {
+      pair.pass(world, 5_000)
+      pair.runOpen(world, host)
+      for (const one of home.effects.splice(0)) {
+        if (one.kind === 'collectResult')
+          pair.dispatch(world, home, { ...one, kind: 'resultTaken', hasLookups: true })
+      }
+      pair.carry(world)
+    },
+    report(checked: object) {
+      const event = { kind: 'nativeUpdated', request: 'r', job: job.id, update: { checked } }
+      const effects = pair.dispatch(world, home, event as never)
+      pair.carry(world)
+      return effects.find((effect) => effect.kind === 'answer')?.answer.kind
+    },
+    replaceInputs(name: string): void {
+      const change = { inputs: sha256Hex(name), inputs_bytes: 1 }
+      assert.equal(ask(world, home, job, request({ verb: 'alter', change })).kind, 'done')
+    },
+  }
+}
+
+const sent = { miss: 'needed x', is_sent: 1 }
+
+t('[MISS-2] all finished tasks wait for as long as their owner announces a delay', () => {
+  const { world, task, run, report } = scene()
+  run()
+  for (let round = 0; round < 3; round++) {
+    report({ task: 1, is_delayed: 1 })
+    pair.pass(world, 20_000)
+  }
+  assert.equal([task(1).state, task(2).state], ['returning', 'returning'])
+  pair.pass(world, 15_000)
+  assert.equal([task(1).state, task(2).state], ['done', 'done'])
+})
+
+t('[MISS-5] the results of the last attempt stand', () => {
+  const { task, run, report } = scene()
+  for (let attempt = 1; attempt <= limits.taskAttempts; attempt++) {
+    run()
+    assert.equal(report({ task: 1, ...sent }), attempt < limits.taskAttempts ? 'done' : 'refused')
+  }
+  assert.equal(task(1).state, 'done')
+})
+
+t('[MISS-5] a dependent job does not inherit later additions to the inputs as deletions', () => {
+  const { world, home, job, run, report, replaceInputs } = scene()
+  run()
+  report({ task: 1 })
+  replaceInputs('first')
+  report({ task: 2, ...sent })
+  run()
+  replaceInputs('second')
+  report({ task: 2 })
+  const after = [{ kind: 'afterok', job: job.id, delay_seconds: 0 }] as const
+  const child = remoteJob({ after, inherits: 1 })
+  pair.submitJob(world, home, child)
+  const first = sha256Hex('first')
+  assert.equal(
+    newParentOutputs(pair.view(home), child.id).map((one) => [one.sent, one.given]),
+    [
+      ['', ''],
+      [first, first],
+    ],
+  )
+})
