@@ -53,6 +53,14 @@ export function checkCompanion(context: Context): Companion {
   const records = openRecords(terminal)
   let watches = new Map<string, Watch>()
   const repairs = new Map<string, TreeListing>()
+  const discarded = new Map<string, Watch>()
+  // While a run is still followed, its output would be written again after the mark.
+  const markEnded = (): void => {
+    for (const [key, { row, task }] of discarded) {
+      const record = !watches.has(key) && discarded.delete(key) && records.get(row.job)
+      if (record) void markDiscardedRun(records, { record, row, task }).catch(() => undefined)
+    }
+  }
   const announceDelay = async (): Promise<void> => {
     const lateEpochMs = terminal.nowEpochMs() - delayNoticeMs
     const late = [...watches.values()].filter(
@@ -77,7 +85,10 @@ export function checkCompanion(context: Context): Companion {
       const outcome = await check(context, watch, jobs.get(job)).catch(() => 'failed' as const)
       const isSuspect = outcome === 'suspect' || outcome === 'failed'
       const failures = outcome === 'failed' ? (watch.failures ?? 0) + 1 : 0
-      const grownMs = outcome === 'reported' ? pauseMsMax : Math.min(pauseMsMax, 2 * watch.pauseMs)
+      if (outcome === 'repeated') discarded.set(key, watch)
+      markEnded()
+      const isSettled = outcome === 'repeated' || outcome === 'refused'
+      const grownMs = isSettled ? pauseMsMax : Math.min(pauseMsMax, 2 * watch.pauseMs)
       const pauseMs = isSuspect ? pauseMsMin : grownMs
       const dueEpochMs = terminal.nowEpochMs() + pauseMs
       if (watches.has(key)) watches.set(key, { ...watch, isSuspect, failures, pauseMs, dueEpochMs })
@@ -104,6 +115,7 @@ export function checkCompanion(context: Context): Companion {
         })
       })
       watches = new Map(all)
+      markEnded()
       for (const job of repairs.keys())
         if (!rows.some((row) => row.job === job)) repairs.delete(job)
     },
@@ -135,7 +147,7 @@ async function check(
   context: Context,
   watch: Watch,
   job: RecordedJob | undefined,
-): Promise<'clean' | 'suspect' | 'reported'> {
+): Promise<'clean' | 'suspect' | 'repeated' | 'refused'> {
   const { row, task, isFinished, isSuspect, failures = 0 } = watch
   const lookups = job && (await lookupsOf(context, watch))
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
@@ -165,14 +177,12 @@ async function check(
     unlessRefused,
   )
   // The copy-back reports the miss of a task that does not run again.
-  if (!isRepeated) return 'reported'
+  if (!isRepeated) return 'refused'
   const records = openRecords(context.terminal)
   const what = row.array ? `task ${task} of job ${shownId(row)}` : `job ${shownId(row)}`
   const how = isSent ? 'with other inputs' : 'here'
   records.addNotes(expiredJobs, `gridnode: ${what} runs again ${how}; the first time, it ${text}\n`)
-  // The output of a native task is marked when its placeholder is released.
-  if (!row.native && !isSent) await markDiscardedRun(records, { record: job.record, row, task })
-  return 'reported'
+  return 'repeated'
 }
 
 /** A task would otherwise find the output of its discarded run among its inputs. */

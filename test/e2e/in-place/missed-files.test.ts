@@ -67,8 +67,10 @@ t(
     const here = remotePlace()
     const { script } = withCheckpoint(here)
     const parent = sbatch(here, '--wrap', 'echo parent >left')
-    const wrap = `${script}; grep -q epoch resumed || sleep 200; cat left >>resumed`
-    await copiedBack(sbatch(here, `--dependency=afterok:${parent}`, '--wrap', wrap))
+    const wrap = `echo run; ${script}; grep -q epoch resumed || sleep 200; cat left >>resumed`
+    const options = [`--dependency=afterok:${parent}`, '--open-mode=append', '-o', 'out']
+    await copiedBack(sbatch(here, ...options, '--wrap', wrap))
+    assert.match(read(here, 'out'), /^run\n[^]*that was discarded\nrun\n$/)
     assert.equal(read(here, 'resumed'), 'epoch 40parent\n')
   },
 )
