@@ -323,7 +323,10 @@ async function withLookups(
   collected: Collected,
 ): Promise<Collected> {
   const record = asksForLookups(work.document) && (await readLookups(parts.workspace, directory))
-  if (!record || record.length === 0) return collected
+  // The last entry of a tree holds its modes and deletions.
+  const { files, directories } = collected.manifest
+  const hasRoom = files.length + directories.length + 2 <= limits.filesPerManifest
+  if (!record || record.length === 0 || !hasRoom) return collected
   const file = await retryWhileFull(signal, () =>
     storeGeneratedFile(parts.store, lookupsPath, record),
   )
