@@ -86,6 +86,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
+    /** The directories in which the scan has expanded a pattern. */
+    readonly matched?: readonly string[]
     /** [MISS-5] The directories whose other files are sent if a task misses them. */
     readonly extensible?: readonly string[]
     /** [MISS-4] Identifies the script and its directory. */

@@ -1,13 +1,13 @@
 // [MISS-1] Decides whether the tasks of a batch job are checked for missed files, and applies what
 // earlier jobs of its script have missed [MISS-4].
 
-import { basename } from 'node:path'
+import { basename, dirname } from 'node:path'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { helperMayRun } from '../../results/copy-back-helper.ts'
@@ -35,6 +35,8 @@ interface Job {
 /** These attach to other processes, which they cannot do under the recorder. */
 const tracers = /^((cuda-)?gdb(-oneapi)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|pstack|gstack)$/
 
+const matchedMax = 256
+
 export function mayBeChecked(
   { terminal }: Context,
   policy: SharePolicy | undefined,
@@ -54,7 +56,8 @@ export function withCheck(
   const { policy, hasHome, epochMs } = job
   const { env } = context.terminal
   const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
-  if (needsNone && !hasHome) return { planned }
+  // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
+  if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
   const key = scriptKey(job)
   const extensible = [
     ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
@@ -83,12 +86,25 @@ export function withCheck(
       whole,
       links: roots?.links.map(({ path }) => path) ?? [],
       searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+      matched: matchedDirectories(draft.scan),
       extensible,
       key,
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
     },
   }
+}
+
+function matchedDirectories({ paths }: Scan): string[] {
+  const keyOf = ({ file, line }: Origin, path: string): string => `${line} ${file}\0${path}`
+  const parents = new Set(
+    paths.flatMap((one) => (one.use === 'parent' ? keyOf(one, one.path) : [])),
+  )
+  const matches = paths.filter(
+    (one) => one.use === 'read' && parents.has(keyOf(one, dirname(one.path))),
+  )
+  const directories = [...new Set(matches.map(({ path }) => dirname(path)))]
+  return directories.slice(0, matchedMax).map((one) => resolveLinks(one).real)
 }
 
 function usesTracer({ commands, wrappers }: Scan): boolean {

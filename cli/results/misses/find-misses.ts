@@ -108,6 +108,12 @@ function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): read
 }
 
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
+  if (kind === 'globbed') {
+    const found = judge({ kind: 'listed', path }, check)
+    // The scan has expanded a pattern of the script there, and its matches were sent.
+    const isExpected = found?.[1] === 'always' && check.record.snapshot?.matched?.includes(path)
+    return isExpected ? [found[0], 'failed'] : found
+  }
   if (kind === 'traced') return [path, 'always']
   if (!['missing', 'listed', 'imported', 'unwritable'].includes(kind)) return undefined
   if (kind !== 'listed' && kind !== 'imported' && check.seen.has(path)) return undefined
@@ -203,7 +209,7 @@ export function missText(
   }
   const more = others.length > 0 ? ', among others' : ''
   const what =
-    kind === 'listed' || kind === 'imported'
+    kind === 'listed' || kind === 'imported' || kind === 'globbed'
       ? `${isCertain ? '' : 'failed, and '}listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
       : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
   return advises ? what + adviceFor(first!, job) : what

@@ -66,6 +66,12 @@ function use(flags,  path) {
   else if ((path in read) || (flags ~ /O_RDWR/ && flags !~ /O_TRUNC/)) note("updated", path)
 }
 
+# Notes whether a process runs an installed program other than a shell. A subshell has no execve.
+function start(text) {
+  if (!($1 in isProgram) && ++programs > 20000) { split("", isProgram); programs = 0 }
+  isProgram[$1] = text ~ /^"[^"]*\/(s?bin\/[^"\/]*|[^"]*[.](py|R|pl|jl))", / && text !~ /^"[^"]*[\/.](ba|da|k|z|t?c)?sh", /
+}
+
 BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(/|$)|/[.]gridnode" }
 
 {
@@ -90,6 +96,7 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
     times[$1] = isImport ? -1 : 0
   }
   if (error == "" && call ~ /^open/ && match(rest, /", O_[A-Z_|]*/)) use(substr(rest, RSTART, RLENGTH))
+  if (error == "" && call == "execve") start(rest)
   if (error == "" && call == "execve" && rest ~ /^"[^"]*\/mkdir", / && rest !~ /, "(-[a-z]*p[a-z]*|--parents)"/) claimer = $1
   if (error == "EXDEV" && call ~ /^rename/) moved("failed", rest)
   else if (moves && error == "" && call ~ /^(rmdir|unlink)/) moved("copied", rest)
@@ -97,7 +104,7 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   if (match(rest, /\/[.]gridnode-home"/)) { note("home", substr(rest, 2, RSTART - 2) "/."); next }
   if (index(rest, "\"/.gridnode-end\"") == 1) exit
   if (call == "ptrace") { if (error == "EPERM") note("traced", "/"); next }
-  if (call ~ /^getdents/) { note(($1 in times) && times[$1] < 0 ? "imported" : "listed", base); next }
+  if (call ~ /^getdents/) { note(($1 in times) && times[$1] < 0 ? "imported" : (($1 in isProgram) && isProgram[$1]) ? "listed" : "globbed", base); next }
   if (call == "fchdir") { if (error == "") enter(base); next }
   if (call ~ /^symlink/ || !match(rest, /^"([^"\\]|\\.)+"/)) next
   path = substr(rest, 2, RLENGTH - 2)

@@ -71,7 +71,11 @@ for (const host of ['slurm', 'embedded'] as const) {
       ln -s $SCRATCH/${host}/res/copy link
       python -c 'import os; print(os.access(os.environ["VIRTUAL_ENV"], os.W_OK))'
       python -c 'import os; os.chdir(os.environ["HOME"]); print(set(os.listdir()) & {".ssh", ".condarc"}); os.mkdir("." + "nv")'`)
-      assert.equal(out, 'ada 1\nACGT\n4\nFalse\nset()\n')
+      // The listing of the home directory is reported, but not the pattern in /proj/ref.
+      assert.match(
+        out,
+        /^ada 1\nACGT\n4\nFalse\nset\(\)\n(gridnode: .* it listed ~, [^,]*(, among others)?\n)?$/,
+      )
       assert.match(
         err,
         /gridnode: sharing .*: the job's directory, .*~\/envs\/wf \(.*results also return to /,
@@ -199,7 +203,7 @@ t(
       'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size | cut -f1',
     )
     assert.match(err, /too large to send, except for the files that the job names: results\n/)
-    assert.equal(out, '2\n3\n')
+    assert.match(out, /^2\n3\ngridnode: .* may be wrong: it listed ~\/large\/results, .*\n$/)
     await work.run('cmp results/in results/plots/copy; test -e results/a.bam')
     // The job account of the home cannot read the user's files either.
     const refused = await project('large').attempt(`sbatch --wrap 'cat results/*.bam'`)

@@ -28,7 +28,13 @@ function scene(ctx: Context, epochMs = Infinity) {
   writeFileSync(`${home}/only/.y z`, '')
   symlinkSync('part', `${home}/link`)
   const root = `${home}/job`
-  const snapshot = { epochMs, whole: [root], links: [], searched: [`${home}/bin`] }
+  const snapshot = {
+    epochMs,
+    whole: [root],
+    links: [],
+    searched: [`${home}/bin`],
+    matched: [`${home}/tools`],
+  }
   const job = {
     record: { root, directories: [home], covered: [`${home}/env`], snapshot },
     sent: {
@@ -66,6 +72,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['missing ~/.cache/hub/model', '~/.cache/hub/model'],
     ['missing ~/link/sent', '~/link'],
     ['listed ~/part', '~/part/other'],
+    ['globbed ~/part', '~/part/other'],
     ['missing ~/data, created ~/data', '~/data'],
     ['created ~/data, listed ~/data', '~/data/x.csv'],
     ['unwritable ~/data/new', '~/data/new'],
@@ -137,4 +144,10 @@ t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx)
   ] as const) {
     assert.equal(/--share (.*)'$/.exec(notes(lines)[0]!)?.[1], entry, lines)
   }
+})
+
+t('[MISS-3] a pattern that the scan has expanded counts only if the task fails', (ctx) => {
+  const { misses } = scene(ctx)
+  assert.equal(misses('globbed ~/tools').map(Boolean), [false, true, true])
+  assert.equal(misses('listed ~/tools').map(Boolean), [true, true, true])
 })

@@ -185,3 +185,12 @@ t('[MISS-7] rewritten files, claimed directories and HOME are recorded', async (
   ])
   assert.match(readFileSync(path, 'latin1'), `home ${home}/.\n`)
 })
+
+t("[MISS-1] a shell's pattern is distinguished from a program's listing", async (ctx) => {
+  const { code, lines } = start(ctx, 'mkdir -p a b c; echo a/*; (echo b/*); ls c; true')
+  assert.equal(await code, 0)
+  assert.equal(
+    lines().filter((line) => !line.startsWith('created')),
+    ['globbed /job/a', 'globbed /job/b', 'listed /job/c'],
+  )
+})

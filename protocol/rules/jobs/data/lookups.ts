@@ -21,7 +21,7 @@ const pathLengthMax = 4_096
  * `unwritable`: a write failed. `traced`: a program could not attach to another, because
  * the recorder had. `incomplete`: the record has reached a limit. The last two have the path `/`.
  * `home`: the task's HOME. `updated`: a file was read, and then rewritten. `claimed`: a directory was
- * created by a command that fails if it exists.
+ * created by a command that fails if it exists. `globbed`: a directory was read, probably by a shell.
  */
 export const lookupKinds = [
   'missing',
@@ -34,6 +34,7 @@ export const lookupKinds = [
   'home',
   'updated',
   'claimed',
+  'globbed',
 ] as const
 
 export interface Lookup {
