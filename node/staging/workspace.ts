@@ -56,7 +56,7 @@ import {
   type FileTimes,
   type SentinelState,
 } from './sentinel.ts'
-import { withMerged } from './shared/overlay.ts'
+import { openTaskMount, withMerged } from './shared/overlay.ts'
 import { readSharedTree, readTreeIndex, type SharedTree } from './shared/tree-record.ts'
 import { findUntouched } from './shared/untouched.ts'
 import { openSmallFiles } from './small-files-thread.ts'
@@ -356,7 +356,9 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     async inspect(directory, path, range) {
       const overlay = await overlayOf(directory)
       const read = (handle: FileHandle) => inspectPath(handle, path, range)
-      return overlay ? withMerged(overlay, directory, read) : opened(directory, read)
+      if (!overlay) return opened(directory, read)
+      await using running = await openTaskMount(overlay, directory)
+      return await (running ? read(running) : withMerged(overlay, directory, read))
     },
     async changeOwner(directory, account) {
       // The account must be able to reach its directory, but not to list the others.

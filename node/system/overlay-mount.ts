@@ -7,6 +7,9 @@ interface Layers {
   readonly work: string
 }
 
+/** A task's mount is described in a file with the path of its work directory and this suffix. */
+export const mountInfoSuffix = '.json'
+
 /** Returns the prefix of a command that starts in `upper`, and sees the merged directory there. */
 export function overlayArguments({ lower, upper, work }: Layers): string[] {
   const mount = ['--overlay-src', lower, '--overlay', upper, work, upper]

@@ -9,7 +9,7 @@ import { mkdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { clock } from '../../system/clock.ts'
-import { overlayArguments } from '../../system/overlay-mount.ts'
+import { mountInfoSuffix, overlayArguments } from '../../system/overlay-mount.ts'
 import type { Submission } from '../driver.ts'
 import { readHalt, recordHaltReason, type HaltReason, type Limits } from '../processes/halt.ts'
 import { imageEntry } from '../processes/image-command.ts'
@@ -291,13 +291,15 @@ function overlayText({ inputTree }: Submission): string {
   if (inputTree?.work === undefined) return ''
   // No path contains a NUL byte.
   const [upper, work] = ['\0upper', '\0work']
+  const workText = `${quotedWord(inputTree.work)}/"\${directory##*/}"`
   const variables = new Map([
     [upper, '"$directory"'],
-    [work, `${quotedWord(inputTree.work)}/"\${directory##*/}"`],
+    [work, workText],
   ])
-  return overlayArguments({ lower: inputTree.files, upper, work })
-    .map((word) => `${variables.get(word) ?? quotedWord(word)} `)
-    .join('')
+  const [program, ...args] = overlayArguments({ lower: inputTree.files, upper, work }).map(
+    (word) => variables.get(word) ?? quotedWord(word),
+  )
+  return `${program} --info-fd 6 6>${workText}${mountInfoSuffix} ${args.join(' ')} `
 }
 
 /**

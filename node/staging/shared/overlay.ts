@@ -1,14 +1,14 @@
 // [STAGE-13] Reads the directory of a task that is the upper layer over a shared input tree.
 //
 // Invariant: only the kernel interprets whiteouts and opaque directories. The daemon reads the
-// merged directory through a mount of its own, so it finds exactly what the task has left.
+// merged directory through a mount, so it finds exactly what the task has left.
 
 import { spawn } from 'node:child_process'
-import { mkdtemp, statfs, type FileHandle } from 'node:fs/promises'
+import { mkdtemp, readFile, readlink, realpath, statfs, type FileHandle } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { clock } from '../../system/clock.ts'
 import { Failure } from '../../system/failure.ts'
-import { overlayArguments } from '../../system/overlay-mount.ts'
+import { mountInfoSuffix, overlayArguments } from '../../system/overlay-mount.ts'
 import { openRoot, pathOf } from '../confined.ts'
 import { removeTree } from '../removal.ts'
 import { filesName, type SharedTree } from './tree-record.ts'
@@ -18,7 +18,33 @@ const mountTimeoutMs = 60_000
 const overlayType = 0x794c7630
 
 /**
- * Calls `read` with the merged directory of a task, which may be running.
+ * Returns the merged directory in the mount of a running task, or undefined if there is none. For
+ * each second mount of an upper directory the kernel logs a warning, or it refuses the mount.
+ */
+export async function openTaskMount(
+  tree: Required<SharedTree>,
+  upper: string,
+): Promise<FileHandle | undefined> {
+  let merged: FileHandle | undefined
+  try {
+    const info = await readFile(join(tree.work, basename(upper) + mountInfoSuffix), 'utf8')
+    const holder = `/proc/${Number((JSON.parse(info) as Record<string, unknown>)['child-pid'])}`
+    merged = await openRoot(`${holder}/cwd`)
+    // The ID may have passed to another process. No task has one in the daemon's PID namespace.
+    const isTasks =
+      (await readlink(`${holder}/ns/pid`)) === (await readlink('/proc/self/ns/pid')) &&
+      (await readlink(pathOf(merged))) === (await realpath(upper)) &&
+      (await statfs(pathOf(merged))).type === overlayType
+    if (isTasks) return merged
+  } catch {
+    // The task has not started, or has ended.
+  }
+  await merged?.close()
+  return undefined
+}
+
+/**
+ * Calls `read` with the merged directory of a task, in a new mount.
  *
  * @throws Failure `overlay`
  */

@@ -2,7 +2,7 @@
 // account needs root.
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, globSync, readdirSync, rmSync } from 'node:fs'
+import { chmodSync, existsSync, globSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { probeOverlays } from '../../../../node/host/data/overlay-check.ts'
 import { removeTranche, submitTranche } from '../../../../node/host/host-work.ts'
@@ -159,7 +159,11 @@ t('[STAGE-13] listings and sessions show the merged directory of a running task'
   await eventually(() => existsSync(join(task.directory, 'ready')))
   const inspect = (path: string) =>
     workspace.inspect(task.directory, path, { offset: 0, bytesMax: 9 })
+  // A second mount would create a work directory there.
+  const mounts = (await task.parts.data.inputs.submitted(task.id)).inputTree!.work!
+  utimesSync(mounts, 1, 1)
   const [top, file] = [await inspect(''), await inspect('raw/a')]
+  assert.equal(statSync(mounts).mtimeMs, 1_000)
   assert.ok(top.kind === 'directory' && file.kind === 'file')
   const names = top.entries.map(({ name }) => name)
   assert.equal(
@@ -173,6 +177,7 @@ t('[STAGE-13] listings and sessions show the merged directory of a running task'
   const { status, stderr } = spawnSync(program!, args, { env: entry.value.environment })
   assert.equal(status, 0, String(stderr))
   assert.equal((await task.results()).changes, { complete: true, deleted: ['gone'] })
+  assert.equal((await inspect('raw/a')).kind, 'file')
   // A directory that is kept for its owner has only the changes.
   await using upper = await openRoot(task.directory)
   const kept = await inspectPath(upper, '', { offset: 0, bytesMax: 0, isPaged: true })
