@@ -4,8 +4,11 @@
 # its name only when it is complete. A link must not lead out of the task's directory.
 # shellcheck shell=sh
 
+# Standard error also has the messages of the scheduler's launcher.
+exec 2>&1
+
 fail() {
-  printf '%s\n' "$1" >&2
+  printf '%s\n' "$1"
   exit 1
 }
 

@@ -133,13 +133,9 @@ async function deliver(
   try {
     const opened = await openSession(context, home, start, signal)
     opened.stream.end(content)
-    let text = ''
-    const collect = async (from: AsyncIterable<Buffer>): Promise<void> => {
-      for await (const bytes of from) text = (text + bytes.toString()).slice(-errorBytesMax)
-    }
-    await Promise.all([collect(opened.stream), collect(opened.errors)])
+    const [own, others] = await Promise.all([lastText(opened.stream), lastText(opened.errors)])
     const code = opened.exit()?.code
-    if (code !== 0) throw notDelivered('conflict', text.trim() || `exit code ${code}`)
+    if (code !== 0) throw notDelivered('conflict', own || others || `exit code ${code}`)
   } catch (error) {
     if (error instanceof TooOld) {
       const advice = "write the file with 'gridnode job exec --stdin'"
@@ -147,4 +143,11 @@ async function deliver(
     }
     throw signal.aborted ? notDelivered('conflict', 'the task has not confirmed it in time') : error
   }
+}
+
+/** Returns the end of a stream as one line. */
+async function lastText(from: AsyncIterable<Buffer>): Promise<string> {
+  let text = ''
+  for await (const bytes of from) text = (text + bytes.toString()).slice(-errorBytesMax)
+  return text.trim().replaceAll('\n', '; ')
 }

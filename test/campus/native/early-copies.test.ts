@@ -35,6 +35,8 @@ t(
       'steered',
       `${loop}; cat STOPCAR >>OUTCAR; rm STOPCAR; wc -l <OUTCAR`,
     )
+    const refused = await ada.attempt(`gridnode job put ${steered} job.sh no/such`)
+    assert.match(refused.err, /no\/such: its directory does not exist in the task\n$/)
     const printed = await ada.run(`echo stop >STOPCAR; gridnode job put ${steered} STOPCAR`)
     assert.equal(printed, `delivered STOPCAR to job ${steered}`)
     await ada.run(`gridnode wait ${steered}`)
