@@ -77,6 +77,7 @@ export function whyDiffersElsewhere(
   script: string,
   cwd: string,
 ): string | undefined {
+  if (directives.switches.reservation) return 'it uses a reservation at this site'
   // With LSB_BSUB_PARSE_SCRIPT, bsub reads the directives of a file that is given as a command.
   if (dialect === 'lsf' && directives.operands.length > 0 && /^[ \t]*#[ \t]*BSUB/m.test(script)) {
     return "its #BSUB lines are in a command; submit it with 'bsub < FILE'"

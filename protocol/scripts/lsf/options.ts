@@ -160,6 +160,7 @@ export function treatLsfOption(reading: Reading, option: ParsedOption): void {
     case 'Zs':
       return applyOption(reading, option, {})
   }
+  if (name === 'U') reading.switches.reservation = value
   const why = entry(ignoredOptions, name)
   if (why !== undefined) ignore(reading, option, why)
   else if (name === 'm') selectNodes(reading, option, { kind: 'hosts', value: value.trim() })

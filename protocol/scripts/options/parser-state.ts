@@ -87,6 +87,8 @@ export interface SubmitSwitches {
   readonly clusters?: string
   /** The value of `sbatch --comment`, which squeue and sacct show to its owner. */
   readonly comment?: string
+  /** The advance reservation, which only the home's own scheduler applies. */
+  readonly reservation?: string
   readonly quiet?: boolean
   readonly testOnly?: boolean
   readonly wait?: boolean

@@ -253,6 +253,7 @@ function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): b
         overridden(reading, item, treatment.why)
         reading.switches[item.name] = item.value
       } else ignore(reading, item, treatment.why)
+      if (item.name === 'reservation') reading.switches.reservation = item.value
       return false
     case 'refused': {
       const { why, unless } = treatment
