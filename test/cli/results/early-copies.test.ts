@@ -284,8 +284,8 @@ t('[EARLY-6] a delivery is complete, and stays in the directory of the task', (c
   sh(base, 'mkdir -p task/d task2; echo 0 >task2/f; ln -s ../task2 task/out; ln -s out/f task/link')
   const put = (directory: string, name: string, size = '2'): string => {
     const args = ['-c', program, 'put', directory, name, size, '640', '.part']
-    const { status, stderr } = spawnSync('sh', args, { cwd: join(base, 'task'), input: '1\n' })
-    return `${status} ${String(stderr)}`
+    const { status, stdout } = spawnSync('sh', args, { cwd: join(base, 'task'), input: '1\n' })
+    return `${status} ${String(stdout)}`
   }
   assert.equal([put('d', '-f'), put('.', 'link')], ['0 ', '0 '])
   assert.match(put('out', 'f'), /^1 a link leads out/)
