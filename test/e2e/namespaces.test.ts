@@ -242,11 +242,13 @@ t('all ledgers verify and agree, no credit stays reserved, and no job files rema
 /** Waits until the job directories and task records are deleted. */
 async function clearedUp({ name, directory, log }: Site): Promise<void> {
   const left = (): string[] =>
-    ['spool', 'embedded/records'].flatMap((path) =>
-      existsSync(join(directory, path))
-        ? readdirSync(join(directory, path)).map((file) => `${path}/${file}`)
-        : [],
-    )
+    ['spool', 'spool/cache/owners', 'embedded/records']
+      .flatMap((path) =>
+        existsSync(join(directory, path))
+          ? readdirSync(join(directory, path)).map((file) => `${path}/${file}`)
+          : [],
+      )
+      .filter((path) => path !== 'spool/cache')
   const what = `${name} cleared up`
   await eventually(() => left().length === 0, { what }).catch((cause) => {
     const ids = [...new Set(left().flatMap((path) => path.match(/[0-9a-f]{12,}/g) ?? []))]

@@ -133,9 +133,12 @@ async function paidOnce(from: Site, job: string): Promise<void> {
 async function nothingLeft(): Promise<void> {
   for (const { name, directory, log } of federation.sites) {
     const left = (): string[] =>
-      ['spool', 'embedded/records'].flatMap((path) =>
-        existsSync(join(directory, path)) ? readdirSync(join(directory, path)) : [],
-      )
+      ['spool', 'spool/cache/owners', 'embedded/records']
+        .flatMap((path) =>
+          existsSync(join(directory, path)) ? readdirSync(join(directory, path)) : [],
+        )
+        // The cache keeps an input tree for some minutes after it has lost its last owner.
+        .filter((entry) => entry !== 'cache')
     const what = `${name} cleared up`
     await eventually(() => left().length === 0, { what }).catch((cause) => {
       const lines = log().split('\n').slice(-30).join('\n')
