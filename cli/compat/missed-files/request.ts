@@ -71,8 +71,9 @@ export function withCheck(
   const isPartial =
     draft.scan.incomplete !== undefined ||
     draft.selection.withheld.some((path) => !whole.some((one) => path.startsWith(`${one}/`)))
-  // Elsewhere, a task at the home sees the files that were not sent.
-  const home = !!policy && (policy.homeAccess === 'sandbox' || !!context.client().remote)
+  // Otherwise, a task at the home sees the files that were not sent. A partial copy covers them.
+  const home =
+    !!policy && (isPartial || policy.homeAccess === 'sandbox' || !!context.client().remote)
   const waits = helperMayRun(context.terminal)
   const request = checkVariable({ home, waits, required: isPartial && hasHome })
   const entries = Object.entries(env)
