@@ -102,6 +102,7 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
   const linked = await checkHead(pair, head, tree, findings)
   if (findings.length > 0) return report({ size })
   const theirs = await peerSince(parts, { head, tree, offer: ours.offer }, findings)
+  if (theirs.isPruned) return report({ verdict: 'unusable', size, read: theirs.read, linked })
   if (findings.length > 0) return report({ size, read: theirs.read, linked })
   // Local statements that were recorded while the other ledger was being read.
   const newer = await placedOf(parts, ours.next)
@@ -215,7 +216,7 @@ async function peerSince(
     readonly offer: string
   },
   findings: Findings,
-): Promise<{ readonly since: readonly Placed[]; readonly read: number }> {
+): Promise<{ readonly since: readonly Placed[]; readonly read: number; readonly isPruned?: true }> {
   const { size } = head.checkpoint
   const found: Placed[] = []
   let read = 0
@@ -223,6 +224,11 @@ async function peerSince(
   for (let first = last; first >= 0; first -= tileWidth) {
     const { value: bundle } = await bundlesOf(files, size, first).next()
     if (bundle?.kind !== 'entries') {
+      const pruned = await files.read('pruned', 32)
+      if (pruned && first < Number(Buffer.from(pruned).toString())) {
+        findings.push('it has pruned the last reconciliation; run the audit without --light')
+        return { since: found, read, isPruned: true }
+      }
       findings.push(
         `cannot read its entries starting at ${first}, which are needed to reach the ` +
           `reconciliation${bundle ? `: ${bundle.detail}` : ''}`,

@@ -13,14 +13,15 @@ import { compareBytes, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { leafHash } from '../../protocol/base/merkle.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
+import { unreconciledPeer } from '../../protocol/machine/ledger/daily.ts'
 import {
   snapshotKey,
   type IssuedSnapshot,
   type PrunedRecord,
 } from '../../protocol/machine/model/log-records.ts'
 import { openStateHash } from '../../protocol/rules/ledger/snapshot.ts'
-import { everybody, parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
+import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
+import { entryKey, type LedgerHead, type Reconciled } from '../../protocol/rules/ledger/tables.ts'
 import type { Store } from '../store/level.ts'
 import { readTile } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
@@ -71,16 +72,21 @@ export async function examinePrune(
   const mirrors = mirrorPaths(options.mirrors)
   const pruned = (await store.get('pruned', 'own')) as PrunedRecord | undefined
   const sites = new Set<SiteName>()
+  const reconciled = new Map<string, Reconciled>()
+  for await (const [pair, record] of store.range('ledgerReconciled', '', '~')) {
+    reconciled.set(pair, record as Reconciled)
+  }
   let newestEpochMs = 0
   for (let first = pruned?.below ?? 0; first < below; first += tileWidth) {
     const entries = await mirrored(store, mirrors, first / tileWidth)
-    for (const entry of entries) {
+    for (const [at, entry] of entries.entries()) {
       const parsed = parseStatement(Buffer.from(entry).toString('utf8'))
       if (!parsed.ok) continue
       const { statement } = parsed.value
       newestEpochMs = Math.max(newestEpochMs, statement.at)
-      if (statement.kind === 'federation' || statement.to === everybody) continue
-      sites.add(statement.from === head.site ? statement.to : statement.from)
+      const logged = { site: head.site, index: first + at, statement }
+      const peer = unreconciledPeer(logged, (pair) => reconciled.get(pair))
+      if (peer !== undefined) sites.add(peer)
     }
   }
   const ageMs = options.nowEpochMs - newestEpochMs
@@ -90,7 +96,6 @@ export async function examinePrune(
         `for ${days(options.retentionMs)} days (ledger.retention)`,
     )
   }
-  sites.delete(head.site)
   return { below, snapshot, sites: [...sites].sort(compareBytes) }
 }
 

@@ -8,14 +8,15 @@ import { dayMs } from '../../base/units.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import { dayOf, digestSalt, formatDigestRecord } from '../../rules/ledger/digest.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
-import { everybody, headsMax } from '../../rules/ledger/statement.ts'
-import { openHead, pairKey } from '../../rules/ledger/tables.ts'
+import { everybody, headsMax, type Statement } from '../../rules/ledger/statement.ts'
+import { openHead, pairKey, type Reconciled } from '../../rules/ledger/tables.ts'
 import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { dayKey, digestKey, snapshotKey, type IssuedSnapshot } from '../model/log-records.ts'
 import { answer, count, setTimer, type Turn } from '../model/turn.ts'
 import { archiveLedger } from './archiving.ts'
+import { isRetired } from './credit-limits.ts'
 import { takeSnapshot } from './snapshots.ts'
 import { purgeUsage } from './usage-months.ts'
 
@@ -162,6 +163,17 @@ export function onPruneRequested(turn: Turn, event: EventOf<'pruneRequested'>): 
   answer(turn, request, { kind: 'done', detail: String(Math.max(below, before)) })
 }
 
+/** Returns the other party of an entry in the log of `site`, unless the two have reconciled it. */
+export function unreconciledPeer(
+  entry: { readonly site: SiteName; readonly index: number; readonly statement: Statement },
+  reconciled: (pair: string) => Reconciled | undefined,
+): SiteName | undefined {
+  const { site, index, statement } = entry
+  if (statement.kind === 'federation' || statement.to === everybody) return undefined
+  const peer = statement.from === site ? statement.to : statement.from
+  return peer !== site && index > (reconciled(pairKey(site, peer))?.index ?? -1) ? peer : undefined
+}
+
 /** [DAY-2] Returns why these entries cannot be pruned, or undefined if they can. */
 function pruneObstacle(
   { view, self }: Turn,
@@ -181,10 +193,12 @@ function pruneObstacle(
   }
   for (const site of sites) {
     const agreed = view.get('ledgerReconciled', pairKey(self.site, site))
-    if (agreed && agreed.index >= below) continue
+    if (isRetired(view, site) || (agreed && agreed.index >= below)) continue
     return (
-      `entries below ${below} include statements between this site and ${site}, and the two ` +
-      `${agreed ? `last reconciled at entry ${agreed.index}` : 'have never reconciled'}`
+      `entries below ${below} include unreconciled statements with ${site}, and the two ` +
+      `${agreed ? `last reconciled at entry ${agreed.index}` : 'have never reconciled'}. ` +
+      'Connected sites reconcile within an hour of their last statement. If the site has left, ' +
+      `run: gridnode sites federation retire ${site}`
     )
   }
   return undefined

@@ -6,6 +6,7 @@ import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { directionOf } from '../../rules/ledger/ledger.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
+import { isRetired } from '../ledger/credit-limits.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
 import { isQuarantined } from './quarantine.ts'
@@ -74,9 +75,19 @@ export function whyNoPublicStatements(turn: Time): NotReady | undefined {
   const { view, now } = turn
   if (isQuarantined(turn)) return { reason: 'quarantine' }
   const { isNew = false, heardEpochMs = 0 } = view.get('begun', 'own') ?? {}
-  return isNew || (heardEpochMs > 0 && now >= heardEpochMs + settleMs)
+  return isNew || (heardEpochMs > 0 && now >= heardEpochMs + settleMs) || isLastMember(turn)
     ? undefined
     : { reason: 'not_heard' }
+}
+
+/** A site that has retired all of its peers would wait for their counters forever. */
+function isLastMember({ view, now }: Time): boolean {
+  if (now < (view.get('begun', 'own')?.epochMs ?? now) + aloneMs) return false
+  const { site } = openHead(view)
+  for (const [peer] of view.entries('ledgerMembers')) {
+    if (peer !== site && !isRetired(view, peer as SiteName)) return false
+  }
+  return true
 }
 
 /**

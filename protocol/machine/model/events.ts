@@ -352,7 +352,7 @@ export type Event = { readonly at: number } & (
   /**
    * An operator requests pruning of the entries below `below`, which are old enough and stored by
    * two mirrors. `snapshot` is the size of a snapshot whose text is stored locally. `sites` are the
-   * sites that issued or received statements in that range.
+   * sites with unreconciled statements in that range.
    */
   | {
       readonly kind: 'pruneRequested'

@@ -245,3 +245,14 @@ t(
     assert.match(hidden.findings[0]!, /issued a receipt .* the statement is not in its ledger/)
   },
 )
+
+t('a site that has pruned the last reconciliation is not reported as broken', async (ctx) => {
+  const { own, peer, parts } = world()
+  reconcile(own, peer)
+  chatter(peer, own, 260)
+  const files = await exportOf(peer, ctx.tmp())
+  files.delete('tile/entries/000')
+  assert.equal((await lightAudit(parts(files))).verdict, 'broken')
+  files.set('pruned', Buffer.from('256\n'))
+  assert.equal((await lightAudit(parts(files))).verdict, 'unusable')
+})

@@ -238,3 +238,13 @@ t('only the newest snapshot files are kept', async (ctx) => {
   assert.equal(files.sizes(), [10, 30, 200, 4_000])
   assert.equal(readFileSync(files.pathOf(30)!, 'utf8'), '30\n')
 })
+
+t('a partner that has been idle since its reconciliation does not block pruning', async (ctx) => {
+  const { own, peer, snapshots, wish } = await world(ctx)
+  const blocking = async (index: number): Promise<readonly string[]> => {
+    own.tables.set('ledgerReconciled', new Map([[`${own.name}+${peer.name}`, { index }]]))
+    return (await examinePrune(readingStore(own), snapshots, wish)).sites
+  }
+  assert.equal(await blocking(254), [peer.name])
+  assert.equal(await blocking(255), [])
+})
