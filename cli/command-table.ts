@@ -369,6 +369,7 @@ export const commandTable: CommandTable = {
       'reload',
       'drain',
       'undrain',
+      'clock',
       'backup',
       'restore',
       'downgrade',
@@ -396,6 +397,11 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'stop accepting new tasks',
     load: async () => (await import('./commands/daemon/maintenance.ts')).drain,
+  },
+  clock: {
+    role: 'administrator',
+    summary: "show or confirm the site's time",
+    load: async () => (await import('./commands/daemon/clock.ts')).clock,
   },
   undrain: {
     role: 'administrator',

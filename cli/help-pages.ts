@@ -179,6 +179,7 @@ The data directory contains the following. Some entries exist only when they are
   people/                    temporary files with which users prove their login
   usage/                     usage records for an accounting system, which deletes them
   history                    load and price history for 90 days; safe to delete
+  clock                      the last confirmed time
   last-backup                a record of the most recent backup
   node.sock, admin.sock      the command line's sockets, for users and for administrators
   console.sock               the web console's socket

@@ -273,6 +273,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     addresses: [...network.addresses()].slice(0, addressesMax),
     ...(parts.leadership?.wasAbandoned && { isForcedTakeover: true }),
   })
+  parts.time.changed.add(() => loop.push({ kind: 'woken' }))
   const probed = { ...parts, ...performers.host, keyPath: keyPath(directory, 'network') }
   const probe = opened.add(openSiteProbe(probed), (one) => one.stop())
   const watch = openWatch(parts, probe.observed, loop, { data, jobsSpace })
@@ -400,12 +401,13 @@ function raiseMark({ directory, tables, logger, options }: CoreParts, loop: Loop
 }
 
 function openLoop(
-  { logger, store, tables, self, options }: CoreParts,
+  { logger, store, tables, self, options, time }: CoreParts,
   { commit, writing }: Pick<Measurements, 'commit'> & Pick<LoopPorts, 'writing'>,
   performEffect: (effect: Effect) => void,
 ): Loop {
   return createLoop(self, tables, {
     now: () => clock.now(),
+    doubt: () => time.siteClock.doubt(),
     after: (milliseconds, fn) => {
       const timer = clock.after(milliseconds, fn)
       return () => timer.stop()

@@ -119,6 +119,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
         )
   const health = openSiteHealth({
     standby,
+    siteClock: parts.time.siteClock,
     logger,
     pool: core.pool,
     probe: core.probe,
@@ -238,6 +239,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     ticketService: core.ticketService,
     pool: core.pool,
     nativeWatch: core.nativeWatch,
+    siteClock: parts.time.siteClock,
     outputRelay,
     sourceLookups: sourceLookups(
       () => current.config.data,

@@ -15,6 +15,7 @@ import { membersOf } from './self.ts'
 import type { Serving } from './serving.ts'
 import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
+import type { ClockWatch } from './time/clock-watch.ts'
 
 interface NetworkParts {
   readonly config: Config
@@ -23,6 +24,7 @@ interface NetworkParts {
   readonly self: Self
   readonly tables: Tables
   readonly logger: Logger
+  readonly time: ClockWatch
   readonly options: {
     readonly links?: { readonly idleMs: number }
     readonly peers?: ReadonlyMap<string, readonly string[]>
@@ -31,7 +33,7 @@ interface NetworkParts {
 
 const peerEvents = { up: 'peerCameUp', down: 'peerWentDown', away: 'peerNotReached' } as const
 
-export function openNetwork(
+export async function openNetwork(
   parts: NetworkParts,
   {
     loop,
@@ -40,8 +42,8 @@ export function openNetwork(
     inbox,
   }: { loop: Loop; serving: Serving; watchers: Watchers; inbox: Inbox },
 ): Promise<Network> {
-  const { config, keys, self, logger, options } = parts
-  return startNetwork({
+  const { config, keys, self, logger, options, time } = parts
+  const network = await startNetwork({
     site: self.site,
     networkSecret: keys.network.secretKey,
     listen: config.network.listen,
@@ -55,8 +57,11 @@ export function openNetwork(
     federation: self.federation,
     onMessage: (from, encoded) => loop.push({ kind: 'messageReceived', from, encoded }),
     onAttachment: (from, body) => inbox.receive(from, body),
-    onPeer: (site, state, clockAheadMs) =>
-      loop.push({ kind: peerEvents[state], site, ...(clockAheadMs && { clockAheadMs }) }),
+    onPeer: (site, state, clockAheadMs) => {
+      // [CLOCK-4] The peer may confirm the time before its first message arrives.
+      if (state === 'up') time.siteClock.review()
+      loop.push({ kind: peerEvents[state], site, ...(clockAheadMs && { clockAheadMs }) })
+    },
     onGossip: (topic, from, note) => validateGossip(self, loop, { topic, from, note }),
     onJoin: (encoded) => admit(watchers, loop, encoded),
     onRequest: (from, request) => serving.request(from, request),
@@ -65,6 +70,8 @@ export function openNetwork(
     log: (level, text, fields) => logger.with({ part: 'net' }).log(level, text, fields),
     ...(options.links && { bounds: { linkIdleMs: options.links.idleMs } }),
   })
+  time.usePeers(network)
+  return network
 }
 
 /** Validates a gossip message and passes an accepted one to the event loop. */

@@ -23,12 +23,14 @@ import {
 import { resumeRecords } from './store/suspended-records.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
+import { watchClock, type ClockWatch } from './time/clock-watch.ts'
 
 export interface StorageParts {
   readonly directory: string
   /** The configuration at startup. */
   readonly config: Config
   readonly logger: Logger
+  readonly onClockSetBack?: (() => void) | undefined
 }
 
 export interface Storage extends Phase {
@@ -41,10 +43,11 @@ export interface Storage extends Phase {
   readonly self: Self
   readonly snapshots: SnapshotFiles
   readonly chunks: ChunkStore
+  readonly time: ClockWatch
 }
 
 export function openStorage(
-  { directory, config, logger }: StorageParts,
+  { directory, config, logger, onClockSetBack }: StorageParts,
   site: HeldSite,
   signal?: AbortSignal,
 ): Promise<Storage> {
@@ -62,6 +65,9 @@ export function openStorage(
     const named = get(tables, 'ledgerMembers', config.site.name)?.keys
     const keys = named ? readNamedKeys(directory, named) : readKeys(directory, runningKeyUses)
     const self = selfOf(config, keys, tables)
+    const time = opened.add(watchClock({ directory, tables, logger, onClockSetBack }), (one) =>
+      one.stop(),
+    )
     const snapshots = openSnapshotFiles(join(directory, snapshotsDirectory))
     const chunks = opened.add(
       await openChunkStore({
@@ -77,6 +83,6 @@ export function openStorage(
     // A step may record that a result has arrived, so its chunks must be durable no later.
     const store: Store = { ...database, commit: (writes) => chunks.commit(writes) }
     opened.add(maintainSpool(tables, chunks, logger), (one) => one.stop())
-    return { leadership: site.leadership, keys, store, tables, self, snapshots, chunks }
+    return { leadership: site.leadership, keys, store, tables, self, snapshots, chunks, time }
   })
 }

@@ -32,6 +32,8 @@ interface StartOptions extends CoreOptions {
   readonly logSink?: Sink
   /** Called if another daemon leads the site. `start` then returns only after a takeover. */
   readonly onStandby?: (standby: { readonly site: SiteName; readonly leader: string }) => void
+  /** [CLOCK-5] The caller must stop the daemon and start it again. */
+  readonly onClockSetBack?: () => void
   /** Aborts the wait for the leader token and the copy of the database. */
   readonly signal?: AbortSignal
 }
@@ -50,7 +52,7 @@ interface RunningNode {
 /** Starts the daemon. @throws Problem or StoreError, with the cause and the fix */
 export async function start(options: StartOptions): Promise<RunningNode> {
   const directory = resolve(options.directory)
-  const { signal } = options
+  const { signal, onClockSetBack } = options
   const first = configure(directory, options)
   requireSite(directory)
   await requireSafeFailover(first.config)
@@ -77,7 +79,7 @@ export async function start(options: StartOptions): Promise<RunningNode> {
     const closePhase = (phase: Phase): Promise<void> => phase.close()
     opened.add(held, (site) => site.release())
     const storage = opened.add(
-      await openStorage({ directory, config, logger }, held, signal),
+      await openStorage({ directory, config, logger, onClockSetBack }, held, signal),
       closePhase,
     )
     recordMembership(directory, get(storage.tables, 'ledgerHead', 'head')!)

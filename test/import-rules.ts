@@ -13,7 +13,7 @@ export const orders: Readonly<Record<string, string>> = {
   protocol: 'api → machine | scripts | accounting → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
-    'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
+    'step → timers → restart | refresh → clock-steps | operator | federation → home | host → ledger → links → ' +
     'model',
   'protocol/scripts':
     'explain-rows | interpreter | site-defaults | site-templates | dependencies → ' +
@@ -25,7 +25,7 @@ export const orders: Readonly<Record<string, string>> = {
     'start | service-manager | check-config | downgrade → ' +
     'open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
-    'views | serving → home | host | site → attachments | config | ledger → ' +
+    'views | serving → home | host | site → attachments | config | ledger | time → ' +
     'loop → data → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +

@@ -34,7 +34,7 @@ export function signFor(
 ): string {
   const nonce = toHex(entropy.randomBytes(16))
   return signRequest(
-    { ...request, user, key, home: site, via: site, at: clock.now(), nonce },
+    { ...request, user, key, home: site, via: site, at: clock.systemNow(), nonce },
     signer,
   )
 }

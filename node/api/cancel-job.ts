@@ -78,6 +78,6 @@ function verifyOwnerRequest(
       `job ${shownJob(job)} belongs to ${document.user}, whose key did not sign this request`,
     )
   }
-  const isOld = Math.abs(clock.now() - request.value.at) > requestAgeMsMax
+  const isOld = Math.abs(clock.systemNow() - request.value.at) > requestAgeMsMax
   return isOld ? refused('conflict', 'the request has expired; try again') : undefined
 }

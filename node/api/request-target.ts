@@ -34,7 +34,7 @@ export function verifyRequest(
   note: string,
   { site, from = site }: { readonly site: SiteName; readonly from?: SiteName },
 ): Outcome<JobRequest, ApiRefusal> {
-  const read = readRequest(note, { site, from, nowMs: clock.now() })
+  const read = readRequest(note, { site, from, nowMs: clock.systemNow() })
   return read.ok ? read : refused(requestReasons[read.refusal.reason], read.refusal.detail)
 }
 

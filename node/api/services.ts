@@ -23,6 +23,7 @@ import type { Serving } from '../serving.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { Store } from '../store/level.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
+import type { SiteClock } from '../time/site-clock.ts'
 import type { GatewayInfo } from '../users/gateway-info.ts'
 import type { Logins } from '../users/logins.ts'
 import type { SharedDirectory } from '../users/shared-directory.ts'
@@ -56,6 +57,7 @@ export interface Services {
   readonly probe: SiteProbe
   /** Returns the addresses at which tasks reach the site's port. */
   portAddresses(): readonly string[]
+  readonly siteClock: SiteClock
   readonly nativeWatch: Pick<NativeWatch, 'isAvailable' | 'pollSoon' | 'submitCommand'>
   readonly outputRelay: OutputRelay
   readonly watchers: Watchers

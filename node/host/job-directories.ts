@@ -114,10 +114,10 @@ export async function createTaskDirectories(
 ): Promise<void> {
   const plan = {
     ...given,
-    manifest: initialFiles(given, clock.now()),
+    manifest: initialFiles(given, clock.systemNow()),
     ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
   }
-  const nowEpochMs = clock.now()
+  const nowEpochMs = clock.systemNow()
   const shared = await plan.share?.(plan)
   const manifest = shared?.ownPartOf(plan.manifest) ?? plan.manifest
   await createForAccount(storage, { ...plan, manifest, shared }, signal)
@@ -200,7 +200,7 @@ function planForTask(plan: DirectoryPlan, task: number, inputs: TaskInputs): Dir
 }
 
 function ownFilesOf(plan: DirectoryPlan, { manifest }: TaskInputs): Manifest {
-  const all = initialFiles({ ...plan, manifest }, clock.now())
+  const all = initialFiles({ ...plan, manifest }, clock.systemNow())
   return plan.shared?.ownPartOf(all) ?? all
 }
 

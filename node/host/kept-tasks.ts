@@ -79,7 +79,7 @@ export class KeptTasks {
       if (read.ok) this.#kept.set(name, read.value)
       else await rm(join(this.#records, name))
     }
-    this.#timer = clock.every(expireEveryMs, () => void this.expire(clock.now()))
+    this.#timer = clock.every(expireEveryMs, () => void this.expire(clock.provenNow()))
   }
 
   async stop(): Promise<void> {

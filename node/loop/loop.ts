@@ -9,15 +9,18 @@
 
 import { releaseArchive } from '../../protocol/base/archive.ts'
 import { applyWrites, type Tables, type Write } from '../../protocol/base/tables.ts'
+import { dayMs } from '../../protocol/base/units.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import type { Event } from '../../protocol/machine/model/events.ts'
 import { coldTables, volatileTables, type Self } from '../../protocol/machine/model/tables.ts'
+import type { TimeDoubt } from '../../protocol/machine/model/time-doubt.ts'
 import { step, wakeAt, type Stepped } from '../../protocol/machine/step.ts'
 
 /** The loop's interface to the clock, the database and I/O. */
 export interface LoopPorts {
   /** Returns the time in epoch milliseconds. */
   now(): number
+  doubt?(): TimeDoubt | undefined
   /** Calls `fn` once after a delay. Returns a function that cancels the call. */
   after(milliseconds: number, fn: () => void): () => void
   /**
@@ -106,14 +109,30 @@ function groupEvents(events: readonly LoopEvent[]): EventGroup[] {
   return all
 }
 
+/** After the clock is set back, the loop's time runs slower by this fraction until they agree. */
+const slewDivisor = 10
+
+/** Returns a clock that keeps advancing if `read` is set back, so that deadlines still expire. */
+function steadyTime(read: () => number): () => number {
+  let last = 0
+  let setBack = { byMs: 0, toEpochMs: 0 }
+  return () => {
+    const now = read()
+    const slewedMs = Math.floor(Math.max(0, now - setBack.toEpochMs) / slewDivisor)
+    const time = now + Math.max(0, setBack.byMs - slewedMs)
+    if (time < last) setBack = { byMs: last - now, toEpochMs: now }
+    return (last = Math.max(last, time))
+  }
+}
+
 export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop {
   let self = first
   let queue: LoopEvent[] = []
   let writing = false
   let performing = false
   let stopped = false
-  let last = 0
-  let setBackMs = 0
+  const at = steadyTime(() => ports.now())
+  let steppedEpochMs = Infinity
   let cancelWake: (() => void) | undefined
   let cancelDelay: (() => void) | undefined
   /** When the last batch was taken from the queue. */
@@ -121,22 +140,16 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   /** A leaky bucket: each finished task adds `commitDelayMs`. */
   let busyUntilMs = -Infinity
 
-  /**
-   * Returns a time that keeps advancing even if the clock is set back, so that deadlines still
-   * expire.
-   */
-  const at = (): number => {
-    const now = ports.now()
-    if (now + setBackMs < last) setBackMs = last - now
-    return (last = now + setBackMs)
-  }
-
   /** Runs a step. Returns undefined if it throws while handling a peer's message. */
   const runStep = ([first, ...more]: EventGroup): Stepped | undefined => {
-    const now = at()
-    const event = (loopEvent: LoopEvent): Event => ({ ...loopEvent, at: now }) as Event
+    const [now, doubt] = [at(), ports.doubt?.()]
+    const event = (one: LoopEvent): Event => ({ ...one, at: now, ...(doubt && { doubt }) }) as Event
+    const events: [Event, ...Event[]] = [event(first), ...more.map(event)]
+    const byMs = now - steppedEpochMs
+    if (byMs > dayMs && !doubt) events.unshift(event({ kind: 'clockAdvanced', byMs }))
+    if (!doubt || byMs <= dayMs) steppedEpochMs = now
     try {
-      return step(self, tables, event(first), ...more.map(event))
+      return step(self, tables, ...events)
     } catch (error) {
       const failure = error instanceof Error ? error : new Error(String(error))
       ports.broken(first.kind, failure)
@@ -216,7 +229,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   const wait = (): void => {
     cancelWake?.()
     cancelWake = undefined
-    const next = stopped ? undefined : wakeAt(tables)
+    const next = stopped ? undefined : wakeAt(tables, ports.doubt?.())
     if (next === undefined) return
     const delay = Math.min(wakeMsMax, Math.max(0, next - at()))
     cancelWake = ports.after(delay, () => {

@@ -1,7 +1,7 @@
 // The inputs of the health checks, which site-health.ts collects.
 
 import type { StrayJobRow } from '../../protocol/api/guests.ts'
-import type { Finding, ProbeResponse, UnknownName } from '../../protocol/api/health.ts'
+import type { ClockStep, Finding, ProbeResponse, UnknownName } from '../../protocol/api/health.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
@@ -22,6 +22,7 @@ export interface HealthFacts {
   readonly tables: Tables
   readonly self: Pick<Self, HealthSelf>
   readonly now: number
+  readonly clockStep?: ClockStep | undefined
   readonly startedEpochMs: number
   /** Undefined if the scheduler responded to the last poll. `words` is the error message. */
   readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined

@@ -25,6 +25,7 @@ import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './account-findings.ts'
+import { checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
@@ -233,6 +234,9 @@ const checks: Readonly<Checks> = {
       count: elsewhere.length,
     }
   },
+
+  clock_step: checkClockStep,
+  future_dates: checkFutureDates,
 
   clock({ tables, self, now }) {
     const offsets = clockOffsets(tables, self.site)

@@ -25,6 +25,7 @@ import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
 import type { Measurements } from '../system/measurements.ts'
 import { orTimeout } from '../system/waiting.ts'
+import type { SiteClock } from '../time/site-clock.ts'
 import { allocationConflict } from '../users/dated-allocations.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
 import { checkConfigFile } from './config-check.ts'
@@ -45,6 +46,7 @@ interface SiteHealthParts {
   readonly driver: MeasuredDriver
   readonly measures: Measurements
   readonly network: Pick<Network, 'unlinkedMs' | 'routeTo' | 'addresses' | 'relayed'>
+  readonly siteClock: SiteClock
   readonly startedEpochMs: number
   /** Absent without failover. */
   readonly standby?: StandbyWatch | undefined
@@ -73,6 +75,7 @@ interface CachedHealth {
   readonly atMs: number
   readonly config: Config
   readonly drainedEpochMs: number | undefined
+  readonly stepMs: number | undefined
   /** Changes with the config file and with each backup. */
   readonly stamp: string
   readonly response: Promise<HealthResponse>
@@ -129,6 +132,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       tables: loop.tables,
       self: { ...self, draining, keepResultsSeconds, billing, accounts },
       now: clock.now(),
+      clockStep: parts.siteClock.status().step,
       startedEpochMs: parts.startedEpochMs,
       schedulerSilent: parts.driver.outage(),
       ...(await isolationFacts(parts.config())),
@@ -168,12 +172,14 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
       const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state}`
+      const stepMs = parts.siteClock.status().step?.byMs
       const isSame =
         cached?.config === config &&
         cached.drainedEpochMs === drainedEpochMs &&
+        cached.stepMs === stepMs &&
         cached.stamp === stamp
       if (!cached || !isSame || atMs - cached.atMs > cacheMs) {
-        cached = { atMs, config, drainedEpochMs, stamp, response: runChecks() }
+        cached = { atMs, config, drainedEpochMs, stepMs, stamp, response: runChecks() }
       }
       const failover = parts.standby?.status()
       const network = networkStatus(parts.network, routes)

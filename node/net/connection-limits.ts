@@ -42,7 +42,7 @@ export function openConnectionLimits(options: {
   }
 
   function sweep(libp2p: Node): void {
-    const nowMs = clock.now()
+    const nowMs = clock.systemNow()
     for (const connection of libp2p.getConnections()) {
       const ageMs = nowMs - connection.timeline.open
       if (connection.streams.length > 0 || ageMs < bounds.connectionIdleMs) continue

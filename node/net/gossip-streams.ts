@@ -60,7 +60,7 @@ export function openGossipStreams({
   return {
     open: (peer, connection) => void identify(peer, connection),
     reopen(peer, connection) {
-      const ageMs = clock.now() - connection.timeline.open
+      const ageMs = clock.systemNow() - connection.timeline.open
       const streams = libp2p.getConnections(peer.peerId).flatMap((one) => one.streams)
       const sends = streams.some(
         ({ direction, protocol }) => direction === 'outbound' && protocol.startsWith('/meshsub/'),

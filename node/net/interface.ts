@@ -131,6 +131,8 @@ export interface Network {
    * Returns a lower bound on how far the site's clock was ahead at link time; negative if behind.
    */
   clockAheadMs(site: SiteName): number
+  /** Returns the site's current time, continued from its hello; undefined if that had none. */
+  timeOf(site: SiteName): number | undefined
   /**
    * Returns undefined if the site has not been linked since startup or is too old to send a
    * version.

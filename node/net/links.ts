@@ -56,6 +56,7 @@ export interface Links {
   get(id: string): Link | undefined
   /** Returns a lower bound on how far the peer's clock was ahead of the local one at link time. */
   clockAheadMs(id: string): number
+  timeOf(id: string): number | undefined
   /** Returns the version from the peer's last hello. */
   versionOf(id: string): string | undefined
   /** Returns the time since the last link closed or the peer became known; 0 while it is linked. */
@@ -87,6 +88,8 @@ interface Peer {
   unlinkedSinceMs: number
   version: string | undefined
   clockAheadMs: number
+  /** The peer's time at `linkedMs`. */
+  clockMs?: number | undefined
   opening: Opening | undefined
   redial: Timer | undefined
   failures: number
@@ -221,6 +224,7 @@ export function openLinks(options: LinksOptions): Links {
     checkIncarnation(peer, remote, connection)
     const aheadMs = clockAheadMs(remote, sinceMs)
     peer.clockAheadMs = aheadMs
+    peer.clockMs = remote.clockMs
     peer.version = remote.version
     if (Math.abs(aheadMs) > bounds.clockOffMs) {
       log(
@@ -387,6 +391,10 @@ export function openLinks(options: LinksOptions): Links {
       }
     },
     get: (id) => peers.get(id)?.link,
+    timeOf(id) {
+      const peer = peers.get(id)
+      return peer?.clockMs && peer.clockMs + clock.monotonicMs() - peer.linkedMs
+    },
     clockAheadMs: (id) => peers.get(id)?.clockAheadMs ?? 0,
     versionOf: (id) => peers.get(id)?.version,
     unlinkedMs(id) {

@@ -112,7 +112,7 @@ export function openNotices(parts: NoticesParts): Notices {
     const { key, notice } = one
     const count = tries.get(key)?.count ?? 0
     const pauseMs = bounds.pausesMs[Math.min(count, bounds.pausesMs.length - 1)]!
-    const isLast = clock.now() + pauseMs > notice.epochMs + bounds.givenUpMs
+    const isLast = clock.provenNow() + pauseMs > notice.epochMs + bounds.givenUpMs
     logger.warn(isLast ? 'notification failed; giving up' : 'notification failed; will retry', {
       about: key,
       why,

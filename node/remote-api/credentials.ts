@@ -87,10 +87,10 @@ function bySignature(
   header: string,
   target: string,
 ): Outcome<RemoteCaller, ApiRefusal> {
-  const nowMs = clock.now()
+  const nowMs = clock.systemNow()
   // Validating an unknown key takes a millisecond, which unauthenticated clients must not cost.
   const key = header.split(' ', 2)[1] ?? ''
-  const viewer = remoteViewer(tables, key, nowMs, others)
+  const viewer = remoteViewer(tables, key, clock.now(), others)
   if (!viewer.ok && !get(tables, 'keys', key)) return viewer
   if (readCaller(header, { target, nowMs })?.key !== key) {
     return refused(

@@ -26,8 +26,8 @@ import { configFileName, readConfig, type Config } from '../config/config.ts'
 import { readExport, type ReadExport } from '../ledger/read-export.ts'
 import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/high-water-mark.ts'
 import type { Store } from '../store/level.ts'
-import { clock } from '../system/clock.ts'
 import { Problem } from '../system/failure.ts'
+import { offlineTime } from '../time/clock-record.ts'
 import { keyPath, readKey } from './identity.ts'
 import { openRing, readRings, storeRingNote } from './key-rings.ts'
 import { holdStoppedSite, type HeldSite } from './open-site.ts'
@@ -149,7 +149,7 @@ async function startEpoch(opened: Opened, from: ReadExport | undefined): Promise
   const { directory, config, root, store, view } = opened
   requireMember(opened)
   const before = openHead(view)
-  const now = clock.now()
+  const { now, at } = offlineTime(directory, view)
   const late = applyRings(opened)
   const { site, epoch } = openHead(view)
   const ring = openRing(directory, `e${epoch + 1}`, ['statement', 'log', 'witness'])
@@ -160,7 +160,7 @@ async function startEpoch(opened: Opened, from: ReadExport | undefined): Promise
     witness: toHex(ring.keys.witness.publicKey),
     network: own?.keys.network ?? '',
   }
-  const genesis = unwrap(sealEpoch(view, root, { keys, at: now }))
+  const genesis = unwrap(sealEpoch(view, root, { keys, at }))
   unwrap(logRenewal(view, genesis.note))
   for (const note of late) unwrap(logRenewal(view, note))
   const ended = endWork(view, { now, keepResultsMs: config.staging.keepResultsSeconds * 1_000 })
@@ -282,7 +282,11 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
     const ring = openRing(directory, name, ['statement', 'witness'])
     const statement = toHex(ring.keys.statement.publicKey)
     const witness = toHex(ring.keys.witness.publicKey)
-    const sealed = sealRotation(view, root, { statement, witness, at: clock.now() })
+    const sealed = sealRotation(view, root, {
+      statement,
+      witness,
+      at: offlineTime(directory, view).at,
+    })
     if (!sealed.ok && sealed.refusal.reason === 'malformed') {
       throw new Problem(
         'config',

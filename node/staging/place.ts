@@ -109,7 +109,7 @@ async function placeFile(
     if (file.sizeBytes >= holeBytes) await created.truncate(file.sizeBytes)
     await created.chmod(modeOf(file))
     const { modifiedEpochUs: time } = file
-    if (time !== undefined) await created.utimes(clock.now() / 1_000, utimeOf(time))
+    if (time !== undefined) await created.utimes(clock.systemNow() / 1_000, utimeOf(time))
   } catch (error) {
     await unlink(below(directory, name)).catch(() => undefined)
     throw writeError(error, where, file.sizeBytes)

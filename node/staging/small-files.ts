@@ -226,7 +226,7 @@ export function writeAll({ fd }: ScopedDescriptor, bytes: Uint8Array): void {
 
 /** Sets the modification time. The access time is current, because scratch cleaners go by it. */
 export function setTime({ fd }: ScopedDescriptor, epochUs: number | undefined): void {
-  if (epochUs !== undefined) futimesSync(fd, clock.now() / 1_000, utimeOf(epochUs))
+  if (epochUs !== undefined) futimesSync(fd, clock.systemNow() / 1_000, utimeOf(epochUs))
 }
 
 interface Gathering {

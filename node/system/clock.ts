@@ -6,9 +6,31 @@ export interface Timer {
   stop(): void
 }
 
+interface SiteTime {
+  now(): number
+  doubt(): { readonly gapMs: number } | undefined
+}
+
+let siteTime: SiteTime | undefined
+
+/** Makes this process use the time of a site (node/time/) instead of the system clock. */
+export function useSiteTime(source: SiteTime | undefined): void {
+  siteTime = source
+}
+
 export const clock = {
-  /** Returns the wall-clock time in epoch milliseconds, which may jump. */
+  /** Returns the time in epoch milliseconds. In the daemon, it ignores unconfirmed steps. */
   now(): number {
+    return siteTime?.now() ?? Date.now()
+  },
+
+  /** Returns a time that has certainly passed, by which something may be deleted [CLOCK-3]. */
+  provenNow(): number {
+    return clock.now() - (siteTime?.doubt()?.gapMs ?? 0)
+  },
+
+  /** Returns the system clock, for comparisons with file times and other processes. It may jump. */
+  systemNow(): number {
     return Date.now()
   },
 

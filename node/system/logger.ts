@@ -52,7 +52,7 @@ const secretName = /secret|seed|private|password|passphrase|token|credential|aut
 const joinToken = /gridnode-join-v1\.[A-Za-z0-9_-]+/g
 
 export function createLogger(options: LoggerOptions): Logger {
-  const now = options.now ?? (() => clock.now())
+  const now = options.now ?? (() => clock.systemNow())
   const counts = { debug: 0, info: 0, warn: 0, error: 0, left_out: 0 }
   const bucket = { tokens: options.linesPerSecondMax, filledEpochMs: now(), leftOut: 0 }
 

@@ -176,7 +176,7 @@ async function checkRequester(
   { user, key, site, at, action }: KeyRequest,
   requester: KeyRequester,
 ): Promise<ApiRefused | undefined> {
-  if (site !== gateway.address().site || Math.abs(clock.now() - at) > requestAgeMsMax) {
+  if (site !== gateway.address().site || Math.abs(clock.systemNow() - at) > requestAgeMsMax) {
     return refused('malformed', 'the request is for another site or is older than 10 minutes')
   }
   if ((requester.key ?? key) !== key) {

@@ -60,7 +60,7 @@ export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 
   /** Returns the role that sign-on currently grants to a user, if any. */
   signOnRole(user: string): Role | undefined
   /** Replaces the system clock in tests. */
-  readonly clock?: Pick<typeof systemClock, 'now'>
+  readonly clock?: Pick<typeof systemClock, 'now' | 'systemNow'>
 }
 
 export interface Logins extends Pick<ConsoleConfig, 'others'> {
@@ -271,7 +271,7 @@ export function openLogins({
       if (!read.ok) return refused('malformed', `invalid login: ${read.refusal}`)
       const { user, key, code, admin, at, audit_s } = read.value
       const now = clock.now()
-      if (read.value.site !== site || Math.abs(now - at) > clockMsMax) {
+      if (read.value.site !== site || Math.abs(clock.systemNow() - at) > clockMsMax) {
         return refused('malformed', 'the login is for another site or is older than 5 minutes')
       }
       if ((admin === 1 || audit_s !== undefined) && !isAdmin) {

@@ -195,7 +195,7 @@ export async function holdJobsOfFormerMembers(
         key,
         home: site,
         via: site,
-        at: clock.now(),
+        at: clock.systemNow(),
         nonce: toHex(entropy.randomBytes(16)),
       },
     })

@@ -197,7 +197,7 @@ export function openUsers(parts: UsersParts): Users {
     if (!identity.ok) return refused('malformed', `invalid claim: ${identity.refusal}`)
     const { user, key, at } = identity.value
     const isFor = identity.value.site === site && key === request.key && user === request.user
-    if (!isFor || Math.abs(clock.now() - at) > noteAgeMsMax) {
+    if (!isFor || Math.abs(clock.systemNow() - at) > noteAgeMsMax) {
       return refused(
         'no_proof',
         'the claim is for another site or key, or is older than 10 minutes',

@@ -9,7 +9,7 @@ export const standardPrefixes: Readonly<Record<string, string>> = {
   'guests end': 'admin guests cancel',
   [`${formerUsers} forget`]: 'users remove',
   [formerUsers]: 'users',
-  ...inGroup('admin', ['invite', 'reload', 'drain', 'undrain', 'backup', 'guests']),
+  ...inGroup('admin', ['invite', 'reload', 'drain', 'undrain', 'backup', 'guests', 'clock']),
   ...inGroup('billing', ['refund', 'topup', 'ledger']),
   ...inGroup('job', ['hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue']),
   ...inGroup('job', ['move', 'purge', 'peek', 'exec', 'shell', 'forward']),

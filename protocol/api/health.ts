@@ -32,6 +32,7 @@ export const healthChecks = {
   peer_down: 'warning',
   leases: 'warning',
   address: 'warning',
+  clock_step: 'warning',
   clock: 'warning',
   spool: 'warning',
   credit_received: 'warning',
@@ -45,6 +46,7 @@ export const healthChecks = {
   backup: 'warning',
   root_key: 'warning',
   drained: 'info',
+  future_dates: 'info',
   snapshot: 'info',
   config: 'info',
   pending_names: 'info',
@@ -69,6 +71,23 @@ export interface Finding {
   readonly todo: string
   /** Start time of the condition. Absent if unknown. */
   readonly sinceEpochMs?: number
+}
+
+/** A step of the system clock that nothing has confirmed yet. */
+export interface ClockStep {
+  /** How far the system clock is ahead of the last proven time; negative if it is behind. */
+  readonly byMs: number
+  readonly sinceEpochMs: number
+  /** Set after a reboot, when the site cannot measure how much time has passed. */
+  readonly isProvisional: boolean
+  /** Absent while other sites contradict the system clock. */
+  readonly acceptedInMs?: number
+}
+
+export interface ClockStatus {
+  readonly siteEpochMs: number
+  readonly systemEpochMs: number
+  readonly step?: ClockStep
 }
 
 /** A name in the config that refers to nothing. */

@@ -45,7 +45,7 @@ import type {
 import type { EvidenceDocument, EvidenceRow } from './evidence.ts'
 import type { ChallengeResponse, GatewayResponse, ProofResponse } from './gateway.ts'
 import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from './guests.ts'
-import type { HealthResponse, ProbeResponse } from './health.ts'
+import type { ClockStatus, HealthResponse, ProbeResponse } from './health.ts'
 import type { taskStates } from './job-states.ts'
 import type {
   DaemonInfo,
@@ -170,6 +170,8 @@ export interface Routes {
   'POST /v1/probe/cancel': { body: Empty; response: Done }
   'POST /v1/reload': { body: Empty; response: ReloadResponse }
   'POST /v1/backup': { body: { directory: string }; response: BackupResponse }
+  'GET /v1/clock': { response: ClockStatus }
+  'POST /v1/clock/confirm': { body: Empty; response: ClockStatus }
   'POST /v1/drain': { body: { drain: number; reason: string; until_ms?: number }; response: Done }
   'GET /v1/view/promises': { response: readonly PromisesRow[] }
   'GET /v1/view/history': {

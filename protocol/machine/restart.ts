@@ -7,6 +7,7 @@ import { timeText } from '../base/iso-time.ts'
 import { limits } from '../base/limits.ts'
 import { rangesSize } from '../base/ranges.ts'
 import { divUp, formatDuration } from '../base/units.ts'
+import { resetFutureTimes } from './clock-steps.ts'
 import { onStarted as startPeers } from './federation/members.ts'
 import { refreshOffer } from './federation/offers.ts'
 import { applyRetention } from './home/archive/sweep.ts'
@@ -46,6 +47,7 @@ import { answer, setTimer, type Turn } from './model/turn.ts'
 export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   const held = turn.view.get('quarantine', 'own')
   if (held) turn.effects.push({ kind: 'alarm', detail: alarmText(held.peer, held.detail) })
+  resetFutureTimes(turn)
   noteStart(turn)
   findTariffs(turn)
   publishPrices(turn)

@@ -7,6 +7,7 @@ import type { SiteName } from '../base/ids.ts'
 import { draft, type Tables, type View, type Write } from '../base/tables.ts'
 import { directionOf, type Logged } from '../rules/ledger/ledger.ts'
 import { everybody, type PairStatement } from '../rules/ledger/statement.ts'
+import { onClockAdvanced } from './clock-steps.ts'
 import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
 import * as peers from './federation/members.ts'
 import { storeOffer, storeVerifiedOffer } from './federation/offers.ts'
@@ -120,7 +121,8 @@ export interface Stepped {
  */
 export function step(self: Self, tables: Tables, ...events: readonly [Event, ...Event[]]): Stepped {
   const view = draft<CoreTables>(tables)
-  const turn = beginTurn(self, view, events.at(-1)!.at)
+  const { at, doubt } = events.at(-1)!
+  const turn = beginTurn(self, view, at, doubt)
   const before = issuedToAll(self, view)
   for (const event of events) route(turn, event)
   dropBidsToAccused(turn)
@@ -150,6 +152,8 @@ function route(turn: Turn, event: Event): void {
   switch (event.kind) {
     case 'started':
       return onStarted(turn, event)
+    case 'clockAdvanced':
+      return onClockAdvanced(turn, event)
     case 'woken':
       return onWoken(turn)
     case 'messageReceived':
@@ -335,6 +339,8 @@ function onMessage(turn: Turn, from: SiteName, encoded: string): void {
   const decoded = decodeMessage(encoded)
   // [LAW-7] A malformed message changes nothing but a counter.
   if (!decoded.ok) return count(turn, 'message_malformed')
+  // [CLOCK-3] A response would be dated. The peer repeats its message, as after a loss.
+  if (turn.doubt?.isProvisional && decoded.value.kind !== 'offers') return undefined
   return dispatch(turn, from, decoded.value)
 }
 

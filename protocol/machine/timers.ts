@@ -46,7 +46,7 @@ import { onPublicDue } from './restart.ts'
 
 /** Removes and handles each expired timer. A handler that needs another timer sets it itself. */
 export function onWoken(turn: Turn): void {
-  for (const name of dueTimers(turn.view, turn.now)) {
+  for (const name of dueTimers(turn)) {
     turn.view.remove('timers', name)
     const slash = name.indexOf('/')
     const kind = name.slice(0, slash)
@@ -116,6 +116,7 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
     case 'forget':
       return onPurgeDue(turn, name as JobId)
     case 'archive':
+    case 'retain':
       return onSweepDue(turn)
     case 'bid':
       return onBidExpiry(turn, name)

@@ -145,6 +145,7 @@ t(
     await root.run(`echo 'const { now } = Date; Date.now = () => now() + 3_600_000' >/etc/later.mjs
     chmod 644 /etc/later.mjs`)
     await site.stop()
+    await root.run('rm /srv/gridnode/clock')
     await site.start({ NODE_OPTIONS: '--import=/etc/later.mjs' })
     await eventually(() => !root.exists('/srv/gridnode/erasure-pending'))
     assert.equal(await missing(), hashes)

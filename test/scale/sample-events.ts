@@ -48,6 +48,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
   const fields: Record<Sampled, object> = {
     started: { addresses: [] },
     configured: {},
+    clockAdvanced: { byMs: 1 },
     drainRequested: { drain: true, reason: '' },
     guestsEndRequested: { tranches: [id], reason: '' },
     peerCameUp: {},

@@ -51,6 +51,8 @@ interface Standby {
 const program = fileURLToPath(new URL('../../main.ts', import.meta.url))
 const waitMsMax = 600_000
 const pollIntervalMs = 200
+/** Leaves time for the response to `admin clock --confirm`. */
+const restartDelayMs = 500
 
 async function runStart(context: Context): Promise<number> {
   const { args } = context
@@ -58,7 +60,11 @@ async function runStart(context: Context): Promise<number> {
   await warnOfDirectoryOverride(context)
   if (args.flag('attached'))
     return (await import('../remote/connect/attached.ts')).runAttached(context)
-  return args.flag('wait') ? startAndWait(context) : runSite(context)
+  if (args.flag('wait')) return startAndWait(context)
+  for (;;) {
+    const outcome = await runSite(context)
+    if (outcome !== 'restart') return outcome
+  }
 }
 
 /**
@@ -72,8 +78,8 @@ async function warnOfDirectoryOverride({ args, directory, terminal }: Context): 
   await terminal.err.write(`note: --dir ${directory} overrides GRIDNODE_DIR (${other})\n`)
 }
 
-async function runSite({ directory, json, terminal }: Context): Promise<number> {
-  const ended = Promise.withResolvers<number>()
+async function runSite({ directory, json, terminal }: Context): Promise<number | 'restart'> {
+  const ended = Promise.withResolvers<number | 'restart'>()
   const reload = { early: false, now: (): void => void (reload.early = true) }
   const stopping = new AbortController()
   const undoStop = terminal.onStop(() => {
@@ -105,6 +111,7 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
       directory,
       signal: stopping.signal,
       onStandby: (standby) => void (announced = announceStandby(standby)),
+      onClockSetBack: () => void setTimeout(ended.resolve, restartDelayMs, 'restart').unref(),
       onFatal: () => ended.resolve(exitCodes.failed),
     })
       .catch((error: unknown) => {
@@ -132,9 +139,9 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
     manager.watch(node.health)
     const code = await ended.promise
     manager.stop()
-    await notify('STOPPING=1')
+    await notify(code === 'restart' ? 'WATCHDOG=1' : 'STOPPING=1')
     await node.stop()
-    return code
+    return code === 'restart' && stopping.signal.aborted ? exitCodes.done : code
   } finally {
     undoStop()
     undoHangup()

@@ -44,7 +44,7 @@ function socketReader(
 ): Reader {
   if (isAdmin || others === 'all') return 'unrestricted'
   const { user = '', key = '' } =
-    (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })) ?? {}
+    (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.systemNow() })) ?? {}
   return { user, key, isAdmin: requests.isOperator(key), others }
 }
 

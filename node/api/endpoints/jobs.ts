@@ -242,7 +242,11 @@ export const jobEndpoints = [
       const bearer = bearerOf(caller)
       if (!bearer.ok) return bearer
       const { signer, viewer } = bearer.value
-      const { note } = seal('request', { verb: 'cancel', job: job.id, at: clock.now() }, signer)
+      const { note } = seal(
+        'request',
+        { verb: 'cancel', job: job.id, at: clock.systemNow() },
+        signer,
+      )
       return cancelJob(node, job, note, viewer)
     }, 'summary'),
   ),

@@ -87,6 +87,7 @@ export async function visibleProjects(
 function verifiedUser({ tables }: Services, caller: Exclude<Caller, { via: 'anonymous' }>): string {
   if (caller.via !== 'socket') return caller.viewer.user
   const { signed } = caller
-  const signer = signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })
+  const signer =
+    signed && readCaller(signed.header, { target: signed.target, nowMs: clock.systemNow() })
   return signer ? provenName(tables, { ...signer, isAdmin: false, others: 'none' }) : ''
 }

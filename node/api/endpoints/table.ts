@@ -6,6 +6,7 @@ import type { Endpoint } from '../../http/endpoint.ts'
 import type { Services } from '../services.ts'
 import { allocationEndpoints } from './allocations.ts'
 import { billingEndpoints } from './billing.ts'
+import { clockEndpoints } from './clock.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
 import { consoleEndpoints } from './console.ts'
 import { copyBackEndpoints } from './copy-back.ts'
@@ -32,6 +33,7 @@ import { usersEndpoints } from './users.ts'
 export const endpoints: readonly Endpoint<Services>[] = complete([
   ...siteEndpoints,
   ...probeEndpoints,
+  ...clockEndpoints,
   ...invitationEndpoints,
   ...gatewayEndpoints,
   tunnelEndpoint,

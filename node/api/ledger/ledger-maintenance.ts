@@ -190,7 +190,7 @@ export async function prune(
       below,
       mirrors,
       retentionMs: retentionSeconds * 1_000,
-      nowEpochMs: clock.now(),
+      nowEpochMs: clock.provenNow(),
     })
     const response = await watchers.request(loop, { kind: 'pruneRequested', ...prunable })
     if (response.kind === 'done') return ok({ below: Number(response.detail) })

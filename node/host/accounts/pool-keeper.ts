@@ -291,7 +291,7 @@ export class PoolKeeper {
   /** Also records the holders that an upgrade has adopted. */
   async #maintainHistory(): Promise<void> {
     const { store, loop } = this.#parts
-    await pruneHistory(store, clock.now() - this.#parts.config().historySeconds * 1_000)
+    await pruneHistory(store, clock.provenNow() - this.#parts.config().historySeconds * 1_000)
     const open = (await assignmentsOf(store)).filter((one) => one.untilEpochMs === undefined)
     for (const [account, one] of Array.from(viewOf(loop.tables).entries('poolAccounts'))) {
       const last = open.find((row) => row.account === account)

@@ -62,7 +62,7 @@ export async function unpackInputs(
   entry: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const index: TreeIndex = { manifest, unpackedEpochMs: clock.now() }
+  const index: TreeIndex = { manifest, unpackedEpochMs: clock.systemNow() }
   const placed = workspace.directory(treeDirectoryName(tranche) as TrancheId, 0)
   const tree = join(entry, treeName)
   const lists = new Map([['paths', pathsOf(manifest)]])

@@ -34,7 +34,7 @@ export async function writeSharedTree(jobs: string, tranche: string, tree: Share
   const path = join(jobs, treeDirectoryName(tranche), recordName)
   await writeFile(path, JSON.stringify(tree), { mode: 0o600, flush: true })
   // No scratch cleaner selects a file of the future.
-  const future = new Date(clock.now() + 365 * dayMs)
+  const future = new Date(clock.systemNow() + 365 * dayMs)
   await utimes(path, future, future)
 }
 

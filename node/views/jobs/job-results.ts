@@ -155,7 +155,7 @@ export function byHomeClock(
           const { modifiedEpochUs: time = 0 } = file
           return time < startedUs ? file : { ...file, modifiedEpochUs: time + behindUs }
         })
-  return withTimesUpTo(shifted, clock.now() * 1_000)
+  return withTimesUpTo(shifted, clock.systemNow() * 1_000)
 }
 
 /** Returns one file of `resultList` without reading the trees of other tasks. */

@@ -21,6 +21,7 @@ import { whyNoPublicStatements, type NotReady } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import { answer, count, send, type Turn } from '../model/turn.ts'
 
 /** Returns a hash of all policies and allocations, for comparison with peers. */
@@ -132,7 +133,11 @@ function issue(
   const { view, self, now } = turn
   const notReady = whyNoPublicStatements(turn)
   if (notReady) return refused(turn, request, notReady.reason, notReadyMessages[notReady.reason])
-  const issued = issueStatement(view, self.signer, { ...fields, to: everybody, at: now })
+  const issued = issueStatement(view, self.signer, {
+    ...fields,
+    to: everybody,
+    at: signingTime(turn),
+  })
   if (!issued.ok) {
     const detail = 'detail' in issued.refusal ? issued.refusal.detail : issued.refusal.reason
     return refused(turn, request, issued.refusal.reason, detail)

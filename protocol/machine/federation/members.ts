@@ -60,6 +60,7 @@ import type { MachineResponse } from '../model/effects.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { charterDigest, presentCharter, sendCharter } from './charter.ts'
 import { evictOffers } from './offers.ts'
@@ -367,7 +368,7 @@ function admit(turn: Turn, request: JoinRequest): MachineResponse {
     const policy = issueStatement(trial.view, self.signer, {
       kind: 'policy',
       to: '*',
-      at: now,
+      at: signingTime(turn),
       about: 'admit',
       admit: site,
       root: genesis.root,

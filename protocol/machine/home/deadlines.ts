@@ -24,6 +24,7 @@ import type { ConstrainedJob } from '../model/current-job.ts'
 import type { HomeContract, HomeTranche, Job } from '../model/home-records.ts'
 import { mismatchAt } from '../model/site-platforms.ts'
 import { auctionKey } from '../model/tables.ts'
+import { isSuspended } from '../model/time-doubt.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { holdForRecall, requeueRecalled } from './queue/recalled-tasks.ts'
 import { closeContract, documentOf, dropWaiting, openContracts, unplaced } from './records.ts'
@@ -122,6 +123,7 @@ export function enforceDeadlines(turn: Turn, id: JobId): void {
   const times = control && strictTimes(turn, id)
   if (job?.state.kind !== 'open' || !control || (!times && !control.recalled)) return
   const planned = turn.view.get('timers', `late/${id}`) ?? 0
+  if (planned > 0 && isSuspended(turn.doubt, `late/${id}`, planned)) return undefined
   if (planned > turn.now && !control.recalled) return endMissed(turn, job)
   const cutoff = times ? startCutoff(turn, job, times) : Infinity
   const recalls = times ? recall(turn, job, times) : Infinity

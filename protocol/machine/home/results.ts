@@ -12,6 +12,7 @@ import { countOwnTask } from '../ledger/usage-months.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HomeTask } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
+import { provenNow } from '../model/time-doubt.ts'
 import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
 import { acceptIfDue, hasAllResults } from './claims.ts'
 import {
@@ -208,7 +209,7 @@ export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void
 /** [TRANCHE-4] Leaves the results at the host. Running the task elsewhere would not help. */
 function waitForSpace(turn: Turn, known: HomeTask, why: string): void {
   const tranche = turn.view.get('homeTranches', known.tranche)
-  const waitedMs = turn.now - (tranche?.movedEpochMs ?? 0)
+  const waitedMs = provenNow(turn) - (tranche?.movedEpochMs ?? 0)
   // A stalled tranche lapses, and its tasks would run again.
   const soon = { ...turn, now: turn.now + 2 * resultRetryMsMax }
   if (!tranche || waitedMs >= spaceWaitMsMax || isStalled(soon, tranche)) {

@@ -6,6 +6,7 @@ import { documentNow } from '../model/current-job.ts'
 import type { HomeTranche } from '../model/home-records.ts'
 import type { Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
+import { provenNow } from '../model/time-doubt.ts'
 import type { Turn } from '../model/turn.ts'
 
 const slackMs = 3_600_000
@@ -38,5 +39,5 @@ export function isStalled(turn: Turn, tranche: HomeTranche): boolean {
   const since = Math.max(tranche.movedEpochMs, tranche.stop ? 0 : (job.rental?.start_ms ?? 0))
   const { start_within_seconds: start, walltime_seconds: walltime } = job
   const timeoutMs = tranche.stop ? stopMs : (start + walltime) * 1000 + slackMs
-  return turn.now - since > timeoutMs
+  return provenNow(turn) - since > timeoutMs
 }

@@ -23,6 +23,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
 import { awaitsOwnResults, isSerialArray } from '../model/serial-arrays.ts'
 import { taskKey } from '../model/tables.ts'
+import { hasPassed } from '../model/time-doubt.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { labelOf } from './archive/job-numbers.ts'
 import { inherits, noteFailure, noteInputs, requestInputs } from './inherited-inputs.ts'
@@ -74,7 +75,9 @@ export function beginWaiting(turn: Turn, id: JobId): void {
   const document = documentOf(turn, id)
   registerWithParents(turn, id, document)
   const waits =
-    document.hold === 1 || (document.after?.length ?? 0) > 0 || (document.begin_ms ?? 0) > turn.now
+    document.hold === 1 ||
+    (document.after?.length ?? 0) > 0 ||
+    !hasPassed(turn, document.begin_ms ?? 0)
   const job = turn.view.get('jobs', id)
   if (!waits || !job) return
   const held = document.hold === 1 ? job.waiting : emptyRanges
@@ -169,7 +172,7 @@ export function onWaitDue(turn: Turn, id: JobId): void {
   if (job?.state.kind !== 'open') return
   if (!control) return void turn.toPlace.add(id)
   const since = control.sinceEpochMs
-  if (since > 0 && turn.now >= since + waitMsMax && rangesSize(job.parked) > 0) {
+  if (since > 0 && hasPassed(turn, since + waitMsMax) && rangesSize(job.parked) > 0) {
     const message = `expired after one year: ${control.words}`
     change(turn, 'jobOrders', id, { words: message })
     dropWaiting(turn, job, message, job.parked)
@@ -231,7 +234,7 @@ function waitStateNow(
   })
   const wait = state.jobs && ({ reason: 'dependency', jobs: state.jobs } as const)
   const beginMs = document.begin_ms ?? 0
-  if (beginMs <= turn.now) return { ...state, ...(wait && { wait }) }
+  if (hasPassed(turn, beginMs)) return { ...state, ...(wait && { wait }) }
   const untilMs = Math.min(beginMs, state.untilMs ?? beginMs)
   return {
     // The time itself is appended where the text is displayed.

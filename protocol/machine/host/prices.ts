@@ -35,6 +35,7 @@ import { whyNoUrgentStatements } from '../links/readiness.ts'
 import { priceListOf } from '../model/configured-prices.ts'
 import type { HostContract } from '../model/host-records.ts'
 import type { Self } from '../model/tables.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import type { Turn } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
 import { allocatedTo } from './routing/units.ts'
@@ -254,12 +255,12 @@ export function publishPrices(turn: Turn): boolean {
   return isNew
 }
 
-function publish({ view, self, now }: Turn, rates: TariffRates): Sid | undefined {
+function publish({ view, self, now, doubt }: Turn, rates: TariffRates): Sid | undefined {
   const { task, core_hour, gib_hour, speed_permille, factor_permille_max } = rates
   const issued = issueStatement(view, self.signer, {
     kind: 'tariff',
     to: '*',
-    at: now,
+    at: signingTime({ now, doubt }),
     task,
     core_hour,
     gib_hour,

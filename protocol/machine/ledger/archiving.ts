@@ -5,6 +5,7 @@
 import { dayOf } from '../../rules/ledger/digest.ts'
 import { isWritingSnapshot } from '../links/readiness.ts'
 import { digestKey } from '../model/log-records.ts'
+import { provenNow } from '../model/time-doubt.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { hasExcess } from './archive-queues.ts'
 import { archiveFinishedRecords, hasFinishedRecords } from './finished-records.ts'
@@ -28,11 +29,12 @@ export function scheduleArchiving(turn: Turn): void {
 
 export function archiveLedger(turn: Turn): void {
   if (isWritingSnapshot(turn)) return
+  const proven = { ...turn, now: provenNow(turn), doubt: undefined }
   const hasWorked =
     archiveFinishedRecords(turn) ||
-    archiveDocuments(turn) ||
-    archiveJobUsage(turn) ||
-    purgeDigests(turn)
+    archiveDocuments(proven) ||
+    archiveJobUsage(proven) ||
+    purgeDigests(proven)
   if (hasWorked) setTimer(turn, 'ledger/own', turn.now + pauseMs)
 }
 

@@ -56,7 +56,9 @@ export function onDay(turn: Turn): void {
   issueDigests(turn)
   issueHeads(turn)
   const newest = newestSnapshot(turn)
-  if (newest ? now - newest.epochMs >= snapshotEveryMs : openHead(view).frontier.size > 256) {
+  if (
+    newest ? Math.abs(now - newest.epochMs) >= snapshotEveryMs : openHead(view).frontier.size > 256
+  ) {
     takeSnapshot(turn, [])
   }
   purgeUsage(turn)

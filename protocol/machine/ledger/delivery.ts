@@ -5,7 +5,8 @@
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { refuse, type Outcome } from '../../base/outcome.ts'
-import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import { zeroMicrocredits, type Microcredits, dayMs } from '../../base/units.ts'
+import { contractLifeMs } from '../../rules/ledger/holds.ts'
 import {
   directionOf,
   issueStatement,
@@ -25,6 +26,7 @@ import {
 } from '../links/readiness.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { outboxKey } from '../model/tables.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
 import { desiredLimit, noteSource } from './credit-limits.ts'
 import { onOldStatement, onStatementRefused } from './evidence-search.ts'
@@ -64,7 +66,7 @@ export function issueUnchecked(
 ): Outcome<Logged, LedgerRefusal> {
   const { view, self } = turn
   const issued = countingTransfers(turn, (watched) =>
-    issueStatement(watched, self.signer, { ...input, at: turn.now } as StatementInput),
+    issueStatement(watched, self.signer, { ...input, at: dateOf(turn, input) } as StatementInput),
   )
   if (!issued.ok) return issued
   view.put('outbox', outboxKey(input.to, lastIssued(view, self.site, input.to)), issued.value.note)
@@ -72,6 +74,16 @@ export function issueUnchecked(
   scheduleReconcile(turn, input.to)
   wantReceipt(turn, issued.value as Logged<PairStatement>)
   return issued
+}
+
+/**
+ * [CLOCK-7] A host whose clock was once ahead cannot date its agreement earlier than its last
+ * statement, so the offer is dated late enough for it [LEDGER-6].
+ */
+function dateOf(turn: Turn, input: Unstamped<PairInput>): number {
+  const at = signingTime(turn)
+  if (input.kind !== 'contract' || input.side !== 'offer') return at
+  return Math.max(at, directionOf(turn.view, input.to, turn.self.site).at - contractLifeMs + dayMs)
 }
 
 /** [DELIVER-4] Returns whether the backlog for this peer is too large to start new work with it. */

@@ -18,6 +18,7 @@ import { whyNoPublicStatements } from '../links/readiness.ts'
 import type { Included } from '../model/effects.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 
 /** Maximum number of epochs per site for which a proof is stored. More would change nothing. */
@@ -175,7 +176,7 @@ function issueEvidence(turn: Turn, key: string): void {
   const issued = issueStatement(view, self.signer, {
     kind: 'evidence',
     to: everybody,
-    at: now,
+    at: signingTime(turn),
     accused,
     epoch,
     proof,

@@ -34,5 +34,5 @@ export function visitWitness(turn: Turn, round: number): void {
 export function refreshHead(turn: Turn, site: SiteName): void {
   if (isNear(turn, site)) return
   const seen = turn.view.get('heads', originOf(turn, site) ?? '')?.seenEpochMs ?? 0
-  if (turn.now - seen >= refreshMs) requestHead(turn, site)
+  if (Math.abs(turn.now - seen) >= refreshMs) requestHead(turn, site)
 }

@@ -11,6 +11,7 @@ import { whyNoPublicStatements } from '../links/readiness.ts'
 import type { MachineResponse } from '../model/effects.ts'
 import type { EventOf } from '../model/events.ts'
 import { snapshotKey } from '../model/log-records.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import { answer, count, setTimer, type Turn } from '../model/turn.ts'
 import { scheduleReconcile } from './quiet.ts'
 
@@ -78,9 +79,15 @@ export function finishSnapshot(
 }
 
 /** `state` is that of the ledger just before this statement. */
-function issueSnapshot({ view, self, now }: Turn, state: Hash): MachineResponse {
+function issueSnapshot({ view, self, now, doubt }: Turn, state: Hash): MachineResponse {
   const { size } = openHead(view).frontier
-  const input = { kind: 'snapshot', to: everybody, at: now, size, state } as const
+  const input = {
+    kind: 'snapshot',
+    to: everybody,
+    at: signingTime({ now, doubt }),
+    size,
+    state,
+  } as const
   const issued = issueStatement(view, self.signer, input)
   if (!issued.ok) return refusal(issued.refusal.reason, `refused: ${issued.refusal.reason}`)
   const { sid, index } = issued.value

@@ -26,6 +26,7 @@ import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { RequestVerdict, TestName } from './request-records.ts'
 import type { CapacityRecord } from './tables.ts'
+import type { TimeDoubt } from './time-doubt.ts'
 import type {
   CachedProject,
   ClaimedGroups,
@@ -86,7 +87,8 @@ export type BidderResponse =
   /** The program did not respond, or its response was unreadable. */
   | { readonly kind: 'nothing'; readonly why: string }
 
-export type Event = { readonly at: number } & (
+export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
+  | { readonly kind: 'clockAdvanced'; readonly byMs: number }
   | {
       readonly kind: 'started'
       readonly addresses: readonly string[]

@@ -1,7 +1,8 @@
 // Defines the names of timers. They are keys of the stored table `timers`, so a kind is never
 // renamed. Less obvious kinds: `forget` purges a job, `keep` abandons a hosted tranche, `order`
 // retries a control command, `pulse` sends a heartbeat, `speak` enables public statements after
-// startup, `wanted` requests missing receipts, and `doubt` reviews quick failures.
+// startup, `wanted` requests missing receipts, `doubt` reviews quick failures, and no job is purged
+// before `retain`.
 
 const timerKinds = [
   'archive',
@@ -44,6 +45,7 @@ const timerKinds = [
   'report',
   'request',
   'result',
+  'retain',
   'retry',
   'speak',
   'stop',

@@ -11,11 +11,11 @@ import type { Draft, Tables } from '../../base/tables.ts'
 import type { MachineResponse, Effect } from './effects.ts'
 import type { Message } from './messages.ts'
 import type { CoreTables, Self } from './tables.ts'
+import { isSuspended, type Moment, type TimeDoubt } from './time-doubt.ts'
 import type { TimerName } from './timer-names.ts'
 
-export interface Turn {
+export interface Turn extends Moment {
   readonly self: Self
-  readonly now: number
   readonly view: Draft<CoreTables>
   readonly effects: Effect[]
   /** Messages that refer to statements of this step and are sent after them. */
@@ -36,11 +36,12 @@ export interface Turn {
   readonly cosigned: Set<SiteName>
 }
 
-export function beginTurn(self: Self, view: Turn['view'], now: number): Turn {
+export function beginTurn(self: Self, view: Turn['view'], now: number, doubt?: TimeDoubt): Turn {
   return {
     self,
     view,
     now,
+    doubt,
     effects: [],
     trailing: [],
     toDeliver: new Set(),
@@ -96,14 +97,21 @@ export function answer(turn: Turn, request: string, response: MachineResponse): 
 }
 
 /** Returns the next timer deadline, or undefined if no timer is set. */
-export function wakeAt(tables: Tables): number | undefined {
-  return smallest(tables.get('timers') ?? new Map())
+export function wakeAt(tables: Tables, doubt?: TimeDoubt): number | undefined {
+  const timers = (tables.get('timers') ?? new Map()) as Map<string, number>
+  if (!doubt) return smallest(timers)
+  let first: number | undefined
+  for (const [name, dueMs] of timers) {
+    if (dueMs < (first ?? Infinity) && !isSuspended(doubt, name, dueMs)) first = dueMs
+  }
+  return first
 }
 
 /** Returns the expired timers, earliest first, with ties sorted by name. */
-export function dueTimers(view: Draft<CoreTables>, now: number): string[] {
+export function dueTimers({ view, now, doubt }: Turn): string[] {
   return view
     .upTo('timers', now)
+    .filter(([name, dueMs]) => !isSuspended(doubt, name, dueMs))
     .sort((a, b) => a[1] - b[1] || compareBytes(a[0], b[0]))
     .map(([name]) => name)
 }

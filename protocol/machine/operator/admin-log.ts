@@ -1,6 +1,7 @@
 // Records administrative actions and who performed them in the admin log.
 
 import type { EventOf } from '../model/events.ts'
+import { provenNow } from '../model/time-doubt.ts'
 import type { Turn } from '../model/turn.ts'
 import type { AdminAction } from '../model/user-records.ts'
 
@@ -10,7 +11,7 @@ export const adminLogEntriesMax = 10_000
 export const tokenEntriesMax = 2_000
 
 /** Appends an entry, and deletes the oldest entries beyond the age and count limits. */
-export function onAdminAction({ view, now }: Turn, event: EventOf<'acted'>): void {
+export function onAdminAction({ view, now, doubt }: Turn, event: EventOf<'acted'>): void {
   const { who, what, entry, byToken } = event
   const time = String(now).padStart(15, '0')
   let number = 0
@@ -22,7 +23,8 @@ export function onAdminAction({ view, now }: Turn, event: EventOf<'acted'>): voi
     ...(entry !== undefined && { entry }),
     ...(byToken && { byToken }),
   })
-  for (const [key] of view.upTo('acts', now - retentionMs - 1, timeOf)) view.remove('acts', key)
+  for (const [key] of view.upTo('acts', provenNow({ now, doubt }) - retentionMs - 1, timeOf))
+    view.remove('acts', key)
   const excess = view.count('acts') - adminLogEntriesMax
   if (excess <= 0) return
   const all = Array.from(view.entries('acts'))

@@ -17,6 +17,7 @@ import { issue, issueUnchecked } from '../ledger/delivery.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isNear, reach, wasMissed } from '../links/reach.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
+import { signingTime } from '../model/time-doubt.ts'
 import type { PaymentRecord } from '../model/trust-records.ts'
 import type { Turn } from '../model/turn.ts'
 import {
@@ -226,7 +227,8 @@ export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): OperatorR
     )
   }
   const { federation: fed } = openHead(view)
-  const note = known?.note ?? sealRuling({ fed, hold, amount, at: now }, self.signer.statement)
+  const note =
+    known?.note ?? sealRuling({ fed, hold, amount, at: signingTime(turn) }, self.signer.statement)
   view.put('rulings', hold, { note, amount })
   const detail = `ruled that hold ${hold.slice(0, 16)} is settled at ${formatCredits(amount)}`
   return ok({ sids: [], detail, note, left: [] })

@@ -18,6 +18,8 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'POST /v1/mail/test': 'Sends a test email.',
   'POST /v1/reload': 'Reloads the configuration.',
   'POST /v1/backup': "Writes a backup to a directory on the daemon's machine.",
+  'GET /v1/clock': "Returns the site's time, the system clock, and an unconfirmed step of that clock.",
+  'POST /v1/clock/confirm': 'Accepts the system clock.',
   'POST /v1/drain': 'Drains the site (1) or resumes it (0). `until_ms` announces the end of a downtime.',
   'GET /v1/bids': "Lists recent calls for bids and this site's responses.",
   'GET /v1/guests': 'Lists the guest jobs at this site.',

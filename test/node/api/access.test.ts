@@ -58,6 +58,8 @@ sweoA --ra -  GET /v1/peers
 ----A ---- -  POST /v1/mail/test
 ----A ---- -  POST /v1/probe
 ----A ---- -  GET /v1/probe
+----A ---- -  GET /v1/clock
+----A ---- -  POST /v1/clock/confirm
 ----A ---- -  POST /v1/probe/cancel
 ----A ---a -  POST /v1/reload
 ----A ---- -  POST /v1/backup

@@ -62,7 +62,7 @@ function open(now = clock.now) {
     users: people,
     signOnRole: () => 'user',
     links: { take: () => undefined },
-    clock: { now },
+    clock: { now, systemNow: now },
   }
   const remove = (user: string): void => removals.forEach((listener) => listener(user))
   const start = (): Logins => openLogins(parts as unknown as LoginParts)

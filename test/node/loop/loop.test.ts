@@ -81,7 +81,7 @@ t('an exception while handling a local event stops the daemon before any partial
   assert.equal(world.effects, [])
 })
 
-t("the loop's time keeps advancing when the clock is set back", () => {
+t("the loop's time keeps advancing when the clock is set back, but more slowly", () => {
   const [, site] = federation(1)
   const world = newWorld()
   const loop = createLoop(site!.self, site!.tables, portsOf(world))
@@ -91,7 +91,7 @@ t("the loop's time keeps advancing when the clock is set back", () => {
   const before = world.delays.at(-1)!
   world.nowMs += 1_000
   loop.push({ kind: 'woken' })
-  assert.equal(world.delays.at(-1), before - 1_000)
+  assert.equal(world.delays.at(-1), before - 900)
 })
 
 t('simultaneous changes to the tasks of a tranche are sent in one report', () => {

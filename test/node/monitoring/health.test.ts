@@ -138,6 +138,13 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const record = { kept: 0, missed: 0, epochMs: nowMs, failures }
     home.tables.set('startRecords', new Map([[host.name, record]]))
   },
+  clock_step: ({ world }) => ({
+    clockStep: { byMs: 7_200_000, sinceEpochMs: world.nowMs, isProvisional: false },
+  }),
+  future_dates({ home, host, world }) {
+    const [directions, key] = [home.tables.get('ledgerDirections')!, `${home.name}>${host.name}`]
+    directions.set(key, { ...directions.get(key)!, at: 2 * world.nowMs })
+  },
   config_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'misspelled' }] }),
   pending_names: () => ({ unknownNames: [{ ...unknownUser, verdict: 'unchecked' }] }),
   job_accounts: () => ({ accountErrors: ['there is no account grid1 here'] }),

@@ -19,6 +19,7 @@ import {
   type CoreTables,
   type Self,
 } from '../../../protocol/machine/model/tables.ts'
+import type { TimeDoubt } from '../../../protocol/machine/model/time-doubt.ts'
 import type { Turn } from '../../../protocol/machine/model/turn.ts'
 import { step } from '../../../protocol/machine/step.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
@@ -54,6 +55,7 @@ export interface Site {
   readonly name: SiteName
   identity: Identity
   self: Self
+  doubt?: TimeDoubt
   readonly tables: Tables
   /** All effects so far, except messages. */
   readonly effects: Effect[]
@@ -81,7 +83,7 @@ export function commit(site: Site, writes: Parameters<typeof applyWrites>[1]): v
 }
 
 export function dispatch(world: World, site: Site, testEvent: TestEvent): Effect[] {
-  const event = { ...testEvent, at: world.nowMs } as Event
+  const event = { ...testEvent, at: world.nowMs, doubt: site.doubt } as Event
   const { writes, effects } = step(site.self, site.tables, event)
   commit(site, writes)
   for (const effect of effects) {

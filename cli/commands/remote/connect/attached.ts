@@ -94,7 +94,17 @@ async function serve(context: Context, attachment: Attachment): Promise<void> {
   fatal.promise.catch(() => undefined)
   const { signal } = ending
   const peers = ports.addresses
-  const node = await start({ directory, signal, logSink, peers, onFatal: fatal.reject })
+  // The forwarded port would not survive a restart within this process.
+  const onClockSetBack = (): void =>
+    fatal.reject(new Error('the clock was set back; connect again'))
+  const node = await start({
+    directory,
+    signal,
+    logSink,
+    peers,
+    onClockSetBack,
+    onFatal: fatal.reject,
+  })
   const undoHangup = terminal.onHangup(() => node.reload())
   try {
     const port = node.addresses.map(loopbackPort).find((one) => one !== undefined)

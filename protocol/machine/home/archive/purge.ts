@@ -12,8 +12,9 @@ import { isUnsettled, recordKeysOf, taskRecordsOf } from './job-records.ts'
 import { isFinished, removeFromIndexes } from './move-job.ts'
 
 /** The current retention period applies, also to jobs that ended under another. */
-export function purgeTime({ self }: Turn, endedEpochMs: number): number {
-  return endedEpochMs + self.keepResultsSeconds * 1_000
+export function purgeTime({ self, view }: Turn, endedEpochMs: number): number {
+  const retainedUntil = view.get('timers', 'retain/own') ?? 0
+  return Math.max(endedEpochMs + self.keepResultsSeconds * 1_000, retainedUntil)
 }
 
 export function onPurgeDue(turn: Turn, id: JobId): void {

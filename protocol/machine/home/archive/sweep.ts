@@ -138,7 +138,10 @@ function purgeArchived(turn: Turn): number {
   for (let hour = oldestHour(turn); hour; hour = oldestHour(turn)) {
     let { first } = hour
     let nextMs: number | undefined
-    const busyUnitMs = Math.min(busyPurgeIntervalMs, Math.ceil(purgeTime(turn, 0) / busyPurgesMin))
+    const busyUnitMs = Math.min(
+      busyPurgeIntervalMs,
+      Math.ceil((turn.self.keepResultsSeconds * 1_000) / busyPurgesMin),
+    )
     const unitMs = hour.next < busyHourJobs ? 1 : Math.max(1, busyUnitMs)
     for (; first < hour.next; first++) {
       const entry = view.get('purgeQueue', queueKey(hour.hour, first))

@@ -4,6 +4,7 @@ import { compareBytes, type JobId } from '../../../base/ids.ts'
 import { rangesSize } from '../../../base/ranges.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { JobClass, PendingJob } from '../../model/queue-records.ts'
+import { hasPassed } from '../../model/time-doubt.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { whyUnpaid } from '../auction.ts'
 import { overFinalBudget, whyRetired } from '../obstacle.ts'
@@ -26,7 +27,7 @@ function isStuck({ done, failed, cancelled, waiting, total }: Job): boolean {
 export function expireIfHopeless(turn: Turn, job: Job): boolean {
   if (!isStuck(job)) return false
   const note =
-    whyTermLapsed(turn, job.id) ??
+    (turn.doubt ? undefined : whyTermLapsed(turn, job.id)) ??
     whyRetired(turn, documentOf(turn, job.id)) ??
     overFinalBudget(turn, job)
   if (note === undefined) return false
@@ -44,7 +45,8 @@ export function expireOverdue(turn: Turn): void {
     if (runningAuction(turn, job) || !isStuck(job)) continue
     const timeoutMs = documentOf(turn, id).start_within_seconds * 1_000
     const since = Math.max(job.lastProgressEpochMs, jobClass.excusedEpochMs)
-    const from = now - since < timeoutMs ? since : mayWait(turn, jobClass) ? now : undefined
+    const isExcused = (): boolean => !hasPassed(turn, since + timeoutMs) || mayWait(turn, jobClass)
+    const from = now - since < timeoutMs ? since : isExcused() ? now : undefined
     if (from !== undefined) {
       change(turn, 'pendingJobs', id, { expiresEpochMs: from + timeoutMs })
       continue

@@ -8,6 +8,7 @@ import type { JobId } from '../../../base/ids.ts'
 import { emptyRanges, rangesHave, rangesValues } from '../../../base/ranges.ts'
 import type { HomeTask, Job, RentalFailure } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
+import { hasPassed } from '../../model/time-doubt.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
 import { changeJob, documentOf, dropWaiting } from '../records.ts'
 import { stopTranches } from '../tranches.ts'
@@ -46,7 +47,7 @@ function awaitsConfirmation(turn: Turn, job: Job): boolean {
   const hosts = unscheduledHosts(turn, job)
   setTimer(turn, `rental/${job.id}`, due)
   if (hosts.length === 0) confirm(turn, job)
-  else if (turn.now >= due) {
+  else if (hasPassed(turn, due)) {
     const detail = `${hosts.join(', ')} did not confirm the rental before its start`
     fallThrough(turn, job.id, { reason: 'unconfirmed', detail })
   }

@@ -1,0 +1,92 @@
+// Tests that the state machine does nothing irreversible by an unconfirmed time, and recovers from a
+// wrong one.
+
+import { dayMs } from '../../../../protocol/base/units.ts'
+import { wakeAt } from '../../../../protocol/machine/step.ts'
+import { directionOf } from '../../../../protocol/rules/ledger/ledger.ts'
+import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
+import * as pair from '../pair.ts'
+
+const t = suite('steps of the clock')
+const stepMs = 400 * dayMs
+let nonce = 0
+
+function submit(world: pair.World, home: pair.Site, change: Parameters<typeof jobWith>[0] = {}) {
+  const job = jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    nonce: String(++nonce).padStart(32, '0'),
+    ...change,
+  })
+  pair.submitJob(world, home, job)
+  return () => {
+    const state = pair.view(home).get('jobs', job.id)?.state
+    return state?.kind === 'ended' ? state.how : (state?.kind ?? 'purged')
+  }
+}
+
+function run(world: pair.World, home: pair.Site, host: pair.Site) {
+  const stateOf = submit(world, home)
+  pair.pass(world, 5_000)
+  pair.runOpen(world, host)
+  pair.takeAll(world, home)
+  assert.equal(stateOf(), 'done')
+  return stateOf
+}
+
+t('[CLOCK-3] a provisional time signs, expires and deletes nothing', () => {
+  const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
+  const tomorrow = world.nowMs + dayMs
+  const jobs = [
+    run(world, home, host),
+    submit(world, home, { cores: 64 }),
+    submit(world, home, { cores: 64, finish_by_ms: tomorrow }),
+    submit(world, home, { begin_ms: tomorrow }),
+  ]
+  const { size } = openHead(pair.view(home)).frontier
+  world.nowMs += stepMs
+  home.doubt = { gapMs: stepMs, untilEpochMs: world.nowMs, isProvisional: true }
+  pair.restart(world, home)
+  pair.meet(world, home, host)
+  pair.pass(world, 120_000)
+  assert.equal(
+    jobs.map((one) => one()),
+    ['done', 'open', 'open', 'open'],
+  )
+  assert.equal(openHead(pair.view(home)).frontier.size, size)
+  assert.ok(wakeAt(home.tables, home.doubt)! > world.nowMs)
+  delete home.doubt
+  pair.pass(world, 60_000)
+  assert.equal([jobs[0]!(), jobs[2]!()], ['purged', 'expired'])
+  run(world, home, host)
+})
+
+t('[CLOCK-6] a step forward does not purge the jobs that have just finished', () => {
+  const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
+  const stateOf = run(world, home, host)
+  world.nowMs += stepMs
+  pair.dispatch(world, home, { kind: 'clockAdvanced', byMs: stepMs })
+  pair.pass(world, 1_000)
+  assert.equal(stateOf(), 'done')
+  world.nowMs += home.self.keepResultsSeconds * 1_000
+  pair.pass(world, 1_000)
+  assert.equal(stateOf(), 'purged')
+})
+
+t('[CLOCK-5] [CLOCK-7] a site that has signed with a wrong date hosts again', () => {
+  const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
+  const wrong = { ...world, nowMs: world.nowMs + stepMs }
+  const limit = (10n ** 12n) as never
+  pair.dispatch(wrong, host, { kind: 'creditRequested', request: 'r', site: home.name, limit })
+  pair.dispatch(wrong, host, { kind: 'woken' })
+  pair.carry(world)
+  assert.equal(directionOf(pair.view(home), host.name, home.name).at, wrong.nowMs)
+  pair.restart(world, host)
+  pair.meet(world, home, host)
+  pair.pass(world, 30_000)
+  run(world, home, host)
+  assert.ok(pair.view(host).get('timers', 'day/own')! < world.nowMs + 2 * dayMs)
+})
