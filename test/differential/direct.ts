@@ -24,6 +24,8 @@ export interface Oracle {
   editedEarlier(): Promise<Tree[]>
   /** The results for each order of tasks, without the local edits. */
   unedited(): Promise<Tree[]>
+  /** The results after each job of a chain but the last. */
+  intermediate(): Promise<Tree[]>
   /** The results of all subsets of the tasks and edits, which have every legitimate content. */
   partial(): AsyncIterable<Tree>
 }
@@ -83,6 +85,8 @@ export async function openOracle(
     reordered: () => Promise.all(orders.slice(1).map((order) => run([...order, ...edits]))),
     editedEarlier: () => Promise.all(earlier.map(run)),
     unedited: () => Promise.all(orders.map(run)),
+    intermediate: () =>
+      Promise.all(jobs.slice(1).map((_, at) => run(jobs.slice(0, at + 1).flat()))),
     async *partial() {
       const all = [...orders, ...earlier].flatMap(subsets).filter(({ length }) => length > 0)
       const distinct = new Map(all.map((scripts) => [scripts.join('\n'), scripts]))

@@ -95,7 +95,7 @@ export async function judge(one: Case, observed: Observed, oracle: Oracle): Prom
   if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
   const alarm = notes.find((line) => line.includes('its results may be wrong'))
   if (alarm && mustBeEqual(one)) violations.push({ kind: 'false alarm', detail: alarm })
-  add('deletion', wronglyDeleted(observed, expected, differing))
+  add('deletion', await wronglyDeleted(observed, oracle, differing))
   add(
     'invented content',
     await invented(
@@ -158,17 +158,26 @@ async function differences(
 }
 
 /** Returns the entries that are gone, although the job kept them or moved them to a missing file. */
-function wronglyDeleted(
+async function wronglyDeleted(
   { before, after }: Observed,
-  expected: Tree,
+  oracle: Oracle,
   differing: readonly string[],
-): string[] {
+): Promise<string[]> {
+  const { expected } = oracle
+  const earlier = differing.length > 0 ? await oracle.intermediate() : []
   const missing = contentsOf(new Map([...expected].filter(([path]) => differing.includes(path))))
   return [...before].flatMap(([path, entry]) => {
     if (after.has(path)) return []
     if (differing.includes(path)) return path
     if (entry.kind !== 'file' || entry.content === '') return []
     const hasIt = (content: string): boolean => content.includes(entry.content)
+    // An earlier job has moved it to a file that did return, and a later job has overwritten that.
+    const hasReturned = ([target, moved]: [string, Entry]): boolean =>
+      moved.kind === 'file' &&
+      hasIt(moved.content) &&
+      after.has(target) &&
+      !differing.includes(target)
+    if (earlier.some((tree) => !tree.has(path) && [...tree].some(hasReturned))) return []
     return missing.some(hasIt) && !contentsOf(after).some(hasIt) ? path : []
   })
 }
