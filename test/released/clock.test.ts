@@ -113,7 +113,7 @@ t('[CLOCK-7] a released site that has signed 400 days ahead hosts again', async 
   await site.start()
   await runsElsewhere(pair.today)
   setError(400 * dayMs)
-  await commandsAt(ctx, site)('credit', pair.today.name, '9000')
+  await commandsAt(ctx, site)('ledger', 'credit', pair.today.name, '9000')
   await settled({ sites: [site, pair.today] })
   await site.stop()
 

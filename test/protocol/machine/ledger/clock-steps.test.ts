@@ -13,7 +13,12 @@ const t = suite('steps of the clock')
 const stepMs = 400 * dayMs
 let nonce = 0
 
-function submit(world: pair.World, home: pair.Site, change: Parameters<typeof jobWith>[0] = {}) {
+function submit(
+  world: pair.World,
+  home: pair.Site,
+  change: Parameters<typeof jobWith>[0] = {},
+  deadlineMs = 0,
+) {
   const job = jobWith({
     place: 'remote',
     inputs: '',
@@ -21,7 +26,28 @@ function submit(world: pair.World, home: pair.Site, change: Parameters<typeof jo
     nonce: String(++nonce).padStart(32, '0'),
     ...change,
   })
-  pair.submitJob(world, home, job)
+  const { user, key } = job.document
+  const request = {
+    verb: 'alter',
+    job: job.id,
+    user,
+    key,
+    home: home.name,
+    via: home.name,
+  } as const
+  const alter = {
+    ...request,
+    at: 0,
+    nonce: job.document.nonce,
+    change: { deadline_ms: deadlineMs },
+  }
+  pair.dispatch(world, home, {
+    kind: 'jobSubmitted',
+    request: 'r',
+    job,
+    ...(deadlineMs > 0 && { alter }),
+  })
+  pair.carry(world)
   return () => {
     const state = pair.view(home).get('jobs', job.id)?.state
     return state?.kind === 'ended' ? state.how : (state?.kind ?? 'purged')
@@ -43,7 +69,7 @@ t('[CLOCK-3] a provisional time signs, expires and deletes nothing', () => {
   const jobs = [
     run(world, home, host),
     submit(world, home, { cores: 64 }),
-    submit(world, home, { cores: 64, finish_by_ms: tomorrow }),
+    submit(world, home, { cores: 64 }, tomorrow),
     submit(world, home, { begin_ms: tomorrow }),
   ]
   const { size } = openHead(pair.view(home)).frontier
