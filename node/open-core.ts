@@ -51,11 +51,12 @@ import { watchScheduler, type Watch } from './host/watch-scheduler.ts'
 import { cosignaturesOf } from './ledger/cosignatures.ts'
 import { openLiveLog, type LiveLog } from './ledger/live-log.ts'
 import { openPeerLog } from './ledger/peer-log.ts'
-import { openPayerReplays } from './ledger/replay-payer.ts'
+import { openPayerReplays, payerBounds } from './ledger/replay-payer.ts'
 import { openLanes, type Lanes } from './loop/lanes.ts'
 import { createLoop, type Loop, type LoopPorts } from './loop/loop.ts'
 import { get, viewOf } from './loop/tables.ts'
 import { openWatchers, type Watchers } from './loop/watchers.ts'
+import { openMembershipLog } from './monitoring/governance-findings.ts'
 import { openTally, type Tally } from './monitoring/tally.ts'
 import type { Network } from './net/interface.ts'
 import { checkConfigUsable, openDriver } from './open-driver.ts'
@@ -205,6 +206,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     if (effect.kind === 'releaseInputs') ticketService.release(effect.job)
   })
   const outbox = openOutbox({ tables, network, store: chunks, counters: attachmentCounters })
+  const logMembership = openMembershipLog(parts.tables, parts.logger)
   const shared = { site, loop, network, store: chunks, inbox, logger }
   const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, logger }, config.bidder), (one) => one.stop())
@@ -243,7 +245,11 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     watchers,
     log: liveLog,
     snapshots: parts.snapshots,
-    payers: openPayerReplays(network),
+    payers: openPayerReplays(
+      network,
+      payerBounds,
+      (site) => parts.tables.get('grantors')?.has(site) === true,
+    ),
     ledger: parts.store,
     bidder,
     staging: lanes(stagingLanes),
@@ -261,7 +267,10 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       workspace,
       addressSetting: () => current.config.rentalAddress,
     }),
-    connectMembers: () => network.setMembers(membersOf(parts)),
+    connectMembers() {
+      logMembership()
+      network.setMembers(membersOf(parts))
+    },
     raiseMark: () => raiseMark(parts, loop),
     pollSoon: () => pollRequested.notify(),
     pollAfterSubmission: () => submitted.notify(),

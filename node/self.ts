@@ -3,6 +3,7 @@
 import { fromHex } from '../protocol/base/crypto.ts'
 import type { SiteName } from '../protocol/base/ids.ts'
 import type { Tables } from '../protocol/base/tables.ts'
+import { isCutOff } from '../protocol/machine/ledger/credit-limits.ts'
 import { nearSites } from '../protocol/machine/links/reach.ts'
 import type { MemberRecord, Self } from '../protocol/machine/model/tables.ts'
 import { statementSigner, witnessSignerName } from '../protocol/rules/ledger/statement.ts'
@@ -71,7 +72,7 @@ export function membersOf({
   const records = (tables.get('members') ?? new Map()) as Map<SiteName, MemberRecord>
   for (const [site, { addresses, url, relay, via }] of records) {
     const key = fromHex(get(tables, 'ledgerMembers', site)?.keys.network ?? '')
-    if (site === self.site || !key) continue
+    if (site === self.site || !key || isCutOff(viewOf(tables), site)) continue
     const all = new Set([...(config.network.peers.get(site) ?? []), ...addresses])
     members.push({
       site,

@@ -1,6 +1,7 @@
 // Formats a verification report: ledgers, pairs, errors with their root causes, open credit holds,
 // and the verdict.
 
+import { decisionText } from '../../protocol/accounting/verify/governance.ts'
 import { findingText, firstCauses } from '../../protocol/accounting/verify/report.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { formatCredits, formatDuration, plural } from '../../protocol/base/units.ts'
@@ -23,6 +24,7 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
     ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
     ...findings,
     ...holdLines(report, all),
+    ...report.decisions.slice(all ? 0 : -shownMax).map(decisionText),
     ...report.grants.map((grant) => {
       const free = grant.amount - grant.spent - grant.held
       const rest = report.asOfEpochMs > grant.untilEpochMs ? 'expired' : 'free'

@@ -384,6 +384,7 @@ function build(read: ConfigRead): Config {
     bidder: market.bidder,
     credit: {
       defaultLimit: credit.default_limit,
+      ...(credit.require_approval && { requireApproval: true }),
       limits: new Map(credit.limits as readonly (readonly [SiteName, Microcredits])[]),
       allocations: new Map(credit.allocations),
     },

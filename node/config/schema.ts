@@ -262,6 +262,12 @@ export const sections = {
       amount(),
       '0 cr',
     ),
+    require_approval: key(
+      'Whether a site that joins from now on gets no credit and no work until an administrator ' +
+        "runs 'gridnode sites federation approve'.",
+      fields.flag(),
+      false,
+    ),
     limits: key(
       'Credit limits of individual sites. They override default_limit.',
       fields.tableOf('credit limits', bySite, amount()),

@@ -40,10 +40,21 @@ export const droppedTables: readonly Table[] = [
   'poolAccounts',
   'startRecords',
   'guestLosses',
+  'outdated',
 ]
 
 /** Tables that 0.3.0 lacks, and that apply again after an upgrade. */
-export const suspendedTables: readonly Table[] = ['allowances', 'termSpending', 'claimedGroups']
+export const suspendedTables: readonly Table[] = [
+  'allowances',
+  'termSpending',
+  'claimedGroups',
+  'decisions',
+  'council',
+  'grantors',
+  'ballots',
+  'arrivals',
+  'closing',
+]
 
 /** Spreads the first rounds of a long queue. */
 const roundGapMs = 20

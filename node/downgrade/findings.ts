@@ -46,6 +46,10 @@ const kinds = {
     text: 'The data directory lacks space for the conversion',
     remedy: "free disk space, for example with 'gridnode job purge'",
   },
+  authorities: {
+    text: 'The ledger has grants of authorities that the founder has not named, which 0.3.0 rejects',
+    remedy: 'continue to run this version',
+  },
   config: {
     text: '0.3.0 rejects these parts of the config',
     remedy: 'change the config',
@@ -62,6 +66,11 @@ const kinds = {
   allocations: {
     text: '0.3.0 ignores these allocations and members, which can leave users without a limit. They apply again after an upgrade, without the spending in between',
     remedy: 'configure recurring allocations and named members instead',
+    isAcceptable: true,
+  },
+  governance: {
+    text: "0.3.0 ignores the governors' decisions, and grants credit to unapproved members",
+    remedy: "retire such members with 'gridnode sites federation retire'",
     isAcceptable: true,
   },
   platform: {

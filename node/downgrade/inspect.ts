@@ -192,6 +192,14 @@ async function* inspectUsers({ store, nowEpochMs }: Site): AsyncIterable<Found> 
 async function* inspectSite({ store, directory, nowEpochMs }: Site): AsyncIterable<Found> {
   const bytes = await missingBytes(store, directory)
   if (bytes > 0) yield ['disk', `${formatBytes(bytes)} more needed`]
+  for await (const [site, { isUsed }] of resident(store, 'grantors')) {
+    if (isUsed) yield ['authorities', site]
+  }
+  const council = await find(store, 'council', 'federation')
+  if (council) yield ['governance', `policy ${council.motion.version}`]
+  for await (const [site, { state }] of resident(store, 'arrivals')) {
+    if (state !== 'new' && !(await find(store, 'departed', site))) yield ['governance', site]
+  }
   for await (const [account] of resident(store, 'poolAccounts')) yield ['pool', account]
   for await (const [, invite] of resident(store, 'invites')) {
     if (!dependsOnKey(invite) || invite.expiresEpochMs <= nowEpochMs) continue

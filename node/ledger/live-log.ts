@@ -16,6 +16,7 @@ import { consistencyProof, frontierAt, inclusionProof, root } from '../../protoc
 import { parseNote, signNote, verifyNote, type OpenNote } from '../../protocol/base/note.ts'
 import { parseTilePath, tileWidth, type Tile } from '../../protocol/base/tiles.ts'
 import { formatTlogProof } from '../../protocol/base/tlog-proof.ts'
+import { decisionsName } from '../../protocol/rules/ledger/decisions.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { markOf, raiseMarkTo, readMark } from '../store/high-water-mark.ts'
@@ -24,6 +25,7 @@ import type { Store } from '../store/level.ts'
 import { cachingNodes, prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { StoreError } from '../store/store-error.ts'
+import { decisionsFile } from '../store/stored-decisions.ts'
 import { Failure } from '../system/failure.ts'
 
 export interface LiveLogParts {
@@ -151,12 +153,14 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
 }
 
 /**
- * Returns the files from which a reader of a pruned log starts. They are not part of tlog-tiles.
+ * Returns the decisions, or a file from which a reader of a pruned log starts. They are not part of
+ * tlog-tiles.
  */
 async function textFile(
   { store, snapshots }: LiveLogParts,
   path: string,
 ): Promise<string | undefined> {
+  if (path === decisionsName) return decisionsFile(store)
   const below =
     path === prunedName || path.startsWith(`${snapshotsName}/`) ? await prunedBelow(store) : 0
   if (below === 0) return undefined

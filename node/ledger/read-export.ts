@@ -25,6 +25,7 @@ import {
 } from '../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { messageOf, Problem } from '../system/failure.ts'
+import { withDecisions } from './import-decisions.ts'
 
 export interface ReadExport {
   /** The site that wrote the log. */
@@ -46,10 +47,11 @@ export function readExport(view: Draft<CoreTables>, self: SiteName, directory: s
   if (!sameBytes(root(entries.frontier), rootHash)) {
     throw invalid('its entries do not match its checkpoint; run gridnode audit verify on it')
   }
-  const taken =
+  const taken = withDecisions(view, directory, () =>
     site === self
       ? importOwn(view, self, entries.parsed, invalid)
-      : importPublic(view, self, entries.parsed, invalid)
+      : importPublic(view, self, entries.parsed, invalid),
+  )
   const member = view.get('ledgerMembers', site)
   const epoch = Number(/\/e([0-9]+)$/.exec(origin)?.[1])
   const verifier = member && logVerifier(member, site, { fed: openHead(view).federation, epoch })

@@ -72,9 +72,11 @@ interface CachedReplay {
   /** Root hashes at previously requested sizes, newest last. */
   roots: readonly { readonly size: number; readonly root: Uint8Array }[]
   error: string
+  /** The author of a rejected grant, whom a later decision may name as an authority. */
+  unknownAuthority?: SiteName
 }
 
-function fresh(home: SiteName): CachedReplay {
+function fresh(home: SiteName, mayGrant: (site: SiteName) => boolean): CachedReplay {
   const tables: Records[] = []
   const spill = openSpill({ recordsMax: cachedMax })
   const recordsOf: DiskSpill['recordsOf'] = (name, isDead) => {
@@ -85,16 +87,24 @@ function fresh(home: SiteName): CachedReplay {
     tables.push(table)
     return table
   }
-  return { replay: openReplay(home, checkNow, { recordsOf }), tables, spill, roots: [], error: '' }
+  return {
+    replay: openReplay(home, checkNow, { recordsOf, mayGrant }),
+    tables,
+    spill,
+    roots: [],
+    error: '',
+  }
 }
 
 function recordsIn({ tables }: CachedReplay): number {
   return tables.reduce((sum, { size }) => sum + size, 0)
 }
 
+/** @param mayGrant whether a decision that this site has adopted names the authority */
 export function openPayerReplays(
   network: Pick<Network, 'fetch'>,
   bounds: PayerBounds = payerBounds,
+  mayGrant: (site: SiteName) => boolean = () => false,
 ): PayerReplays {
   const cache = new Map<SiteName, CachedReplay>()
   const tails = new Map<SiteName, Promise<unknown>>()
@@ -119,8 +129,9 @@ export function openPayerReplays(
   }
   const replay = async (request: ReplayRequest): Promise<Replayed> => {
     const { home } = request
-    const before = cache.get(home)
-    const known = store(home, before ?? fresh(home))
+    const author = cache.get(home)?.unknownAuthority
+    const before = author !== undefined && mayGrant(author) ? undefined : cache.get(home)
+    const known = store(home, before ?? fresh(home, mayGrant))
     const isContinued = known.replay.head().size > 0 && known.error === ''
     const found = await replayed(network, known, request)
     if (known.error !== '') known.spill.close()
@@ -128,7 +139,7 @@ export function openPayerReplays(
     // The cached replay may contain entries that the home lost in a restore, so it starts again
     // from the first entry.
     known.spill.close()
-    return replayed(network, store(home, fresh(home)), request)
+    return replayed(network, store(home, fresh(home, mayGrant)), request)
   }
   return {
     upTo(home, head, signal) {
@@ -136,7 +147,7 @@ export function openPayerReplays(
       const isDiskFull = (): boolean => bytes() > bounds.bytesMax
       const turn = (tails.get(home) ?? Promise.resolve())
         .catch(() => undefined)
-        .then(() => replay({ home, head, signal, recordsMax, isDiskFull }))
+        .then(() => replay({ home, head, signal, recordsMax, isDiskFull, mayGrant }))
         .then(({ holds, detail }) => ({ holds, detail }))
       tails.set(home, turn)
       return turn
@@ -150,6 +161,7 @@ interface ReplayRequest {
   readonly signal: AbortSignal
   readonly recordsMax: number
   readonly isDiskFull: () => boolean
+  readonly mayGrant: (site: SiteName) => boolean
 }
 
 /** `isOther` means that the previously replayed log may differ from the current one. */
@@ -158,7 +170,7 @@ type Found = Replayed & { readonly isOther: boolean }
 async function replayed(
   network: Pick<Network, 'fetch'>,
   known: CachedReplay,
-  { home, head, signal, recordsMax, isDiskFull }: ReplayRequest,
+  { home, head, signal, recordsMax, isDiskFull, mayGrant }: ReplayRequest,
 ): Promise<Found> {
   const { replay } = known
   const log = remoteLog(network, home, { signal })
@@ -182,7 +194,15 @@ async function replayed(
       let steps = 0
       for (const _ of replay.prepare(read)) if (++steps % cachedMax === 0) await clock.sleep(0)
       const [fault] = replay.take(entry, read)
-      if (fault && known.error === '') known.error = `entry ${fault.index}: ${fault.detail}`
+      if (!fault || known.error !== '') continue
+      known.error = `entry ${fault.index}: ${fault.detail}`
+      if (
+        'statement' in read &&
+        read.statement.kind === 'grant' &&
+        !mayGrant(read.statement.from)
+      ) {
+        known.unknownAuthority = read.statement.from
+      }
     }
     if (recordsIn(known) > recordsMax && known.error === '') {
       known.error = `it has more than ${recordsMax} open records`

@@ -29,6 +29,7 @@ import { checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
+import { governanceChecks } from './governance-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
@@ -322,6 +323,8 @@ const checks: Readonly<Checks> = {
       count: quorum - here,
     }
   },
+
+  ...governanceChecks,
 
   evidence: (input) => checkEvidence(input, false),
 

@@ -1,5 +1,6 @@
 // Notifies administrators of health findings: once when a finding has persisted for some minutes,
 // and once when it is resolved. After a daemon restart, unresolved findings are reported again.
+// Each new member is reported at once, and has no resolution.
 
 import type { Finding, HealthResponse } from '../../protocol/api/health.ts'
 import { clock, type Timer } from '../system/clock.ts'
@@ -17,6 +18,8 @@ interface Known {
   readonly isNotified: boolean
 }
 
+const memberChecks: ReadonlySet<string> = new Set(['new_members', 'unapproved_members'])
+
 export function openHealthWatch(parts: {
   readonly everyMs: number
   readonly afterMs: number
@@ -28,6 +31,8 @@ export function openHealthWatch(parts: {
   const known = new Map<string, Known>()
   let timer: Timer | undefined
   let isStopped = false
+  /** By check: when the newest member that was reported arrived. */
+  const announced = new Map<string, number>()
 
   const notify = async (one: Known, isOver: boolean): Promise<boolean> => {
     const epochMs = isOver ? clock.now() : one.sinceEpochMs
@@ -40,9 +45,15 @@ export function openHealthWatch(parts: {
   const poll = async (): Promise<void> => {
     const { findings } = await parts.health()
     const now = clock.now()
+    for (const finding of findings) {
+      const { check, sinceEpochMs = 0 } = finding
+      if (!memberChecks.has(check) || sinceEpochMs <= (announced.get(check) ?? 0)) continue
+      const isSent = await notify({ finding, sinceEpochMs, isNotified: false }, false)
+      if (isSent) announced.set(check, sinceEpochMs)
+    }
     const problems = new Map(
       findings
-        .filter(({ severity }) => severity !== 'info')
+        .filter(({ check, severity }) => severity !== 'info' && !memberChecks.has(check))
         .map((finding) => [finding.check, finding]),
     )
     for (const [check, finding] of problems) {

@@ -44,6 +44,8 @@ type Volatile =
   | 'calendar'
   | 'requestTests'
   | 'requestTesting'
+  | 'dissenters'
+  | 'joining'
   | 'series'
   | 'localFaults'
   | (typeof volatileQueueTables)[number]
@@ -177,6 +179,13 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   allowances: 180,
   termSpending: 181,
   claimedGroups: 182,
+  decisions: 200,
+  council: 201,
+  grantors: 202,
+  ballots: 203,
+  arrivals: 204,
+  closing: 205,
+  outdated: 206,
 }
 
 /** Tables that survive a restart, in order of their numbers. */

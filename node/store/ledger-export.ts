@@ -21,6 +21,7 @@ import { sameBytes, type KeyPair } from '../../protocol/base/crypto.ts'
 import { frontierAt, root } from '../../protocol/base/merkle.ts'
 import { headBounds, parseNote, signNote, verifyNote } from '../../protocol/base/note.ts'
 import { tilePath, tilesFor, tileWidth } from '../../protocol/base/tiles.ts'
+import { decisionsName } from '../../protocol/rules/ledger/decisions.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
@@ -28,6 +29,7 @@ import type { Store } from './level.ts'
 import { prunedBelow, readTile, withNodes } from './log-tiles.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 import { StoreError, storeError } from './store-error.ts'
+import { decisionsFile } from './stored-decisions.ts'
 
 export interface Exported {
   readonly origin: string
@@ -182,6 +184,8 @@ async function writeFiles(
     options.onFile?.({ files: files + 1, of })
   }
   await writePruned(store, directory)
+  const decisions = await decisionsFile(store)
+  if (decisions) writeAtomically(join(directory, decisionsName), Buffer.from(decisions))
   await writeSnapshots(options, directory, size)
   for (const parent of directories) syncDirectory(parent)
   syncDirectory(directory)

@@ -4,6 +4,7 @@
 // milliseconds, and sizes are bytes. Every non-2xx response carries an `ApiError`.
 
 import type { FailoverStatus } from './health.ts'
+import type { GovernanceView } from './relations.ts'
 import type {
   givenBackRow,
   scheduling,
@@ -166,6 +167,8 @@ export interface FederationResponse {
   readonly founder: string
   /** Number of entries in the local ledger. */
   readonly entries: number
+  /** Absent up to version 0.4.0. */
+  readonly governance?: GovernanceView
   /** The federation's policy. Absent until a policy is set. */
   readonly policy?: {
     readonly version: number

@@ -72,3 +72,52 @@ export function spendersOf({ homes, usage }: ProjectHomesResponse): readonly Spe
 export function reportPeriod({ months }: ProjectHomesResponse): string {
   return months.length > 1 ? `${months[0]}..${months.at(-1)}` : months[0]!
 }
+
+/** The complete policy that a motion proposes. */
+export interface MotionView {
+  readonly id: string
+  /** It replaces the governors without their vote, and applies only at sites that vote for it. */
+  readonly isRecovery: boolean
+  readonly governors: readonly string[]
+  readonly threshold: number
+  readonly witnesses: readonly string[]
+  readonly quorum: number
+  readonly authorities: readonly string[]
+  /** `kept` lists the sites that an expelled site admitted and that stay in good standing. */
+  readonly expelled: readonly { readonly site: string; readonly kept: readonly string[] }[]
+  /** The other members whose admission derives from an expelled site. */
+  readonly excluded: readonly string[]
+  /** The sites that have voted for it. */
+  readonly votes: readonly string[]
+}
+
+export interface GovernanceView {
+  /** The latest decision. Absent while the founder alone sets the policy. */
+  readonly decision?: MotionView
+  readonly motions: readonly OpenMotion[]
+  readonly newMembers: readonly {
+    readonly site: string
+    readonly sponsor: string
+    readonly state: 'new' | 'unapproved' | 'excluded'
+    readonly sinceEpochMs: number
+  }[]
+  /** Members whose version does not know decisions. */
+  readonly outdated: readonly string[]
+}
+
+interface OpenMotion extends MotionView {
+  readonly voters: readonly string[]
+  readonly needed: number
+}
+
+/** Omitted parts of the policy stay as they are. */
+export interface MotionRequest {
+  readonly governors?: readonly string[]
+  readonly threshold?: number
+  readonly witnesses?: readonly string[]
+  readonly quorum?: number
+  readonly authorities?: readonly string[]
+  readonly expel?: string
+  readonly readmit?: string
+  readonly recover?: number
+}

@@ -87,7 +87,7 @@ import type {
   RentalQuoteResponse,
   SharePolicy,
 } from './quotes.ts'
-import type { BlockRow, ProjectHomesResponse } from './relations.ts'
+import type { BlockRow, ProjectHomesResponse, MotionRequest } from './relations.ts'
 import type { AdjustmentResponse, ReportResponse } from './report.ts'
 import type {
   CreditBody,
@@ -204,6 +204,9 @@ export interface Routes {
     body: { witnesses: readonly string[]; quorum: number; authorities: readonly string[] }
     response: Issued
   }
+  'POST /v1/federation/motions': { body: MotionRequest; response: IssuedResponse }
+  'POST /v1/federation/vote': { body: { motion: string }; response: IssuedResponse }
+  'POST /v1/federation/approve': { body: { site: string }; response: IssuedResponse }
   'POST /v1/federation/grants': {
     body: { grantee: string; name: string; amount: string; starts: number; until: number }
     response: Issued

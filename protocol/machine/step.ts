@@ -8,7 +8,13 @@ import { draft, type Tables, type View, type Write } from '../base/tables.ts'
 import { directionOf, type Logged } from '../rules/ledger/ledger.ts'
 import { everybody, type PairStatement } from '../rules/ledger/statement.ts'
 import { onClockAdvanced } from './clock-steps.ts'
-import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
+import {
+  followDecisions,
+  onCharter,
+  onGrantRequested,
+  onPolicyRequested,
+} from './federation/charter.ts'
+import { onBallots } from './federation/governance/ballots.ts'
 import * as peers from './federation/members.ts'
 import { storeOffer, storeVerifiedOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
@@ -86,6 +92,7 @@ import {
   returnHeldTranche,
 } from './host/tranches.ts'
 import { scheduleArchiving } from './ledger/archiving.ts'
+import { isCutOff } from './ledger/credit-limits.ts'
 import * as days from './ledger/daily.ts'
 import { deliver } from './ledger/delivery.ts'
 import { onEntriesRead } from './ledger/evidence-search.ts'
@@ -125,6 +132,7 @@ export function step(self: Self, tables: Tables, ...events: readonly [Event, ...
   const turn = beginTurn(self, view, at, doubt)
   const before = issuedToAll(self, view)
   for (const event of events) route(turn, event)
+  if (view.changes('council').length > 0) followDecisions(turn)
   dropBidsToAccused(turn)
   closeContractsWithAccused(turn)
   adoptMarked(turn)
@@ -322,6 +330,7 @@ function route(turn: Turn, event: Event): void {
 }
 
 function onPeerUp(turn: Turn, site: SiteName, clockAheadMs: number | undefined): void {
+  if (isCutOff(turn.view, site)) return
   peers.onPeerUp(turn, site)
   if (turn.view.get('links', site)) {
     if (clockAheadMs) change(turn, 'links', site, { clockAheadMs })
@@ -336,6 +345,7 @@ function onPeerUp(turn: Turn, site: SiteName, clockAheadMs: number | undefined):
 }
 
 function onMessage(turn: Turn, from: SiteName, encoded: string): void {
+  if (isCutOff(turn.view, from)) return count(turn, 'message_cut_off')
   const decoded = decodeMessage(encoded)
   // [LAW-7] A malformed message changes nothing but a counter.
   if (!decoded.ok) return count(turn, 'message_malformed')
@@ -382,6 +392,8 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
       return onHeartbeat(turn, from, message)
     case 'pulse_heard':
       return onHeartbeatAck(turn, from, message)
+    case 'ballots':
+      return onBallots(turn, from, message)
     case 'charter':
       return onCharter(turn, from, message)
     case 'head_wanted':

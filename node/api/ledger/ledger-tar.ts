@@ -7,6 +7,7 @@ import { open } from 'node:fs/promises'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { headBounds, parseNote } from '../../../protocol/base/note.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
+import { decisionsName } from '../../../protocol/rules/ledger/decisions.ts'
 import type { LiveLog } from '../../ledger/live-log.ts'
 import { prunedName, snapshotsName } from '../../store/ledger-export.ts'
 import type { SnapshotFiles } from '../../store/snapshot-files.ts'
@@ -28,6 +29,8 @@ export async function* ledgerTar({
   const { size } = checkpoint.value
   const now = clock.now()
   yield* entry('checkpoint', head.bytes)
+  const decisions = await liveLog.file(decisionsName)
+  if (decisions) yield* entry(decisionsName, decisions.bytes)
   const pruned = await liveLog.file(prunedName)
   if (pruned) {
     yield* entry(prunedName, pruned.bytes)

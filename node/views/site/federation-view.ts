@@ -4,13 +4,19 @@
 import type { FederationResponse } from '../../../protocol/api/jobs.ts'
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { freeOf, openHead, type GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
-import { get, viewOf } from '../../loop/tables.ts'
+import {
+  freeOf,
+  openHead,
+  policyOf,
+  type GrantRecord,
+} from '../../../protocol/rules/ledger/tables.ts'
+import { viewOf } from '../../loop/tables.ts'
+import { governanceView } from './governance-view.ts'
 
 export function federationView(tables: Tables, self: SiteName): FederationResponse {
   const view = viewOf(tables)
   const { federation, federationName, founder, frontier } = openHead(view)
-  const policy = get(tables, 'ledgerPolicy', 'federation')
+  const policy = policyOf(view)
   const grants = [...view.entries('ledgerGrants')].map(([sid, grant]) => ({
     sid,
     name: grant.name,
@@ -38,7 +44,8 @@ export function federationView(tables: Tables, self: SiteName): FederationRespon
     name: federationName,
     founder,
     entries: frontier.size,
-    ...(policy && {
+    governance: governanceView(tables),
+    ...(policy.version > 0 && {
       policy: {
         version: policy.version,
         witnesses: policy.witnesses,

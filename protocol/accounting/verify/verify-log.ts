@@ -18,6 +18,7 @@ import {
   type LogSummary,
   type Replay,
 } from '../../rules/audit/replay.ts'
+import { decisionsBytesMax, decisionsName, readDecisions } from '../../rules/ledger/decisions.ts'
 import { checkNow } from '../../rules/ledger/entry.ts'
 import { logOrigin, parseStatement } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
@@ -96,6 +97,10 @@ export async function verifyLog(
     }
     options.signatures.learn(start.book)
   }
+  const file = await files.read(decisionsName, decisionsBytesMax)
+  const parsed = readDecisions(Buffer.from(file ?? []).toString('utf8'))
+  if (!parsed.ok) fault('I14', undefined, `invalid decisions: ${parsed.refusal.detail}`)
+  const decisions = parsed.ok ? parsed.value : []
   const spill = options.openSpill?.()
   try {
     let entry: ReadEntry | undefined
@@ -105,6 +110,7 @@ export async function verifyLog(
       (sealed, verifier) => (entry?.check ?? checkNow)(sealed, verifier),
       {
         onNode: (node) => tiles.node(node),
+        decisions,
         ...(spill && { recordsOf: spill.recordsOf.bind(spill) }),
         ...(options.documents && { documents: options.documents }),
         ...(start.kind === 'snapshot' && { from: start.book }),
@@ -127,6 +133,10 @@ export async function verifyLog(
     await compareTiles({ end: true })
     const summary = replay.summary()
     checkHead(head, replay, summary, fault)
+    if (summary && summary.decisions.length < decisions.length) {
+      const number = summary.decisions.length + 1
+      fault('I14', undefined, `decision ${number} is invalid or lacks the required votes`)
+    }
     return { files, head, findings, findingsMore: more, summary }
   } finally {
     spill?.close()

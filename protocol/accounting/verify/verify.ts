@@ -10,6 +10,7 @@ import { crossCheck, lookupsFor, reportPairs, type PairReport } from '../../rule
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import { witnessVerifiersOf } from '../../rules/ledger/keys.ts'
 import type { GrantRecord, HoldRecord } from '../../rules/ledger/tables.ts'
+import { governanceNotes, reportDecisions, type DecisionReport } from './governance.ts'
 import { checkKnownHeads } from './known-heads.ts'
 import type { LogFiles } from './log-files.ts'
 import { readHead, type LogHead } from './log-head.ts'
@@ -62,6 +63,8 @@ export interface VerifyReport {
   readonly asOfEpochMs: number
   readonly openHolds: readonly OpenHold[]
   readonly grants: readonly GrantRecord[]
+  /** The proven decisions on the federation's policy, oldest first. */
+  readonly decisions: readonly DecisionReport[]
   readonly findings: readonly ReportedFinding[]
   /** The number of findings that were counted but not listed. */
   readonly findingsMore: number
@@ -155,12 +158,18 @@ export async function verifyLogs(
     asOfEpochMs,
     openHolds: openHolds(summaries, asOfEpochMs),
     grants: grantsIn(summaries),
+    decisions: reportDecisions(summaries),
     findings,
     findingsMore: results.reduce((sum, { findingsMore }) => sum + findingsMore, 0),
     headsCompared: heads.compared,
     documents: { given: options.documents?.count ?? 0, opened: opened.size },
     unusable,
-    notes: [...notesOn(summaries), ...cosignatureNotes(results, summaries), ...heads.notes],
+    notes: [
+      ...notesOn(summaries),
+      ...cosignatureNotes(results, summaries),
+      ...heads.notes,
+      ...governanceNotes(summaries),
+    ],
   }
 }
 

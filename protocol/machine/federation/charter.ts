@@ -5,6 +5,7 @@ import { sha256Hex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
+import { honorsGrant } from '../../rules/ledger/decisions.ts'
 import { isMember, isOwnStatement, issueStatement, logPublic } from '../../rules/ledger/ledger.ts'
 import {
   everybody,
@@ -13,16 +14,18 @@ import {
   type GrantFields,
   type ParsedStatement,
 } from '../../rules/ledger/statement.ts'
-import { openHead, publicKey } from '../../rules/ledger/tables.ts'
-import { isRetired } from '../ledger/credit-limits.ts'
+import { councilOf, openHead, policyOf, publicKey } from '../../rules/ledger/tables.ts'
+import { isRetired, outdatedMembers } from '../ledger/credit-limits.ts'
 import { onStatementRefused } from '../ledger/evidence-search.ts'
 import { quarantine } from '../links/quarantine.ts'
-import { whyNoPublicStatements, type NotReady } from '../links/readiness.ts'
+import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { answer, count, send, type Turn } from '../model/turn.ts'
+import { notReadyMessages, onlyGovernorsText, propose } from './governance/motions.ts'
+import { closeExpelled } from './governance/standing.ts'
 
 /** Returns a hash of all policies and allocations, for comparison with peers. */
 export function charterDigest(view: View<CoreTables>): Hash {
@@ -68,8 +71,9 @@ export function onCharter(turn: Turn, from: SiteName, message: MessageOf<'charte
         'ledger'
       return quarantine(turn, from, detail)
     }
+    const council = councilOf(turn.view)
     const isCharter =
-      statement.kind === 'grant' ||
+      (statement.kind === 'grant' && (!council || honorsGrant(council.motion, statement))) ||
       (statement.kind === 'policy' && statement.about === 'federation')
     const logged = isCharter ? logPublic(turn.view, turn.self.site, note) : undefined
     if (logged && !logged.ok) onStatementRefused(turn, note, logged.refusal)
@@ -92,7 +96,7 @@ function storeNote({ view }: Turn, sid: string, note: string): void {
   view.put('charter', sid, { note, order: [...view.entries('charter')].length })
 }
 
-/** Sets the federation policy at the request of the founding site's operator. */
+/** Sets the federation policy as the founder, or proposes it once there are governors. */
 export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>): void {
   const { view } = turn
   const nonMember = [...event.policy.witnesses, ...event.policy.authorities].find(
@@ -107,6 +111,15 @@ export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>)
   if (retired !== undefined) {
     return refused(turn, event.request, 'not_member', `${retired} is retired`)
   }
+  if (councilOf(view)) {
+    const result = propose(turn, { verb: 'propose', change: event.policy, recover: false })
+    if (!result.ok) return answer(turn, event.request, { kind: 'refused', ...result.refusal })
+    return answer(turn, event.request, { kind: 'done', detail: result.value.note })
+  }
+  const { founder } = openHead(view)
+  if (founder !== turn.self.site) {
+    return refused(turn, event.request, 'wrong_state', onlyGovernorsText([founder]))
+  }
   const version = (view.get('ledgerPolicy', 'federation')?.version ?? 0) + 1
   issue(turn, event.request, { kind: 'policy', about: 'federation', version, ...event.policy })
 }
@@ -120,7 +133,55 @@ export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): 
   if (isRetired(turn.view, event.grant.grantee)) {
     return refused(turn, event.request, 'not_member', `${event.grant.grantee} is retired`)
   }
+  const why = whyNoGrants(turn)
+  if (why !== undefined) return refused(turn, event.request, 'wrong_state', why)
   issue(turn, event.request, { kind: 'grant', ...event.grant })
+}
+
+/** [GOVERN-9] Older versions reject a log with a grant that the founder's policy does not permit. */
+function whyNoGrants({ view, self }: Turn): string | undefined {
+  if (!policyOf(view).authorities.includes(self.site)) {
+    return `${self.site} is not authorized to grant allocations`
+  }
+  if (view.get('ledgerPolicy', 'federation')?.authorities.includes(self.site)) return undefined
+  const outdated = outdatedMembers(view)
+  const isTooLate = [...view.entries('grantors')].some(([, { isUsed }]) => isUsed)
+  if (outdated.length === 0 || isTooLate) return undefined
+  return (
+    `the founder has not named ${self.site} as an authority, so it can grant allocations only ` +
+    `after these members have upgraded or are retired: ${outdated.slice(0, 16).join(', ')}`
+  )
+}
+
+/**
+ * Issues the statements that follow from the latest decision. [GOVERN-9] The founder repeats it as
+ * a policy statement, which older versions follow.
+ */
+export function followDecisions(turn: Turn): void {
+  const { view, self, now } = turn
+  const decided = councilOf(view)?.motion
+  if (!decided) return
+  closeExpelled(turn)
+  if (openHead(view).founder !== self.site) return
+  if (whyNoPublicStatements(turn) || isWritingSnapshot(turn)) return
+  const stated = view.get('ledgerPolicy', 'federation')
+  const { witnesses, quorum, authorities } = decided
+  const isSame =
+    stated?.quorum === quorum &&
+    stated.witnesses.join() === witnesses.join() &&
+    stated.authorities.join() === authorities.join()
+  if (isSame) return
+  const issued = issueStatement(view, self.signer, {
+    kind: 'policy',
+    to: everybody,
+    at: now,
+    about: 'federation',
+    version: (stated?.version ?? 0) + 1,
+    witnesses,
+    quorum,
+    authorities,
+  })
+  if (issued.ok) publish(turn, issued.value)
 }
 
 function issue(
@@ -142,18 +203,20 @@ function issue(
     const detail = 'detail' in issued.refusal ? issued.refusal.detail : issued.refusal.reason
     return refused(turn, request, issued.refusal.reason, detail)
   }
-  storeNote(turn, issued.value.sid, issued.value.note)
-  // Neighbors receive any other missing statements after the next summary [CHARTER-1].
-  const notes = [issued.value.note]
-  for (const [peer] of view.entries('links')) {
-    send(turn, peer as SiteName, { kind: 'charter', notes })
-  }
+  publish(turn, issued.value)
   answer(turn, request, { kind: 'done', detail: issued.value.sid })
 }
 
-const notReadyMessages: Readonly<Record<NotReady['reason'], string>> = {
-  quarantine: 'this site is in quarantine; run gridnode billing ledger recover',
-  not_heard: "no peer has confirmed the state of this site's ledger yet; try again in 30 seconds",
+function publish(turn: Turn, { sid, note }: Pick<ParsedStatement, 'sid' | 'note'>): void {
+  const { view } = turn
+  // [GOVERN-9] Older versions expect the founder's policy before the grant in every log.
+  const policy = view.get('charter', view.get('ledgerPolicy', 'federation')?.sid ?? '')
+  storeNote(turn, sid, note)
+  // Neighbors receive any other missing statements after the next summary [CHARTER-1].
+  const notes = policy && councilOf(view) ? [policy.note, note] : [note]
+  for (const [peer] of view.entries('links')) {
+    send(turn, peer as SiteName, { kind: 'charter', notes })
+  }
 }
 
 function refused(turn: Turn, request: string, code: string, detail: string): void {

@@ -21,7 +21,7 @@ import {
 } from '../../rules/ledger/membership.ts'
 import { parseStatement } from '../../rules/ledger/statement.ts'
 import { openHead, publicKey } from '../../rules/ledger/tables.ts'
-import { isRetired, noteSources } from '../ledger/credit-limits.ts'
+import { approvalText, isRetired, needsApproval, noteSources } from '../ledger/credit-limits.ts'
 import { grantCredit, onPeerUp as deliverOnUp, requestCounter } from '../ledger/delivery.ts'
 import { onOldStatement } from '../ledger/evidence-search.ts'
 import {
@@ -62,7 +62,10 @@ import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
-import { charterDigest, presentCharter, sendCharter } from './charter.ts'
+import { charterDigest, followDecisions, presentCharter, sendCharter } from './charter.ts'
+import { awaitSponsor, onPosition, positionOf, publishing } from './governance/ballots.ts'
+import { expireArrivals, noteArrival } from './governance/standing.ts'
+import { continueVoting, dropObsolete } from './governance/voting.ts'
 import { evictOffers } from './offers.ts'
 
 const exchangeMs = 15_000
@@ -83,6 +86,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   chooseRelays(turn)
   turn.effects.push({ kind: 'connectMembers' })
   noteSources(turn)
+  awaitSponsor(turn)
   for (const member of turn.self.credit.limits.keys()) grantCredit(turn, member)
   reachOpen(turn)
   setTimer(turn, 'exchange/', turn.now + exchangeMs)
@@ -124,6 +128,10 @@ export function onExchange(turn: Turn): void {
   const round = Math.floor(turn.now / exchangeMs)
   const page = pageOf(turn.view, round)
   evictOffers(turn, page)
+  expireArrivals(turn)
+  dropObsolete(turn)
+  publishing(turn, () => continueVoting(turn))
+  followDecisions(turn)
   reachOpen(turn)
   seekClosers(turn, page)
   visitWitness(turn, round)
@@ -145,11 +153,13 @@ function sendSummary(turn: Turn, to: SiteName, page: Page): void {
   const { view } = turn
   const members = membersDigest(view, page)
   const offers = offerSummary(view, page)
-  send(turn, to, { kind: 'summary', ...page, members, charter: charterDigest(view), offers })
+  const charter = charterDigest(view)
+  send(turn, to, { kind: 'summary', ...page, members, charter, offers, ...positionOf(view) })
 }
 
 export function onSummary(turn: Turn, from: SiteName, message: MessageOf<'summary'>): void {
   if (message.members !== membersDigest(turn.view, message)) sendMembers(turn, from, message)
+  onPosition(turn, from, message)
   if (message.charter !== charterDigest(turn.view)) sendCharter(turn, from)
   answerSummary(turn, from, message)
 }
@@ -269,6 +279,7 @@ function learnMember(turn: Turn, member: Omit<MemberRecord, 'site'>): boolean {
   const addresses = readAddresses(member.addresses)
   view.put('members', site, { site, ...member, addresses, renewals: [] })
   enterRoster(view, site)
+  noteArrival(turn, site)
   grantCredit(turn, site)
   return true
 }
@@ -384,6 +395,7 @@ function admit(turn: Turn, request: JoinRequest): MachineResponse {
     const { policy: admission } = notes
     view.put('members', site, { site, genesis: note, policy: admission, addresses, renewals: [] })
     enterRoster(view, site)
+    noteArrival(turn, site)
     grantCredit(turn, site)
     turn.effects.push({ kind: 'connectMembers' })
     // [PEER-4] The peers already know the other members.
@@ -443,6 +455,10 @@ export function onCreditRequested(turn: Turn, event: EventOf<'creditRequested'>)
   }
   if (isRetired(turn.view, event.site)) {
     const detail = `${event.site} is retired; run 'gridnode sites federation retire --undo'`
+    return answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
+  }
+  if (needsApproval(turn.view, event.site)) {
+    const detail = approvalText(event.site)
     return answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
   }
   if (hasUnissuedEvidence(turn, event.site) && whyNoPublicStatements(turn)) {

@@ -394,11 +394,19 @@ export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): void {
   const isSecondhand = offer.site !== turn.self.site && !turn.view.get('links', offer.site)
   turn.view.put('offers', offer.site, isSecondhand ? { ...cached, isSecondhand } : cached)
   prefetchModules(turn, offer.site)
+  noteVersion(turn, offer)
   const moved = !known || known.offer.addresses.join() !== offer.addresses.join()
   if (moved && offer.site !== turn.self.site) rememberAddresses(turn, offer)
   if (offer.site !== turn.self.site && rememberRoutes(turn, offer)) {
     turn.effects.push({ kind: 'connectMembers' })
   }
+}
+
+/** [GOVERN-9] The versions that know decisions are those whose offers have `units`. */
+function noteVersion({ view, now }: Turn, { site, units }: ClusterOffer): void {
+  const isNoted = view.get('outdated', site) !== undefined
+  if (units && isNoted) view.remove('outdated', site)
+  else if (!units && !isNoted) view.put('outdated', site, now)
 }
 
 function rememberAddresses(turn: Turn, offer: ClusterOffer): void {

@@ -2,8 +2,10 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
-import type { HoldRecord } from '../../rules/ledger/tables.ts'
-import { desiredLimit } from '../ledger/credit-limits.ts'
+import { honorsGrant } from '../../rules/ledger/decisions.ts'
+import { parseStatement } from '../../rules/ledger/statement.ts'
+import { councilOf, type HoldRecord } from '../../rules/ledger/tables.ts'
+import { desiredLimit, needsApproval } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { SpendingReader } from '../ledger/spending.ts'
 import type { Turn } from '../model/turn.ts'
@@ -28,6 +30,9 @@ export function authorityHeadroom(
 ): { readonly left: bigint; readonly detail: string } | undefined {
   const { view, self } = turn
   const authority = view.get('ledgerGrants', grant)?.authority
+  if (authority !== undefined && !isHonored(turn, authority, grant)) {
+    return { left: 0n, detail: `${authority} was no longer an authority when it granted this` }
+  }
   const limit = authority === undefined ? undefined : limitOf(turn, authority)
   if (authority === undefined || limit === undefined) return undefined
   if (limit === 0n) {
@@ -41,12 +46,21 @@ export function authorityHeadroom(
   return { left: limit > used ? limit - used : 0n, detail }
 }
 
+/** [GOVERN-4] The grant may have been logged before the decision that rejects it arrived. */
+function isHonored({ view }: Turn, authority: SiteName, grant: Sid): boolean {
+  const motion = councilOf(view)?.motion
+  if (!motion || motion.authorities.includes(authority)) return true
+  const parsed = parseStatement(view.get('charter', grant)?.note ?? '')
+  const statement = parsed.ok ? parsed.value.statement : undefined
+  return statement?.kind === 'grant' && honorsGrant(motion, statement)
+}
+
 function limitOf(turn: Turn, authority: SiteName): bigint | undefined {
   const { view, self } = turn
   const { allocations } = self.credit
   if (authority === self.site) return allocations?.get(authority)
   const isRefused = view.get('departed', authority) || view.get('blocked', authority)
-  if (isRefused || isFrozen(view, authority)) return 0n
+  if (isRefused || needsApproval(view, authority) || isFrozen(view, authority)) return 0n
   return allocations?.get(authority) ?? allocations?.get('*') ?? desiredLimit(turn, authority).limit
 }
 

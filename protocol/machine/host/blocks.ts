@@ -1,6 +1,7 @@
 // Looks up whether this host's administrator has blocked a site or one of its users [BLOCK-1].
 
 import type { SiteName } from '../../base/ids.ts'
+import { needsApproval } from '../ledger/credit-limits.ts'
 import type { Block } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
 
@@ -17,6 +18,7 @@ export function whyBlocked(
   site: SiteName,
   user?: string,
 ): string | undefined {
+  if (needsApproval(view, site)) return `${self.site} has not approved ${site}`
   const block =
     view.get('blocked', site) ??
     (user === undefined ? undefined : view.get('blocked', blockKey({ site, user })))

@@ -1,16 +1,49 @@
-// Determines the credit limit that a member should have, and records the source of its current
-// limit. The ledger does not record whether a limit came from the configuration or from an
-// operator.
+// Determines a member's standing and the credit limit that it should have, and records the source
+// of its current limit. The ledger does not record whether a limit came from the configuration or
+// from an operator.
 
-import type { SiteName } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import { councilOf } from '../../rules/ledger/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 
+type Reader = Pick<Turn['view'], 'get'>
 type Source = CoreTables['creditSources']['source']
 
-export function isRetired(view: Pick<Turn['view'], 'get'>, site: SiteName): boolean {
+export function isRetired(view: Reader, site: SiteName): boolean {
   return view.get('departed', site)?.kind === 'retired'
+}
+
+export function isExpelled(view: Reader, site: SiteName): boolean {
+  return councilOf(view)?.motion.expelled.some((one) => one.site === site) ?? false
+}
+
+/** [STANDING-1] Returns whether the site gets no credit and no work until an operator approves it. */
+export function needsApproval(view: Reader, site: SiteName): boolean {
+  return (view.get('arrivals', site)?.state ?? 'new') !== 'new'
+}
+
+export function approvalText(site: SiteName): string {
+  return `${site} is not approved; run 'gridnode sites federation approve ${site}'`
+}
+
+/** Returns whether this site refuses all connections and messages of the site. */
+export function isCutOff(view: Reader, site: SiteName): boolean {
+  return isRetired(view, site) || view.get('arrivals', site)?.state === 'excluded'
+}
+
+/** Returns whether the site is under a sanction that extends to the sites that it admits. */
+export function isDistrusted(view: Reader, site: SiteName): boolean {
+  const sanction = view.get('blocked', site) ?? view.get('ledgerFrozen', site)
+  return sanction !== undefined || isRetired(view, site) || needsApproval(view, site)
+}
+
+/** [GOVERN-9] Returns the members in good standing whose version does not know decisions. */
+export function outdatedMembers(view: Pick<Turn['view'], 'get' | 'entries'>): SiteName[] {
+  return Array.from(view.entries('outdated'), ([site]) => site as SiteName)
+    .filter((site) => !view.get('departed', site) && !needsApproval(view, site))
+    .sort(compareBytes)
 }
 
 export function configuredLimit({ self }: Turn, site: SiteName): Microcredits {
@@ -22,7 +55,9 @@ export function desiredLimit(
   turn: Turn,
   site: SiteName,
 ): { readonly limit: Microcredits; readonly source: Source } {
-  if (isRetired(turn.view, site)) return { limit: zeroMicrocredits, source: 'config' }
+  if (isRetired(turn.view, site) || needsApproval(turn.view, site)) {
+    return { limit: zeroMicrocredits, source: 'config' }
+  }
   const stays = !turn.self.credit.limits.has(site) && sourceOf(turn, site) === 'operator'
   return stays
     ? { limit: grantedTo(turn, site) ?? zeroMicrocredits, source: 'operator' }

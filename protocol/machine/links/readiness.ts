@@ -6,7 +6,7 @@ import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { directionOf } from '../../rules/ledger/ledger.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
-import { isRetired } from '../ledger/credit-limits.ts'
+import { isRetired, needsApproval } from '../ledger/credit-limits.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
 import { isQuarantined } from './quarantine.ts'
@@ -121,6 +121,7 @@ export function whyNoWorkWith(turn: Turn, peer: SiteName): string | undefined {
   if (isQuarantined(turn)) return 'this site is in quarantine; run gridnode billing ledger recover'
   if (peer === self.site) return undefined
   if (view.get('departed', peer)?.kind === 'retired') return `${self.site} has retired ${peer}`
+  if (needsApproval(view, peer)) return `the administrator of ${self.site} has not approved ${peer}`
   if (isWritingSnapshot(turn)) return `${self.site} is writing a snapshot of its ledger`
   if (isRecovering(view, peer)) return "the peer has not yet confirmed this site's new ledger epoch"
   if (awaitsOurClose(view, peer)) return 'the peer is starting a new ledger epoch'

@@ -35,6 +35,7 @@ import { signalNames } from '../../rules/jobs/request.ts'
 import { sentReportShape } from '../../rules/jobs/run.ts'
 import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
 import { renewalsMax } from '../../rules/ledger/membership.ts'
+import { ballotShape } from '../../rules/ledger/motion.ts'
 import { trancheDocumentShape } from '../../rules/market/contract.ts'
 import { stagedShape } from '../../rules/market/locality/staged.ts'
 import { commandsOpenMax } from './control-records.ts'
@@ -119,6 +120,9 @@ export const messageShape = union('kind', {
     until: text({ bytesMax: 63 }),
     members: hash(),
     charter: hash(),
+    /** [GOVERN-7] The id of the latest decision, and a hash of the open votes, if there are any. */
+    decision: optional(hash()),
+    votes: optional(hash()),
     offers: list(openRecord({ site: siteName(), sequence: count }), { max: limits.sitesMax }),
   }),
   /** Lists members, with their later epochs and keys. */
@@ -208,6 +212,15 @@ export const messageShape = union('kind', {
   }),
   /** Requests the documents of a tranche. */
   documents_wanted: openRecord({ tranche: trancheId() }),
+  /**
+   * Carries decisions that the sender has adopted, in order, or the votes on an open motion. With
+   * `wanted`, requests the receiver's decisions instead.
+   */
+  ballots: openRecord({
+    decided: list(ballotShape, { max: 512 }),
+    open: optional(ballotShape),
+    wanted: optional(integer({ min: 0, max: 1 })),
+  }),
   /** Carries policies and allocations that the receiver may be missing. */
   charter: openRecord({ notes: list(note, { max: limits.statementsPerMessage }) }),
   /**

@@ -4,6 +4,7 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { Decision } from '../../rules/ledger/tables.ts'
 
 /** A site, or one of its users, whose jobs may not run here. */
 export interface Block {
@@ -34,7 +35,31 @@ export interface UsageReport {
   readonly months: readonly ProjectUsage[]
 }
 
+/** A member that joined after this site. */
+export interface Arrival {
+  /** An `unapproved` site gets no credit and no work. An `excluded` one gets no connection either. */
+  readonly state: 'new' | 'unapproved' | 'excluded'
+  readonly sinceEpochMs: number
+}
+
+export type OpenBallot = Omit<Decision, 'index'>
+
+/** A change to the federation's policy. Omitted fields stay as they are. */
+export interface PolicyChange {
+  readonly governors?: readonly SiteName[] | undefined
+  readonly threshold?: number | undefined
+  readonly witnesses?: readonly SiteName[] | undefined
+  readonly quorum?: number | undefined
+  readonly authorities?: readonly SiteName[] | undefined
+  readonly expel?: SiteName | undefined
+  readonly readmit?: SiteName | undefined
+}
+
 export type RelationRequest =
+  | { readonly verb: 'propose'; readonly change: PolicyChange; readonly recover: boolean }
+  /** `motion` is a prefix of its id. */
+  | { readonly verb: 'vote'; readonly motion: string }
+  | { readonly verb: 'approve'; readonly site: SiteName }
   /** Records that the authority `site` has paid for work on its allocations. */
   | {
       readonly verb: 'settle_allocations'
@@ -56,6 +81,18 @@ export interface RelationTables {
   departed: { readonly kind: 'closed' | 'retired'; readonly sinceEpochMs: number }
   /** By site, or by `user@site`. */
   blocked: Block
+  /** By site. */
+  arrivals: Arrival
+  /** By motion id. */
+  ballots: OpenBallot
+  /** By site: when it was expelled, until its account is closed. */
+  closing: number
+  /** By site: since when its offers show a version that does not know decisions. */
+  outdated: number
+  /** Volatile. By site: since when it presents a decision that competes with an adopted one. */
+  dissenters: number
+  /** Volatile. Key 'own': this site is new, and awaits the decisions of its sponsor. */
+  joining: { readonly sponsor: SiteName; readonly untilEpochMs: number }
   /** By the sid of an allocation that this site granted. */
   allocationUsage: AllocationUsage
   /** By `project/home/month`. */

@@ -110,6 +110,7 @@ export interface Self {
   }
   readonly credit: {
     readonly defaultLimit: Microcredits
+    readonly requireApproval?: boolean
     readonly limits: ReadonlyMap<SiteName, Microcredits>
     /** By authority, or `*`: the limit on unpaid work on its allocations [GRANT-5]. */
     readonly allocations?: ReadonlyMap<string, Microcredits>

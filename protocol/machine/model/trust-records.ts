@@ -127,6 +127,8 @@ export interface TrustTables extends RelationTables {
 }
 
 export const volatileTrustTables: readonly (keyof TrustTables)[] = [
+  'dissenters',
+  'joining',
   'evidenceSent',
   'headsOwed',
   'ownHeads',

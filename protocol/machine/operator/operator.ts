@@ -3,6 +3,7 @@
 // refunds and top-ups accumulate.
 
 import { unreachable } from '../../base/assert.ts'
+import { propose, vote } from '../federation/governance/motions.ts'
 import type { EventOf } from '../model/events.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import { answer, count, type Turn } from '../model/turn.ts'
@@ -56,6 +57,12 @@ function execute(turn: Turn, params: OperatorRequest): OperatorResult {
       return pairs.settleAllocations(turn, params)
     case 'credit_default':
       return relations.creditByConfig(turn, params)
+    case 'propose':
+      return propose(turn, params)
+    case 'vote':
+      return vote(turn, params)
+    case 'approve':
+      return relations.approve(turn, params)
     case 'retire':
       return relations.retire(turn, params)
     case 'reinstate':

@@ -235,11 +235,8 @@ export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): OperatorR
 }
 
 /** [CLOSE-1] Ends all business with a site that has left permanently. Debts remain. */
-export function close(
-  turn: Turn,
-  { site, forgive: shouldForgive }: RequestOf<'close'>,
-): OperatorResult {
-  const { view, self } = turn
+export function close(turn: Turn, request: RequestOf<'close'>): OperatorResult {
+  const { site } = request
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   if (isQuarantined(turn))
@@ -256,6 +253,15 @@ export function close(
         'in a minute',
     )
   }
+  return closeAccount(turn, request)
+}
+
+/** Ends the work and the credit of a member, whether or not it is connected. */
+export function closeAccount(
+  turn: Turn,
+  { site, forgive: shouldForgive }: Omit<RequestOf<'close'>, 'verb'>,
+): OperatorResult {
+  const { view, self } = turn
   const before = new Set(openHolds(turn, site).map(({ sid }) => sid))
   const sids: Sid[] = []
   for (const [, tranche] of Array.from(view.entries('hostTranches'))) {

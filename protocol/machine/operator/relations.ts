@@ -3,42 +3,52 @@
 
 import { ok } from '../../base/outcome.ts'
 import { formatCredits } from '../../base/units.ts'
+import { governorsOf } from '../../rules/ledger/motion.ts'
+import { councilOf, openHead, policyOf } from '../../rules/ledger/tables.ts'
+import { notReadyMessages } from '../federation/governance/motions.ts'
+import { restoreAccess } from '../federation/governance/standing.ts'
 import { blockKey, whyBlocked } from '../host/blocks.ts'
 import { endGuest } from '../host/guests.ts'
-import { configuredLimit, isRetired, noteSource } from '../ledger/credit-limits.ts'
+import {
+  approvalText,
+  configuredLimit,
+  isRetired,
+  needsApproval,
+  noteSource,
+} from '../ledger/credit-limits.ts'
 import { grantCredit } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import { reach } from '../links/reach.ts'
+import { isQuarantined } from '../links/quarantine.ts'
 import type { RelationRequest } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { close, unknownSite } from './pairs.ts'
+import { closeAccount, unknownSite } from './pairs.ts'
 import { conflict, notFound, succeeded, type OperatorResult } from './responses.ts'
 
 type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>
 
 const blocksMax = 10_000
 
-/**
- * [CLOSE-2] Closes the account with a site, and refuses it work and credit even if it reconnects.
- */
+/** [CLOSE-2] Closes the account with a site, disconnects it, and refuses its connections. */
 export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): OperatorResult {
   const { view } = turn
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
-  if (reach(turn, site)) {
-    return conflict(
-      `${site} is connected; retire it after its daemon has stopped. To refuse its jobs now, ` +
-        `run: gridnode admin guests block ${site} --reason TEXT`,
-    )
-  }
-  const closed = close(turn, { verb: 'close', site, forgive })
+  if (isQuarantined(turn)) return conflict(notReadyMessages.quarantine)
+  view.remove('links', site)
+  const closed = closeAccount(turn, { site, forgive })
   if (!closed.ok) return closed
   view.put('departed', site, { ...view.get('departed', site)!, kind: 'retired' })
-  const { witnesses = [], authorities = [] } = view.get('ledgerPolicy', 'federation') ?? {}
-  const named = [...witnesses, ...authorities].includes(site)
-    ? [
-        `the policy still names ${site}; the founder can remove it with gridnode sites federation policy`,
-      ]
+  turn.effects.push({ kind: 'connectMembers' })
+  const { witnesses, authorities } = policyOf(view)
+  const council = councilOf(view)
+  const governors = council ? governorsOf(council.motion) : [openHead(view).founder]
+  const remaining = governors.filter((one) => !isRetired(view, one))
+  const advice =
+    remaining.length < (council?.motion.threshold ?? 1)
+      ? 'name new governors with gridnode sites federation policy --recover --governor SITE'
+      : `${remaining.join(', ')} can remove it with gridnode sites federation expel ${site}`
+  const named = [...governors, ...witnesses, ...authorities].includes(site)
+    ? [`the policy still names ${site}; ${advice}`]
     : []
   return ok({
     ...closed.value,
@@ -53,9 +63,24 @@ export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): Operato
   if (!isRetired(turn.view, site))
     return notFound(`${site} is not retired; run 'gridnode sites peers'`)
   turn.view.remove('departed', site)
-  noteSource(turn, site, 'config')
-  grantCredit(turn, site)
+  turn.view.remove('arrivals', site)
+  restoreAccess(turn, site)
   return succeeded(`${site} is no longer retired and receives the configured credit limit`)
+}
+
+/** [STANDING-1] Does not extend to the sites that this one has already admitted. */
+export function approve(turn: Turn, { site }: RequestOf<'approve'>): OperatorResult {
+  const { view } = turn
+  const unknown = unknownSite(turn, site)
+  if (unknown) return unknown
+  if (isRetired(view, site)) {
+    return conflict(`${site} is retired; run 'gridnode sites federation retire ${site} --undo'`)
+  }
+  const wasWaiting = needsApproval(view, site)
+  view.remove('arrivals', site)
+  if (!wasWaiting) return succeeded(`${site} is approved`)
+  restoreAccess(turn, site)
+  return succeeded(`${site} is approved and receives the configured credit limit`)
 }
 
 /** [BLOCK-1] Also cancels the blocked tasks that are already at this site. */
@@ -98,6 +123,7 @@ export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   if (isRetired(turn.view, site)) return conflict(`${site} is retired and cannot receive credit`)
+  if (needsApproval(turn.view, site)) return conflict(approvalText(site))
   if (isFrozen(turn.view, site)) {
     return conflict(`there is proof that ${site} misbehaved; specify an amount to lift the freeze`)
   }

@@ -14,7 +14,9 @@ import {
 } from '../../base/ids.ts'
 import { emptyFrontier, root } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
+import { decisionsOf, excludedBy, replayDecisions } from '../ledger/decisions.ts'
 import { logFederation, logPlaced, type SignatureCheck } from '../ledger/entry.ts'
+import type { Ballot } from '../ledger/motion.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../ledger/refusal.ts'
 import { holdsWhere, isOpen } from '../ledger/retention.ts'
 import {
@@ -32,6 +34,7 @@ import {
   openHead,
   putHead,
   type Account,
+  type Decision,
   type Direction,
   type GrantRecord,
   type HoldRecord,
@@ -57,6 +60,7 @@ export type Invariant =
   | 'I11'
   | 'I12'
   | 'I13'
+  | 'I14'
 
 /**
  * A violation of an invariant. `index` is the entry, or undefined if the entire log is affected.
@@ -108,6 +112,9 @@ export interface LogSummary {
   readonly limits: ReadonlyMap<string, bigint>
   readonly openHolds: readonly HoldRecord[]
   readonly grants: readonly GrantRecord[]
+  /** The decisions that were proven, and the members that the last one excludes [GOVERN-5]. */
+  readonly decisions: readonly Decision[]
+  readonly excluded: readonly SiteName[]
   /** Commitments for which the auditor has the documents. */
   readonly opened: ReadonlySet<Hash>
   /** The newest recorded heads of other logs, at most `recordedHeadsMax`. */
@@ -145,6 +152,10 @@ export interface Replay extends Pick<ReplayTables, 'load'> {
 export interface ReplayOptions extends TableOptions {
   /** Private documents that were disclosed to the auditor. */
   readonly documents?: Documents
+  /** The decisions that were exported with the log. */
+  readonly decisions?: readonly Ballot[]
+  /** For a member, which has verified the decisions itself: whether one names this authority. */
+  readonly mayGrant?: (site: SiteName) => boolean
 }
 
 /** Replays the log of `self`. */
@@ -165,9 +176,18 @@ export function openReplay(
       const detail = `its ${kind} document does not match: ${mismatch}`
       return mismatch === undefined ? [] : [{ site: self, index, rule: 'I13' as const, detail }]
     })
+  // A decision can be proven only after the log has the keys of its voters.
+  const adoptDecisions = (): void => {
+    if (options.decisions && ledgerHead(view)) replayDecisions(view, options.decisions)
+  }
   const take = (bytes: Uint8Array, read: ReadLeaf): Finding[] => {
     const index = ledgerHead(view)?.frontier.size ?? 0
     const parsed = 'reason' in read ? undefined : read
+    if (parsed?.statement.kind === 'grant') {
+      const { from: author } = parsed.statement
+      if (options.mayGrant?.(author)) view.put('grantors', author, { isUsed: false })
+      if (!view.get('grantors', author)) adoptDecisions()
+    }
     const before =
       options.documents && parsed?.statement.kind === 'usage'
         ? view.get('ledgerHolds', parsed.statement.hold)?.used
@@ -211,7 +231,10 @@ export function openReplay(
       const frontier = ledgerHead(view)?.frontier ?? emptyFrontier
       return { size: frontier.size, root: root(frontier) }
     },
-    summary: () => summarize(view, self, { ...seen.summary(), opened, from }),
+    summary() {
+      adoptDecisions()
+      return summarize(view, self, { ...seen.summary(), opened, from })
+    },
   }
 }
 
@@ -400,6 +423,7 @@ function summarize(
   const own = view.get('ledgerMembers', self)
   if (!own) return undefined
   const { federation, federationName, epoch, frontier } = openHead(view)
+  const decisions = decisionsOf(view)
   const publics = [...view.entries('ledgerPublics')].map(([key, { sid }]) => {
     const [site = '', number = ''] = key.split('>*#')
     const [e, n] = number.split('/').map(Number)
@@ -420,6 +444,8 @@ function summarize(
     limits: new Map([...view.entries('ledgerCredits')].map(([key, { limit }]) => [key, limit])),
     openHolds: holdsWhere(view, isOpen).toSorted((a, b) => a.index - b.index),
     grants: [...view.entries('ledgerGrants')].map(([, grant]) => grant),
+    decisions,
+    excluded: excludedBy(view, decisions.at(-1)?.motion ?? { expelled: [] }),
     ...seen,
   }
 }

@@ -147,17 +147,19 @@ function publishTariff(
   return done
 }
 
-/** [LEDGER-11] Records an allocation. Only authorities in the federation policy may grant one. */
+/** [LEDGER-11] Records an allocation. The founder's policy or a decision must name its author. */
 function grantAllocation(
   view: View<LedgerTables>,
   statement: StatementOf<'grant'>,
   { sid }: Entry,
 ): Done {
   const authorities = view.get('ledgerPolicy', 'federation')?.authorities ?? []
-  if (!authorities.includes(statement.from)) {
+  const isListed = authorities.includes(statement.from)
+  if (!isListed && !view.get('grantors', statement.from)) {
     return wrongState(`${statement.from} is not authorized to grant allocations`)
   }
   if (statement.until <= statement.starts) return wrongState('the allocation ends before it starts')
+  if (!isListed) view.put('grantors', statement.from, { isUsed: true })
   view.put('ledgerGrants', sid, {
     sid,
     authority: statement.from,

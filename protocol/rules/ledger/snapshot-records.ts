@@ -32,7 +32,7 @@ import type { LedgerTables } from './tables.ts'
 type Cold = 'ledgerEntries' | 'ledgerNodes' | 'ledgerNumbers'
 export type SnapshotTable = Exclude<
   keyof LedgerTables,
-  Cold | 'ledgerAllocationsPaid' | 'ledgerPurged'
+  Cold | 'ledgerAllocationsPaid' | 'ledgerPurged' | 'decisions' | 'council' | 'grantors'
 >
 
 /** The structure of a schema, for the format reference. */

@@ -15,6 +15,7 @@ import {
 import { append, root, type Frontier } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
 import { microcredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import type { Motion, Vote } from './motion.ts'
 import {
   logOrigin,
   type ContractOffer,
@@ -217,6 +218,15 @@ export interface PolicyRecord {
   readonly authorities: readonly SiteName[]
 }
 
+/** An adopted motion, and the votes that prove its adoption. */
+export interface Decision {
+  readonly id: Hash
+  /** Its position among the decisions that this site has adopted. */
+  readonly index: number
+  readonly motion: Motion
+  readonly votes: readonly Vote[]
+}
+
 /** The amounts that `debtor` owes or has reserved at `creditor`. They are never negative. */
 export interface Account {
   readonly creditor: SiteName
@@ -268,6 +278,15 @@ export interface LedgerTables {
   ledgerFrozen: { readonly epoch: number; readonly sid: Sid }
   /** Key: authority. Total that it has paid this site for its allocations; not in snapshots. */
   ledgerAllocationsPaid: Microcredits
+  /** Key: `entryKey(index)`. Not in snapshots. */
+  decisions: Decision
+  /** Key: 'federation'. The latest decision, which overrides `ledgerPolicy`; not in snapshots. */
+  council: Decision
+  /**
+   * Key: site. Authorities of any decision; not in snapshots. `isUsed` is set once the log has a
+   * grant that the founder's policy does not permit.
+   */
+  grantors: { readonly isUsed: boolean }
   /** Cold. Key: `entryKey(index)`. The leaf, which is a signed note. */
   ledgerEntries: string
   /** Cold. Key: `nodeKey(level, index)`. The hash of a complete subtree of 2^level leaves. */
@@ -380,12 +399,13 @@ export function freeOf({ amount, held, spent }: GrantRecord): Microcredits {
   return free > 0n ? microcredits(free) : zeroMicrocredits
 }
 
-export interface WitnessPolicy {
-  readonly witnesses: readonly SiteName[]
-  readonly quorum: number
+/** Returns the latest decision, or undefined while the founder alone sets the policy. */
+export function councilOf(view: Pick<View<LedgerTables>, 'get'>): Decision | undefined {
+  return view.get('council', 'federation')
 }
 
-/** Returns the witnesses and the quorum; both are empty if there is no policy. */
-export function policyOf(view: View<LedgerTables>): WitnessPolicy {
-  return view.get('ledgerPolicy', 'federation') ?? { witnesses: [], quorum: 0 }
+/** Returns the policy in effect. It is empty and has version 0 if none was set. */
+export function policyOf(view: Pick<View<LedgerTables>, 'get'>): Omit<PolicyRecord, 'sid'> {
+  const policy = councilOf(view)?.motion ?? view.get('ledgerPolicy', 'federation')
+  return policy ?? { version: 0, witnesses: [], quorum: 0, authorities: [] }
 }

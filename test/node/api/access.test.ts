@@ -189,6 +189,9 @@ sweoA -ura -  GET /v1/billing
 ----A ---a -  POST /v1/guests/block
 ----A ---a -  POST /v1/guests/unblock
 ----A ---- -  POST /v1/federation/retire
+----A ---- -  POST /v1/federation/motions
+----A ---- -  POST /v1/federation/vote
+----A ---- -  POST /v1/federation/approve
 ----A ---- -  POST /v1/federation/reinstate
 -we-A -u-a -  GET /v1/projects/homes
 sweoA -u-a -  GET /v1/jobs/:id/tasks

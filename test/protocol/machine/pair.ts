@@ -347,7 +347,12 @@ function siteWith(identity: Identity, self: Self, writes: Parameters<typeof appl
   return site
 }
 
-function admit(world: World, sponsor: Site, identity: Identity, change?: Partial<Self>): void {
+export function admit(
+  world: World,
+  sponsor: Site,
+  identity: Identity,
+  change?: Partial<Self>,
+): void {
   const { federation: fed } = sponsor.self
   const genesis = genesisOf(identity, fed, startMs)
   const trial = view(sponsor)

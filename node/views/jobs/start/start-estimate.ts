@@ -46,6 +46,7 @@ export function estimateStart(
     return { start: waitsForCapacity(summary.wait) ? withShortage(source, job, start, now) : start }
   }
   if (state !== 'queued') return {}
+  if (summary.wait?.reason === 'witnesses') return { start: { basis: 'blocked' } }
   if (summary.staging) return { start: { basis: 'staging' } }
   const [start] = queuedTranchesOf(source.tables, job)
     .map((queued) => ({ ...atHost(estimator, queued), site: queued.host }))

@@ -212,15 +212,15 @@ t(
 t('[CLOSE-2] a retired site gets no credit and no work when it reconnects', () => {
   const [world, site, gone] = federation(2)
   const retire = { verb: 'retire', site: gone!.name, forgive: false } as const
-  assert.match(operate(world, site!, retire), /is connected/)
-  restart(world, gone!)
   assert.equal(operate(world, site!, retire), 'issued')
+  restart(world, gone!)
   meet(world, site!, gone!)
   configure(world, site!, { limits: new Map([[gone!.name, microcredits(9n)]]) })
   assert.equal(creditLimit(view(site!), site!.name, gone!.name), 0n)
   submitTo(world, site!, gone!)
   assert.equal(homeTranches(site!), [])
   operate(world, site!, { verb: 'reinstate', site: gone!.name })
+  meet(world, site!, gone!)
   assert.equal(creditLimit(view(site!), site!.name, gone!.name), 9n)
 })
 

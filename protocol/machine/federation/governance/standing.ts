@@ -1,0 +1,97 @@
+// Decides how far this site trusts a new member, and applies expulsions [GOVERN-5] [STANDING-1].
+// Invariant: no timestamp of another site matters, so backdating an admission has no effect.
+
+import type { SiteName } from '../../../base/ids.ts'
+import { hourMs } from '../../../base/units.ts'
+import { excludedBy } from '../../../rules/ledger/decisions.ts'
+import type { Motion } from '../../../rules/ledger/motion.ts'
+import { councilOf } from '../../../rules/ledger/tables.ts'
+import { isCutOff, isDistrusted, isExpelled, noteSource } from '../../ledger/credit-limits.ts'
+import { grantCredit } from '../../ledger/delivery.ts'
+import { isWritingSnapshot, whyNoPublicStatements } from '../../links/readiness.ts'
+import type { Arrival } from '../../model/relation-records.ts'
+import type { Turn } from '../../model/turn.ts'
+import { closeAccount } from '../../operator/pairs.ts'
+
+/** How long a member in good standing is reported as new. */
+const newMs = 7 * 24 * hourMs
+
+/** Records a member that this site has just learned of. */
+export function noteArrival(turn: Turn, site: SiteName): void {
+  const { view, now } = turn
+  if (isExpelled(view, site)) view.put('departed', site, { kind: 'retired', sinceEpochMs: now })
+  else view.put('arrivals', site, { state: stateOf(turn, site), sinceEpochMs: now })
+}
+
+function stateOf({ view, self }: Turn, site: SiteName): Arrival['state'] {
+  const sponsor = view.get('ledgerAdmissions', site)?.sponsor ?? site
+  const expulsion = councilOf(view)?.motion.expelled.find((one) => one.site === sponsor)
+  if (sponsor !== self.site && !expulsion?.kept.includes(site)) {
+    if (expulsion || isCutOff(view, sponsor)) return 'excluded'
+    if (isDistrusted(view, sponsor)) return 'unapproved'
+  }
+  return self.credit.requireApproval ? 'unapproved' : 'new'
+}
+
+export function expireArrivals({ view, now }: Turn): void {
+  for (const [site] of view.upTo('arrivals', now, expiryOf)) view.remove('arrivals', site)
+}
+
+function expiryOf({ state, sinceEpochMs }: Arrival): number {
+  return state === 'new' ? sinceEpochMs + newMs : Number.MAX_SAFE_INTEGER
+}
+
+/** Applies only the difference between two decisions, so that an operator's exception lasts. */
+export function applyExpulsions(
+  turn: Turn,
+  { before, after }: { readonly before: Motion | undefined; readonly after: Motion },
+): void {
+  const { view, self, now } = turn
+  const isOther = (site: SiteName): boolean => site !== self.site && !!view.get('members', site)
+  const sitesOf = (motion: Pick<Motion, 'expelled'> = { expelled: [] }) => ({
+    expelled: new Set(motion.expelled.map(({ site }) => site).filter(isOther)),
+    excluded: new Set(excludedBy(view, motion).filter(isOther)),
+  })
+  const [old, current] = [sitesOf(before), sitesOf(after)]
+  for (const site of old.expelled) {
+    if (current.expelled.has(site)) continue
+    view.remove('departed', site)
+    restoreAccess(turn, site)
+  }
+  for (const site of current.expelled) {
+    if (old.expelled.has(site)) continue
+    view.put('departed', site, {
+      sinceEpochMs: now,
+      ...view.get('departed', site),
+      kind: 'retired',
+    })
+    view.put('closing', site, now)
+  }
+  for (const site of current.excluded) {
+    if (old.excluded.has(site)) continue
+    view.put('arrivals', site, { state: 'excluded', sinceEpochMs: now })
+    view.put('closing', site, now)
+  }
+  turn.trailing.push({ kind: 'connectMembers' })
+}
+
+/** Disconnects expelled sites, and closes their accounts once this site may issue statements. */
+export function closeExpelled(turn: Turn): void {
+  const { view } = turn
+  for (const [name] of Array.from(view.entries('closing'))) {
+    const site = name as SiteName
+    if (isCutOff(view, site)) {
+      view.remove('links', site)
+      if (whyNoPublicStatements(turn) || isWritingSnapshot(turn)) continue
+      closeAccount(turn, { site, forgive: false })
+    }
+    view.remove('closing', site)
+  }
+}
+
+/** Reconnects to a site whose sanction has ended, and grants it the configured credit limit. */
+export function restoreAccess(turn: Turn, site: SiteName): void {
+  noteSource(turn, site, 'config')
+  grantCredit(turn, site)
+  turn.effects.push({ kind: 'connectMembers' })
+}

@@ -1,0 +1,278 @@
+// Tests governance between state machines: votes, recovery, new members and expulsion.
+
+import { sha256 } from '../../../../protocol/base/crypto.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
+import { isCutOff } from '../../../../protocol/machine/ledger/credit-limits.ts'
+import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
+import type { PolicyChange } from '../../../../protocol/machine/model/relation-records.ts'
+import { decisionsOf } from '../../../../protocol/rules/ledger/decisions.ts'
+import { creditLimit, issueStatement } from '../../../../protocol/rules/ledger/ledger.ts'
+import { motionId, sealVote, type Motion } from '../../../../protocol/rules/ledger/motion.ts'
+import { ledgerState } from '../../../../protocol/rules/ledger/snapshot.ts'
+import { councilOf, policyOf } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
+import { identityOf, must } from '../../../sim/site/identity.ts'
+import {
+  admit,
+  capacity,
+  carry,
+  dispatch,
+  federation,
+  hostTranches,
+  meet,
+  pass,
+  restart,
+  submitJob,
+  tell,
+  untilHeardMs,
+  view,
+  within,
+  type Site,
+  type World,
+} from '../pair.ts'
+
+const t = suite('governance')
+type Four = [World, Site, Site, Site, Site]
+
+const names = (...sites: Site[]) => sites.map(({ name }) => name)
+const latest = (site: Site) => councilOf(view(site))?.id
+const creditAt = (site: Site, debtor: Site) => creditLimit(view(site), site.name, debtor.name)
+
+function respond(world: World, site: Site, event: Parameters<typeof dispatch>[2]): string {
+  const { answer } = dispatch(world, site, event).find((one) => one.kind === 'answer')!
+  return `${answer.kind}: ${'detail' in answer ? answer.detail : ''}`
+}
+
+function request(world: World, site: Site, asked: OperatorRequest): string {
+  return respond(world, site, { kind: 'operatorRequested', request: 'r', asked })
+}
+
+/** Each site requests the same change. Returns the last response. */
+function decide(world: World, sites: Site[], change: PolicyChange, recover = false): string {
+  let response = ''
+  for (const site of sites) {
+    response = request(world, site, { verb: 'propose', change, recover })
+    carry(world)
+  }
+  return response
+}
+
+const grantTo = ({ name }: Site) => ({
+  grantee: name,
+  name: 'sky',
+  amount: microcredits(10n ** 9n),
+  starts: 0,
+  until: 2 ** 50,
+})
+
+function grant(world: World, authority: Site, grantee: Site): string {
+  const response = respond(world, authority, {
+    kind: 'grantRequested',
+    request: 'g',
+    grant: grantTo(grantee),
+  })
+  carry(world)
+  return response
+}
+
+/** Creates a federation that all members but the founder govern. */
+function governed(): Four {
+  const [world, a, b, c, d] = federation(4) as Four
+  assert.match(decide(world, [a], { governors: names(b, c, d) }), 'is adopted')
+  return [world, a, b, c, d]
+}
+
+function leave(world: World, site: Site): void {
+  restart(world, site)
+  world.sites.delete(site.name)
+}
+
+/** The admission is dated at the founding of the federation, so it is always backdated. */
+function invite(world: World, sponsor: Site, number: number): Site {
+  const others = [...world.sites.values()]
+  admit(world, sponsor, identityOf(number))
+  const site = world.sites.get(identityOf(number).site)!
+  within(world, sponsor, (turn) => turn.view.remove('roster', 'own'))
+  dispatch(world, site, { kind: 'started', addresses: site.identity.addresses })
+  dispatch(world, site, { kind: 'capacityObserved', capacity: capacity() })
+  const { genesis, policy } = view(site).get('members', site.name)!
+  const members = [{ genesis, policy, addresses: [], renewals: [] }]
+  for (const other of others) {
+    dispatch(world, other, { kind: 'messageDelivered', message: { kind: 'members', members } })
+    meet(world, site, other)
+  }
+  return site
+}
+
+function forge(world: World, signers: Site[], to: Site, motion: Motion): void {
+  const votes = signers.map(
+    ({ name: site, self }) =>
+      sealVote({ motion: motionId(motion), site, round: 0, step: 'commit' }, self.signer.statement)
+        .note,
+  )
+  tell(world, signers[0]!, to, { kind: 'ballots', decided: [{ motion, votes }] })
+}
+
+t('[GOVERN-2] a majority changes the policy and the governors, without a ledger entry', () => {
+  const [world, a, b, c, d] = governed()
+  assert.match(decide(world, [a], { governors: names(a) }), /^refused: only /)
+  leave(world, a)
+  const book = ledgerState(view(d))
+  const change = { governors: names(c, d), witnesses: names(d) }
+  assert.match(decide(world, [b, b], change), 'needs 1 more vote')
+  assert.equal(policyOf(view(d)).witnesses, [])
+  decide(world, [c], change)
+  for (const site of [b, c, d]) assert.equal(policyOf(view(site)).witnesses, names(d))
+  assert.match(decide(world, [d], change), 'is adopted as policy 2')
+  assert.match(decide(world, [b], { witnesses: [] }), /^refused: only /)
+  assert.match(decide(world, [c], { threshold: 1 }), 'must be a majority')
+  assert.equal(ledgerState(view(d)), book)
+})
+
+t('neither the former founder nor one governor can impose a decision', () => {
+  const [world, a, b, c] = governed()
+  const { id, motion } = councilOf(view(c))!
+  forge(world, [a], c, { ...motion, authorities: names(a) })
+  forge(world, [b, b, a], c, { ...motion, after: id, version: 2, authorities: names(b) })
+  assert.equal(latest(c), id)
+  assert.ok(view(c).get('dissenters', a.name))
+})
+
+t('[GOVERN-6] competing motions, changed votes and lost messages never split or deadlock', () => {
+  for (let seed = 0; seed < 12; seed++) {
+    const [world, a, b, c, d] = governed()
+    leave(world, a)
+    const sites = [b, c, d]
+    for (let step = 0; step < 120; step++) {
+      const [who = 0, what = 0, which = 0] = sha256(`${seed} ${step}`)
+      const site = sites[who % 3]!
+      if (what < 50) {
+        const change = { witnesses: names(sites[which % 3]!) }
+        request(world, site, { verb: 'propose', change, recover: false })
+        continue
+      }
+      const [next] = site.out.splice(which % (site.out.length || 1), 1)
+      if (next && what > 90) tell(world, site, world.sites.get(next.to)!, next.message)
+    }
+    const all = sites.flatMap((site) => decisionsOf(view(site)))
+    for (const { index, id } of all) {
+      assert.equal(id, all.find((one) => one.index === index)?.id, `seed ${seed}`)
+    }
+    leave(world, d)
+    pass(world, 31_000)
+    decide(world, [b, c], { governors: names(b, c) })
+    assert.equal(councilOf(view(b))?.motion.governors.length, 2, `seed ${seed}`)
+    assert.equal(latest(b), latest(c))
+  }
+})
+
+t('a recovery applies only where the operator consents, however many names sign it', () => {
+  const [world, a, b, c, d] = federation(4) as Four
+  leave(world, a)
+  const puppets = [d, invite(world, d, 4), invite(world, d, 5)]
+  decide(world, puppets, { governors: names(...puppets) }, true)
+  assert.ok(latest(d))
+  assert.equal([latest(b), latest(c)], [undefined, undefined])
+  assert.match(decide(world, [b], { governors: names(b, c) }, true), 'needs 1 more vote')
+  assert.match(decide(world, [c], { governors: names(b, c) }, true), 'is adopted')
+  pass(world, 61_000)
+  assert.equal(latest(b), latest(c))
+  assert.ok(latest(b) !== latest(d))
+})
+
+t('two recoveries that complete at the same time converge', () => {
+  const [world, a, b, c] = federation(3) as Four
+  leave(world, a)
+  const changes = [b, c].map((site) => ({ governors: names(b, c), witnesses: names(site) }))
+  for (const [one, two] of [changes, changes.toReversed()]) {
+    request(world, b, { verb: 'propose', change: one!, recover: true })
+    request(world, c, { verb: 'propose', change: two!, recover: true })
+    carry(world)
+  }
+  assert.ok(latest(b))
+  assert.equal(latest(b), latest(c))
+})
+
+t(
+  '[GOVERN-8] a late member derives the policy, and accepts only earlier grants of former authorities',
+  () => {
+    const [world, a, b, c] = federation(3) as Four
+    leave(world, a)
+    decide(world, [b, c], { governors: names(b, c), authorities: names(b) }, true)
+    assert.match(grant(world, b, c), /^done/)
+    const e = invite(world, c, 4)
+    decide(world, [b, c], { governors: names(e), authorities: names(e) })
+    assert.match(grant(world, b, c), 'not authorized')
+    const late = { kind: 'grant', to: '*', at: 0, ...grantTo(c) } as const
+    const { note } = must(issueStatement(view(b), b.self.signer, late))
+    for (const site of [b, c]) leave(world, site)
+    const f = invite(world, e, 5)
+    pass(world, 16_000)
+    tell(world, e, f, { kind: 'charter', notes: [note] })
+    assert.equal(policyOf(view(f)).authorities, names(e))
+    assert.equal(view(f).count('ledgerGrants'), 1)
+  },
+)
+
+t('[GOVERN-9] the founder repeats decisions; without it, new authorities wait for upgrades', () => {
+  const [world, a, b, c, d] = governed()
+  for (const site of [b, c]) within(world, site, (turn) => turn.view.put('outdated', d.name, 1))
+  decide(world, [b, c], { authorities: names(b) })
+  assert.equal(view(d).get('ledgerPolicy', 'federation')?.authorities, names(b))
+  leave(world, a)
+  decide(world, [b, c], { authorities: names(b, c) })
+  assert.match(grant(world, b, d), /^done/)
+  assert.match(grant(world, c, d), `have upgraded or are retired: ${d.name}`)
+  pass(world, 121_000)
+  assert.match(grant(world, c, d), /^done/)
+})
+
+t('[GOVERN-5] an expulsion covers later admissions transitively, but not earlier ones', () => {
+  const [world, a, b, c, d] = governed()
+  leave(world, d)
+  decide(world, [b, c], { expel: a.name })
+  world.sites.set(d.name, d)
+  const child = invite(world, a, 4)
+  const grandchild = invite(world, child, 5)
+  meet(world, b, d)
+  pass(world, untilHeardMs + 15_000)
+  const late = invite(world, b, 6)
+  for (const site of [b, c, d, late]) {
+    for (const other of [a, child, grandchild]) {
+      assert.ok(isCutOff(view(site), other.name) && !view(site).get('links', other.name))
+      assert.equal(creditAt(site, other), 0n)
+    }
+  }
+  assert.ok(creditAt(late, c) > 0n && creditAt(b, d) > 0n)
+  decide(world, [b, c], { readmit: a.name })
+  assert.equal(
+    [a, child].map(({ name }) => isCutOff(view(c), name)),
+    [false, true],
+  )
+})
+
+t('[STANDING-1] a site that a retired or blocked member admits gets no credit', () => {
+  const [world, a, b, c] = federation(3) as Four
+  assert.match(request(world, c, { verb: 'retire', site: b.name, forgive: false }), /^issued/)
+  request(world, a, { verb: 'block', site: b.name, reason: 'debts' })
+  const child = invite(world, b, 4)
+  for (const site of [child, invite(world, child, 5)]) {
+    assert.equal([creditAt(a, site), creditAt(c, site)], [0n, 0n])
+    assert.ok(isCutOff(view(c), site.name))
+  }
+})
+
+t('with require_approval, a new member runs nothing until it is approved, even for free', () => {
+  const [world, a, b] = federation(2) as Four
+  const tariff = { ...b.self.tariff, task: microcredits(0n), coreHour: microcredits(0n) }
+  b.self = { ...b.self, tariff, credit: { ...b.self.credit, requireApproval: true } }
+  dispatch(world, b, { kind: 'configured' })
+  const site = invite(world, a, 4)
+  submitJob(world, site, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, sites: [b.name] }))
+  pass(world, 10_000)
+  assert.equal([creditAt(b, site), hostTranches(b).length], [0n, 0])
+  request(world, b, { verb: 'approve', site: site.name })
+  pass(world, 60_000)
+  assert.ok(creditAt(b, site) > 0n && hostTranches(b).length > 0)
+})
