@@ -158,7 +158,7 @@ function whyNoGrants({ view, self }: Turn): string | undefined {
  * a policy statement, which older versions follow.
  */
 export function followDecisions(turn: Turn): void {
-  const { view, self, now } = turn
+  const { view, self } = turn
   const decided = councilOf(view)?.motion
   if (!decided) return
   closeExpelled(turn)
@@ -174,7 +174,7 @@ export function followDecisions(turn: Turn): void {
   const issued = issueStatement(view, self.signer, {
     kind: 'policy',
     to: everybody,
-    at: now,
+    at: signingTime(turn),
     about: 'federation',
     version: (stated?.version ?? 0) + 1,
     witnesses,

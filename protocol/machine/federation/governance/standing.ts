@@ -10,6 +10,7 @@ import { isCutOff, isDistrusted, isExpelled, noteSource } from '../../ledger/cre
 import { grantCredit } from '../../ledger/delivery.ts'
 import { isWritingSnapshot, whyNoPublicStatements } from '../../links/readiness.ts'
 import type { Arrival } from '../../model/relation-records.ts'
+import { provenNow } from '../../model/time-doubt.ts'
 import type { Turn } from '../../model/turn.ts'
 import { closeAccount } from '../../operator/pairs.ts'
 
@@ -33,8 +34,10 @@ function stateOf({ view, self }: Turn, site: SiteName): Arrival['state'] {
   return self.credit.requireApproval ? 'unapproved' : 'new'
 }
 
-export function expireArrivals({ view, now }: Turn): void {
-  for (const [site] of view.upTo('arrivals', now, expiryOf)) view.remove('arrivals', site)
+export function expireArrivals(turn: Turn): void {
+  const { view } = turn
+  for (const [site] of view.upTo('arrivals', provenNow(turn), expiryOf))
+    view.remove('arrivals', site)
 }
 
 function expiryOf({ state, sinceEpochMs }: Arrival): number {
