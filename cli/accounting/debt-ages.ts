@@ -36,13 +36,16 @@ export function openDebtAges(us: SiteName): DebtAges {
   const settledEpochMs = new Map<SiteName, number>()
   return {
     take(event) {
-      if (event.kind === 'settled') {
-        settledEpochMs.set(event.creditor === us ? event.debtor : event.creditor, event.said.at)
+      if (event.kind === 'settled' && event.amount > 0n) {
+        settledEpochMs.set(
+          event.creditor === us ? event.debtor : event.creditor,
+          event.billedEpochMs,
+        )
       }
       if (event.kind !== 'accepted' || event.hold.grant !== '') return
       const pair = `${event.hold.host}>${event.hold.home}`
       const days = charges.get(pair) ?? new Map<number, bigint>()
-      const day = event.said.at - (event.said.at % dayMs)
+      const day = event.billedEpochMs - (event.billedEpochMs % dayMs)
       charges.set(pair, days.set(day, (days.get(day) ?? 0n) + event.moved))
     },
     of({ site, net }, { paymentTermSeconds: termSeconds, creditValue: value }, nowEpochMs) {

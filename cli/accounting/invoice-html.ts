@@ -1,7 +1,13 @@
 // Renders an invoice as a printable HTML page.
 
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
-import { contractText, type Invoice, type InvoiceLine } from '../../protocol/accounting/invoice.ts'
+import { priceColumns, priceFormula } from '../../protocol/accounting/invoice-prices.ts'
+import {
+  contractText,
+  settlementText,
+  type Invoice,
+  type InvoiceLine,
+} from '../../protocol/accounting/invoice.ts'
 import { element, type MarkupElement } from '../../protocol/accounting/markup.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { credits, instant } from '../base/output.ts'
@@ -31,7 +37,7 @@ export function invoiceHtml(
   ] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     const heading = `Work run by ${host} for ${customer(invoice, home)}`
-    if (part.length > 0) sections.push(...linesHtml(heading, part))
+    if (part.length > 0) sections.push(...linesHtml(heading, part), ...pricesHtml(host, part))
   }
   if (settlements.length > 0) sections.push(...settlementsHtml(invoice))
   return printedPage(
@@ -93,6 +99,7 @@ function summaryHtml(invoice: Invoice): MarkupElement {
     }
     if (sums.granted > 0n) rows.push(row('portion paid by site allocations', sums.granted))
     if (sums.settled > 0n) rows.push(row(`Settled by ${home}`, sums.settled))
+    if (sums.credited > 0n) rows.push(row('portion credited or forgiven', sums.credited))
   }
   rows.push(balance('Closing balance', closingBalance, 'total'))
   for (const { creditor, claimed, disputed } of open) {
@@ -119,7 +126,7 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
       element(
         'td',
         {},
-        element('span', {}, instant(line.accepted.at)),
+        element('span', {}, instant(line.billedEpochMs)),
         element('br', {}),
         element(
           'span',
@@ -146,24 +153,49 @@ function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[
   return [element('h2', {}, title), element('table', {}, head, element('tbody', {}, ...rows))]
 }
 
-function settlementsHtml({ settlements }: Invoice): MarkupElement[] {
-  const rows = settlements.map(({ said, debtor, how, amount, reference }) =>
+function pricesHtml(host: string, lines: readonly InvoiceLine[]): MarkupElement[] {
+  const columns = priceColumns.filter(({ value }) => lines.some(value))
+  const head = tableHead([
+    ['Entry', true],
+    ['Job', false],
+    ...columns.map(({ title }) => [title, true] as const),
+  ])
+  const rows = lines.map((line) =>
     element(
       'tr',
       {},
-      numberCell(String(said.index)),
-      element(
-        'td',
-        {},
-        element('span', {}, instant(said.at)),
-        element('br', {}),
-        element('span', { class: 'sid' }, said.sid),
-      ),
-      element('td', {}, how === 'paid' ? `paid by ${debtor}` : `forgiven to ${debtor}`),
-      element('td', {}, reference),
-      numberCell(credits(amount)),
+      numberCell(String(line.accepted.index)),
+      element('td', {}, line.job ?? ''),
+      ...columns.map(({ value }) => numberCell(value(line))),
     ),
   )
+  return [
+    element('h2', {}, `Prices of ${host}`),
+    element('table', {}, head, element('tbody', {}, ...rows)),
+    element('p', { class: 'small' }, priceFormula),
+  ]
+}
+
+function settlementsHtml({ settlements }: Invoice): MarkupElement[] {
+  const rows = settlements
+    .map((one) => ({ ...one, ...settlementText(one) }))
+    .map(({ said, debtor, how, amount, billedEpochMs, text }) =>
+      element(
+        'tr',
+        {},
+        numberCell(String(said.index)),
+        element(
+          'td',
+          {},
+          element('span', {}, instant(billedEpochMs)),
+          element('br', {}),
+          element('span', { class: 'sid' }, said.sid),
+        ),
+        element('td', {}, how === 'paid' ? `paid by ${debtor}` : `${how} to ${debtor}`),
+        element('td', {}, text),
+        numberCell(credits(amount)),
+      ),
+    )
   const head = tableHead([
     ['Entry', true],
     ['Agreed', false],

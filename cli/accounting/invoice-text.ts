@@ -1,14 +1,16 @@
 // Formats an invoice as text or JSON.
 
 import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
+import { priceColumns, priceFormula } from '../../protocol/accounting/invoice-prices.ts'
 import {
   contractText,
+  settlementText,
   type Invoice,
   type InvoiceLine,
   type InvoiceSums,
 } from '../../protocol/accounting/invoice.ts'
 import { plural } from '../../protocol/base/units.ts'
-import type { Context } from '../base/command.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { credits, instant, itemTable, jsonText } from '../base/output.ts'
 import { periodText, type NamedPeriod } from './period.ts'
 
@@ -37,7 +39,9 @@ export function invoiceText(
     const part = lines.filter(({ creditor }) => creditor === host)
     if (part.length === 0) continue
     parts.push(`work run by ${host} for ${customer(invoice, home)}\n${linesText(part, context)}`)
+    parts.push(`prices of ${host}\n${pricesText(part, context)}`)
   }
+  if (lines.length > 0) parts.push(`${wrap(priceFormula, 80).join('\n')}\n`)
   if (settlements.length > 0) parts.push(`settlements\n${settlementsText(invoice, context)}`)
   parts.push(summaryText(invoice))
   return parts.join('\n')
@@ -60,9 +64,9 @@ function linesText(lines: readonly InvoiceLine[], context: Context): string {
   return (
     itemTable(context, lines, [
       { title: 'ENTRY', align: 'right', cell: (line) => String(line.accepted.index) },
-      { title: 'ACCEPTED', shrinkTo: 11, cell: (line) => instant(line.accepted.at) },
+      { title: 'ACCEPTED', shrinkTo: 11, cell: (line) => instant(line.billedEpochMs) },
       { title: 'CONTRACT', shrinkTo: 6, cell: contractText },
-      { title: 'HOLD', shrinkTo: 6, cell: (line) => line.hold.slice(0, 12) },
+      { title: 'HOLD', cell: (line) => line.hold.slice(0, 12) },
       { title: 'TASKS', align: 'right', cell: (line) => String(line.used.tasks) },
       { title: 'CORE-S', align: 'right', cell: (line) => String(line.used.core_s) },
       { title: 'GIB-S', align: 'right', cell: (line) => String(line.used.gib_s) },
@@ -80,14 +84,28 @@ function linesText(lines: readonly InvoiceLine[], context: Context): string {
   )
 }
 
+function pricesText(lines: readonly InvoiceLine[], context: Context): string {
+  return itemTable(context, lines, [
+    { title: 'ENTRY', align: 'right', cell: (line) => String(line.accepted.index) },
+    { title: 'JOB', cell: (line) => line.job ?? '' },
+    ...priceColumns
+      .filter(({ value }) => lines.some(value))
+      .map(({ title, value }) => ({
+        title: title.toUpperCase(),
+        align: 'right' as const,
+        cell: value,
+      })),
+  ])
+}
+
 function settlementsText({ settlements }: Invoice, context: Context): string {
   return itemTable(context, settlements, [
     { title: 'ENTRY', align: 'right', cell: ({ said }) => String(said.index) },
-    { title: 'AGREED', cell: ({ said }) => instant(said.at) },
+    { title: 'AGREED', cell: ({ billedEpochMs }) => instant(billedEpochMs) },
     { title: 'DEBTOR', shrinkTo: 8, cell: ({ debtor }) => debtor },
-    { title: 'HOW', cell: ({ how }) => how },
+    { title: 'HOW', cell: (one) => settlementText(one).how },
     { title: 'CREDITS', align: 'right', cell: ({ amount }) => credits(amount) },
-    { title: 'REFERENCE', shrinkTo: 8, cell: ({ reference }) => reference },
+    { title: 'REFERENCE', shrinkTo: 36, cell: (one) => settlementText(one).text },
   ])
 }
 
@@ -111,12 +129,13 @@ function summaryText(invoice: Invoice): string {
 
 function sumRows(
   ran: string,
-  { lines, amount, granted, settled }: InvoiceSums,
+  { lines, amount, granted, settled, credited }: InvoiceSums,
   settledBy: string,
 ): (readonly [string, string])[] {
   const rows: (readonly [string, string])[] = []
   if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, credits(amount)])
   if (granted > 0n) rows.push(['  portion paid by site allocations', credits(granted)])
   if (settled > 0n) rows.push([settledBy, credits(settled)])
+  if (credited > 0n) rows.push(['  portion credited or forgiven', credits(credited)])
   return rows
 }

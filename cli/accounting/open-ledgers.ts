@@ -22,9 +22,11 @@ import { parseStatement, type ParsedStatement } from '../../protocol/rules/ledge
 import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
+import { printable } from '../base/output.ts'
 import { bar, liveLine } from '../base/progress.ts'
 import { openInterrupt } from '../base/terminal.ts'
 import { findLogs } from '../verify/log-files.ts'
+import { siteFiles } from '../verify/site-files.ts'
 import { verifyLogs } from '../verify/verify.ts'
 
 export interface LedgerSource {
@@ -50,6 +52,37 @@ export async function openLedgers(
   return directories.length > 0
     ? { ledgers: await exportedLedgers(context, directories), origin: 'exports' }
     : { ledgers: [await liveLedger(context)], origin: 'node' }
+}
+
+const memberMsMax = 3_600_000
+
+/** Opens the live ledgers of all members, each verified alone. Warns of those that it omits. */
+export async function memberLedgers(context: Context): Promise<LedgerSources> {
+  const client = context.client()
+  const ledgers = [await liveLedger(context)]
+  for (const { site } of await client.call('GET /v1/peers')) {
+    const files = siteFiles(client, site, AbortSignal.timeout(memberMsMax))
+    const why = await interruptible(context, async (signal) => {
+      try {
+        const {
+          verdict,
+          logs: [log],
+        } = await verifyLogs([files], { signal })
+        if (verdict !== 'holds' || log?.site !== site) return `run 'gridnode audit ${site}'`
+        if (await files.read('pruned', 32)) return 'its ledger is pruned; use --from with exports'
+        ledgers.push(exportedLedger(log, files))
+        return undefined
+      } catch (error) {
+        signal.throwIfAborted()
+        return (error as Error).message
+      }
+    })
+    if (why !== undefined)
+      await context.terminal.err.write(
+        `warning: the debts of ${site} are omitted: ${printable(why)}\n`,
+      )
+  }
+  return { ledgers, origin: 'node' }
 }
 
 /** Returns the directories of `--from DIR...`. Those after the first are the `words` after SITE. */

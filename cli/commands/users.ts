@@ -16,7 +16,7 @@ export const users: Command = {
     '[options] [NAME]',
     'bind NAME KEY',
     'remove [--cancel] NAME',
-    'erase NAME',
+    'erase NAME[@SITE]',
     'link [--auditor] [--valid TIME] [--for TIME] NAME',
     'links',
     'unlink ID',

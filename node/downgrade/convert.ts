@@ -34,6 +34,7 @@ export const droppedTables: readonly Table[] = [
   'jobIndex',
   'jobLookups',
   'jobUsageKeys',
+  'creditOutcomes',
   'purgeQueue',
   'purgeHours',
   'spentDays',

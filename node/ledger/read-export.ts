@@ -11,9 +11,10 @@ import { sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { append, emptyFrontier, root, type Frontier } from '../../protocol/base/merkle.ts'
 import { headBounds, parseNote, verifyNote } from '../../protocol/base/note.ts'
+import { ok } from '../../protocol/base/outcome.ts'
 import type { Draft, View } from '../../protocol/base/tables.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
-import { countingTransfers } from '../../protocol/machine/ledger/usage-months.ts'
+import { countingTransfers } from '../../protocol/machine/ledger/transfers.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { checkNow, logFederation, logPlaced } from '../../protocol/rules/ledger/entry.ts'
 import { logVerifier } from '../../protocol/rules/ledger/keys.ts'
@@ -115,9 +116,10 @@ function importOwn(
     const logged =
       index === 0
         ? logFederation(view, self, parsed, checkNow)
-        : countingTransfers({ view, self: { site: self } }, (watched) =>
-            logPlaced(watched, parsed, checkNow),
-          )
+        : countingTransfers({ view, self: { site: self } }, (watched) => {
+            const placed = logPlaced(watched, parsed, checkNow)
+            return placed.ok ? ok(parsed) : placed
+          })
     if (!logged.ok) throw invalid(`entry ${index}: ${describeLedgerRefusal(logged.refusal)}`)
   }
   return entries.length

@@ -26,6 +26,7 @@ import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './account-findings.ts'
 import { checkClockStep, checkFutureDates } from './clock-findings.ts'
+import { creditNoteChecks } from './credit-note-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
@@ -261,6 +262,7 @@ const checks: Readonly<Checks> = {
   spool: checkSpool,
   credit_received: (input) => checkCredit(input, 'received'),
   credit_given: (input) => checkCredit(input, 'given'),
+  ...creditNoteChecks,
 
   claims({ tables, self, now }) {
     const due = openRows(tables, self.site, now).filter(

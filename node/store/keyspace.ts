@@ -82,6 +82,7 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   jobUsageKeys: 173,
   spentDays: 174,
   usageErasures: 175,
+  creditOutcomes: 210,
   creditSources: 125,
   departed: 121,
   blocked: 122,

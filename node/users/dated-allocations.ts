@@ -6,6 +6,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { monthOf } from '../../protocol/base/months.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { balanceOf } from '../../protocol/machine/home/users/allowances.ts'
+import { termTotal } from '../../protocol/machine/ledger/term-spending.ts'
 import {
   currentOf,
   isConfigured,
@@ -84,7 +85,15 @@ export function allocationOf(
     ...grantOf(allowance, now),
     members: project?.people ?? [],
     ...(project?.each !== undefined && { perUserLimit: String(project.each) }),
-    toppedUp: String(payer.allowance.gets - allowance.gets),
+    toppedUp: String(termTotal(view, payer)?.toppedUp ?? 0n),
+    ...(allowance.grants && {
+      grants: allowance.grants.map(({ gets, term }) => ({
+        start: term.start,
+        end: term.end,
+        state: termState(term, now),
+        amount: String(gets),
+      })),
+    }),
     spent: String(standing.spent),
     held: String(standing.held),
     ...(standing.left !== undefined && { left: String(standing.left) }),

@@ -17,6 +17,7 @@ import { hasUserRules } from '../../protocol/machine/model/payers.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { ownTemplatesDirectory } from '../../protocol/scripts/site-templates.ts'
+import { eraseHistory, type HistoryStore } from '../host/accounts/history.ts'
 import { chunkGraceMs } from '../host/spool-space.ts'
 import type { Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -87,7 +88,7 @@ export async function eraseUser(
   user: string,
 ): Reply<{ readonly detail: string }> {
   await revokeInvitations({ loop, watchers }, { user, prefix: '' })
-  const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
+  const pseudonym = newPseudonym()
   const response = await eraseRecords({ loop, watchers }, { user, pseudonym })
   if (response.kind !== 'done') return refusalOf(response)
   removeSignOn(directory, user)
@@ -96,6 +97,29 @@ export async function eraseUser(
   }
   writeFileSync(join(directory, erasureMark), '')
   return ok({ detail: response.detail })
+}
+
+/** [NAME-9] Erases `USER@SITE` at a host. */
+export async function eraseGuest(
+  {
+    loop,
+    watchers,
+    directory,
+    store,
+  }: Omit<Parts, 'self'> & { readonly directory: string; readonly store: HistoryStore },
+  guest: string,
+): Reply<{ readonly detail: string }> {
+  const asked = { verb: 'erase_guest', guest, pseudonym: newPseudonym() } as const
+  const response = await watchers.request(loop, { kind: 'operatorRequested', asked })
+  if (response.kind === 'refused' && response.code !== 'not_found') return refusalOf(response)
+  const count = await eraseHistory(store, asked)
+  if (count === 0 && response.kind === 'refused') return refusalOf(response)
+  writeFileSync(join(directory, erasureMark), '')
+  return ok({ detail: `erased ${guest}; the account history shows the user as ${asked.pseudonym}` })
+}
+
+function newPseudonym(): string {
+  return `erased-${toHex(entropy.randomBytes(4))}`
 }
 
 /** The state machine cannot search the archive, so it is given the user's jobs in groups. */

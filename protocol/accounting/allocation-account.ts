@@ -28,6 +28,13 @@ export function chargedToAuthority(
 ): HistoryEvent | undefined {
   if (event.kind === 'settled') {
     const isReceipt = event.how === 'forgiven' && event.creditor === history.log
+    if (isReceipt && event.creditNote) {
+      const { grant, amount } = event.creditNote
+      const debtor = history.authorityOf(grant)
+      return debtor === undefined || debtor === history.log
+        ? undefined
+        : { ...event, debtor, amount }
+    }
     const payment = isReceipt ? allocationPaymentOf(event) : undefined
     return payment && { ...event, ...payment, how: 'paid' }
   }

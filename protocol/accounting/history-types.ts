@@ -2,7 +2,9 @@
 
 import type { Sid, SiteName } from '../base/ids.ts'
 import type { Microcredits } from '../base/units.ts'
+import type { CreditNote, GpuTerms } from '../rules/ledger/billing-references.ts'
 import type { ContractOffer, Statement, StatementKind, Usage } from '../rules/ledger/statement.ts'
+import type { Rates } from '../rules/ledger/tariff.ts'
 
 /** A statement at its index in the log. */
 export interface LoggedStatement {
@@ -34,6 +36,11 @@ export interface HoldHistory {
   readonly asked: StatementRef
   readonly contract: Sid
   readonly terms: ContractOffer
+  /** The contract's tariff; undefined if the replay has not seen it. */
+  readonly rates: Rates | undefined
+  /** Undefined unless the host has recorded GPU terms that match the tariff. */
+  readonly gpu: GpuTerms | undefined
+  readonly validUntilEpochMs: number
   readonly home: SiteName
   readonly host: SiteName
   readonly amount: Microcredits
@@ -71,6 +78,8 @@ export type HistoryEvent =
       readonly hold: HoldHistory
       readonly claim: Claim
       readonly moved: Microcredits
+      /** The time that assigns the amount to a period. */
+      readonly billedEpochMs: number
       /** The part of the claim's usage that was not covered before. */
       readonly used: Usage
     }
@@ -92,6 +101,9 @@ export interface Settled {
   readonly amount: Microcredits
   readonly how: 'paid' | 'forgiven'
   readonly reference: string
+  /** The time that assigns the amount to a period. */
+  readonly billedEpochMs: number
+  readonly creditNote?: CreditNote
 }
 
 /** The totals and open amounts between a creditor and a debtor. */
@@ -117,8 +129,10 @@ export interface History {
   openHolds(): readonly HoldHistory[]
   /** Returns each creditor and debtor pair with a nonzero amount, sorted by name. */
   sums(): readonly PairSums[]
-  /** Returns the site that granted an allocation. */
-  authorityOf(grant: Sid): SiteName | undefined
+  /** Returns the site that granted an allocation, given its sid or a credit note's prefix of it. */
+  authorityOf(grant: string): SiteName | undefined
+  /** Returns the federation's id; '' before the first entry. */
+  federation(): string
   /** Returns the credit limit that `creditor` last granted `debtor`. */
   limit(creditor: SiteName, debtor: SiteName): Microcredits
   /** Returns the time of the latest statement from `from` to `to`, in epoch ms; 0 if none. */

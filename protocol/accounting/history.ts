@@ -16,6 +16,8 @@ import {
 } from '../base/units.ts'
 import type { Records } from '../rules/audit/replay-tables.ts'
 import { maxUsage, noUsage } from '../rules/jobs/run.ts'
+import { gpuTermsOf, grantDigits, type GpuTerms } from '../rules/ledger/billing-references.ts'
+import { billingTime } from '../rules/ledger/billing-time.ts'
 import { contractLifeMs } from '../rules/ledger/holds.ts'
 import {
   everybody,
@@ -26,6 +28,8 @@ import {
   type Usage,
 } from '../rules/ledger/statement.ts'
 import { directionKey } from '../rules/ledger/tables.ts'
+import type { Rates } from '../rules/ledger/tariff.ts'
+import { ratesFor } from '../rules/market/prices.ts'
 import type {
   Claim,
   History,
@@ -35,6 +39,7 @@ import type {
   Settled,
   StatementRef,
 } from './history-types.ts'
+import { settledBy, type OfferedPayments } from './settlements.ts'
 
 export type {
   Claim,
@@ -52,7 +57,7 @@ interface Proposal {
   readonly hold: Sid
 }
 
-type Offer = StatementOf<'contract'> & ContractOffer
+type Offer = StatementOf<'contract'> & ContractOffer & { readonly gpu?: GpuTerms }
 
 const sweepOffersMin = 65_536
 
@@ -63,7 +68,8 @@ interface Accounts {
   readonly offers: { count: number; sweepAt: number }
   readonly holds: Map<Sid, HoldHistory>
   readonly proposals: Map<Sid, Proposal>
-  readonly settlements: Map<Sid, Omit<Settled, 'said'>>
+  readonly settlements: OfferedPayments
+  readonly tariffs: Map<Sid, Rates>
   readonly accepted: Map<string, Microcredits>
   readonly settled: Map<string, Microcredits>
   readonly limits: Map<string, Microcredits>
@@ -81,19 +87,23 @@ export function openHistory(log: SiteName, terms: Records = new Map()): History 
     holds: new Map(),
     proposals: new Map(),
     settlements: new Map(),
+    tariffs: new Map(),
     accepted: new Map(),
     settled: new Map(),
     limits: new Map(),
     newest: new Map(),
   }
-  const authorities = new Map<Sid, SiteName>()
+  const authorities = new Map<string, SiteName>()
+  let federation = ''
   return {
     log,
     take({ index, sid, statement }) {
       if (statement.kind === 'federation') return []
       const { kind, from: by, at } = statement
       const ref: StatementRef = { index, sid, kind, by, at }
-      if (statement.kind === 'grant') authorities.set(sid, by)
+      federation = statement.fed
+      if (statement.kind === 'grant') authorities.set(sid, by).set(sid.slice(0, grantDigits), by)
+      if (statement.kind === 'tariff') accounts.tariffs.set(sid, statement)
       if (statement.kind === 'evidence') {
         const { accused, epoch, proof } = statement
         return [{ kind: 'accused', said: ref, accused, epoch, proof }]
@@ -102,6 +112,7 @@ export function openHistory(log: SiteName, terms: Records = new Map()): History 
     },
     openHolds: () => [...accounts.holds.values()],
     authorityOf: (grant) => authorities.get(grant),
+    federation: () => federation,
     sums: () => sumsOf(accounts),
     limit: (creditor, debtor) =>
       accounts.limits.get(directionKey(creditor, debtor)) ?? zeroMicrocredits,
@@ -118,7 +129,9 @@ function replayPairStatement(
   statement: PairStatement,
   ref: StatementRef,
 ): HistoryEvent[] {
-  accounts.newest.set(directionKey(statement.from, statement.to), statement.at)
+  const direction = directionKey(statement.from, statement.to)
+  const isAtRest = accounts.newest.get(direction) === statement.at
+  accounts.newest.set(direction, statement.at)
   switch (statement.kind) {
     case 'credit':
       accounts.limits.set(directionKey(statement.from, statement.to), statement.limit)
@@ -133,6 +146,7 @@ function replayPairStatement(
         ...hold,
         state: 'held',
         heldEpochMs: ref.at,
+        gpu: (accounts.terms.get(hold.contract) as Offer | undefined)?.gpu,
       }))
     case 'declined':
     case 'void':
@@ -146,7 +160,7 @@ function replayPairStatement(
     case 'resolve':
       return resolve(accounts, statement, ref)
     case 'settle':
-      return settle(accounts, statement, ref)
+      return settle(accounts, settledBy(accounts.settlements, statement, { said: ref, isAtRest }))
     default:
       return []
   }
@@ -191,6 +205,9 @@ function requestHold(
     asked: ref,
     contract: request.contract,
     terms,
+    rates: accounts.tariffs.get(terms.tariff),
+    gpu: undefined,
+    validUntilEpochMs: request.valid_until,
     home: request.from,
     host: request.to,
     amount: request.amount,
@@ -344,7 +361,17 @@ function move(
   if (moved > 0n) {
     next = { ...next, billed: maxUsage(hold.billed, cited.usage) }
     const used = minus(next.billed, hold.billed)
-    events.push({ kind: 'accepted', said: ref, hold: next, claim: cited, moved, used })
+    const author = ref.by === hold.home ? 'home' : 'host'
+    const billedEpochMs = billingTime(timesOf(hold, cited), ref.at, author)
+    events.push({
+      kind: 'accepted',
+      said: ref,
+      hold: next,
+      claim: cited,
+      moved,
+      used,
+      billedEpochMs,
+    })
     if (hold.grant === '') add(accounts.accepted, directionKey(hold.host, hold.home), moved)
   }
   if (isDone && hold.state !== 'done') events.push({ kind: 'ended', said: ref, hold: next })
@@ -354,27 +381,29 @@ function move(
   return events
 }
 
-function settle(
-  accounts: Accounts,
-  statement: StatementOf<'settle'>,
-  at: StatementRef,
-): HistoryEvent[] {
-  if (statement.side === 'offer') {
-    const { amount, reference } = statement
-    const [debtor, creditor] =
-      statement.payer === 'author' ? [statement.from, statement.to] : [statement.to, statement.from]
-    accounts.settlements.set(at.sid, { creditor, debtor, amount, how: 'paid', reference })
+export function timesOf({ asked, validUntilEpochMs }: HoldHistory, { said }: Claim) {
+  return { askedEpochMs: asked.at, validUntilEpochMs, claimedEpochMs: said.at }
+}
+
+/** Ignores terms that do not add up to the rate of the contract. */
+function addGpuTerms(
+  { terms, tariffs }: Accounts,
+  { creditor, debtor }: Settled,
+  gpu: GpuTerms,
+): void {
+  const offer = terms.get(gpu.contract) as Offer | undefined
+  const rates = offer && tariffs.get(offer.tariff)
+  if (!rates || offer.to !== creditor || offer.from !== debtor) return
+  if (ratesFor({ ...rates, ...gpu }, gpu).core_hour !== rates.core_hour) return
+  terms.set(gpu.contract, { ...offer, gpu })
+}
+
+function settle(accounts: Accounts, settled: Settled | undefined): HistoryEvent[] {
+  if (!settled) return []
+  const gpu = settled.how === 'forgiven' && gpuTermsOf(settled)
+  if (gpu) {
+    addGpuTerms(accounts, settled, gpu)
     return []
-  }
-  let settled: Settled
-  if (statement.side === 'forgive') {
-    const { from: creditor, to: debtor, amount, reference } = statement
-    settled = { said: at, creditor, debtor, amount, how: 'forgiven', reference }
-  } else {
-    const offered = accounts.settlements.get(statement.settle)
-    if (!offered) return []
-    accounts.settlements.delete(statement.settle)
-    settled = { said: at, ...offered }
   }
   const pair = directionKey(settled.creditor, settled.debtor)
   if (settled.amount > 0n) add(accounts.settled, pair, settled.amount)

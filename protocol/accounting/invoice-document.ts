@@ -1,6 +1,6 @@
 // Adds the details that a finance office requires to an invoice: a number, the parties' addresses,
-// a due date and the total in a currency. The total is the net charge for the period, so the totals
-// of all periods minus the settlements equal the balance.
+// a due date and the total in a currency. The total is the net charge for the period less its credit
+// notes and forgiven debts, so the totals of all periods minus the payments equal the balance.
 
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
@@ -10,6 +10,7 @@ import { decimalCredits } from '../base/units.ts'
 import type { CreditValue, InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
 import { csvText, type Cell, type CsvForm } from './csv.ts'
 import { dueDateOfCharge } from './debt-age.ts'
+import { priceColumns } from './invoice-prices.ts'
 import type { Invoice } from './invoice.ts'
 
 interface Party {
@@ -18,7 +19,7 @@ interface Party {
 }
 
 export interface InvoiceHead {
-  /** Derived only from the two sites and the period, so both sites compute the same number. */
+  /** Derived only from the period, the two sites and the federation, so both sites compute it. */
   readonly number: string
   /** The last day of the period, such as `2026-03-31`. */
   readonly date: string
@@ -29,6 +30,8 @@ export interface InvoiceHead {
   readonly payer: Party
   /** Microcredits; never negative. */
   readonly total: bigint
+  /** The credit notes and forgiven debts of each party, which `total` includes. */
+  readonly credited: { readonly byPayee: bigint; readonly byPayer: bigint }
   /** Decimal strings. */
   readonly money?: {
     readonly currency: string
@@ -54,15 +57,19 @@ export function invoiceHead(
     period: { fromEpochMs, untilEpochMs },
   } = invoice
   if (untilEpochMs === Number.MAX_SAFE_INTEGER) return undefined
-  const net = invoice.settlements.reduce(
-    (sum, { creditor, amount }) => (creditor === us ? sum + amount : sum - amount),
-    invoice.closingBalance - invoice.openingBalance,
-  )
+  const net = invoice.settlements
+    .filter(({ how }) => how === 'paid')
+    .reduce(
+      (sum, { creditor, amount }) => (creditor === us ? sum + amount : sum - amount),
+      invoice.closingBalance - invoice.openingBalance,
+    )
   const [payee, payer, total] = net < 0n ? [them, us, -net] : [us, them, net]
   const party = (site: SiteName): Party => ({
     site,
     address: Object.hasOwn(terms.addresses, site) ? terms.addresses[site]! : [],
   })
+  const creditedBy = (site: SiteName): bigint =>
+    (site === us ? invoice.owedToUs : invoice.owedByUs).credited
   const month = monthOf(fromEpochMs)
   const isMonth =
     fromEpochMs === monthStart(month) && untilEpochMs === monthStart(monthAfter(month))
@@ -74,13 +81,15 @@ export function invoiceHead(
   return {
     number:
       [...dates.map((date) => date.replaceAll('-', '')), pair].join('-') +
-      (invoice.account === 'allocations' ? '-A' : ''),
+      (invoice.account === 'allocations' ? '-A' : '') +
+      `-${invoice.federation.slice(0, 6).toUpperCase()}`,
     date: dayText(untilEpochMs - 1),
     dueDate: dayText(dueDateOfCharge(untilEpochMs - 1, paymentTermSeconds)),
     isProvisional: nowEpochMs < untilEpochMs,
     payee: party(payee),
     payer: party(payer),
     total,
+    credited: { byPayee: creditedBy(payee), byPayer: creditedBy(payer) },
     ...(value && {
       money: {
         currency: value.currency,
@@ -97,6 +106,12 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
   const { money, total } = head
   const party = ({ site, address }: Party): string => [site, ...address].join('\n')
   const credits = `${decimalCredits(total)} cr`
+  const { byPayee, byPayer } = head.credited
+  const credited = [
+    byPayee > 0n && `${decimalCredits(byPayee)} cr by ${head.payee.site}, deducted from the total`,
+    byPayer > 0n &&
+      `${decimalCredits(byPayer)} cr by ${head.payer.site}, included in the total; offset it against unpaid invoices first`,
+  ].filter((line) => line !== false)
   return [
     ['Invoice', head.number + (head.isProvisional ? ' (provisional: the period is open)' : '')],
     ['From', party(head.payee)],
@@ -109,6 +124,7 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
         ? `${money.total} ${money.currency} (${credits} at ${money.perCredit} ${money.currency})`
         : credits,
     ],
+    ...(credited.length > 0 ? [['Credited', credited.join('\n')] as const] : []),
     ...(head.note.length > 0 ? [['Note', head.note.join('\n')] as const] : []),
   ]
 }
@@ -137,8 +153,9 @@ export function invoiceCsv(
 ): string {
   const first = [head?.number ?? '', head?.date ?? '', head?.dueDate ?? '']
   const credits = (amount: bigint): Cell => ({ decimal: decimalCredits(amount) })
+  const unpriced = priceColumns.map(() => '')
   const rows: Cell[][] = [
-    ...invoice.lines.map(({ creditor, debtor, accepted, used, amount, grant }) => [
+    ...invoice.lines.map(({ creditor, debtor, accepted, used, amount, grant, ...line }) => [
       ...first,
       grant === '' ? 'charge' : 'allocation',
       creditor,
@@ -154,24 +171,34 @@ export function invoiceCsv(
       grant,
       '',
       '',
+      line.job ?? '',
+      line.items === undefined ? line.hold : '',
+      isoTime(line.billedEpochMs),
+      ...priceColumns.map(({ value }) => value(line) && { decimal: value(line) }),
     ]),
-    ...invoice.settlements.map(({ creditor, debtor, said, how, amount, reference }) => [
-      ...first,
-      how,
-      creditor,
-      debtor,
-      said.index,
-      isoTime(said.at),
-      '',
-      '',
-      '',
-      credits(amount),
-      '',
-      '',
-      reference,
-      '',
-      '',
-    ]),
+    ...invoice.settlements.map(
+      ({ creditor, debtor, said, how, amount, reference, creditNote, billedEpochMs }) => [
+        ...first,
+        how,
+        creditor,
+        debtor,
+        said.index,
+        isoTime(said.at),
+        '',
+        '',
+        '',
+        credits(amount),
+        '',
+        '',
+        reference,
+        '',
+        '',
+        creditNote?.job ?? '',
+        creditNote?.hold ?? '',
+        isoTime(billedEpochMs),
+        ...unpriced,
+      ],
+    ),
   ]
   if (head) {
     const { payee, payer, money } = head
@@ -191,6 +218,10 @@ export function invoiceCsv(
       head.note.join(', '),
       payee.address.join(', '),
       payer.address.join(', '),
+      '',
+      '',
+      '',
+      ...unpriced,
     ])
   }
   return csvText(
@@ -212,6 +243,10 @@ export function invoiceCsv(
       'reference',
       'creditor_address',
       'debtor_address',
+      'job',
+      'hold',
+      'billed_utc',
+      ...priceColumns.map(({ key }) => key),
     ],
     rows,
     form,

@@ -1,28 +1,33 @@
 // Creates an invoice between two sites for a period, from the log of one of them: accepted amounts
 // with their usage, payments, and the opening and closing balances.
 //
-// Invariants: opening balance + invoiced - settled = closing balance. The author's timestamp
-// assigns a statement to a period. Amounts in the two directions are never mixed. Amounts paid by
+// Invariants: opening balance + invoiced - settled = closing balance. The billing time
+// assigns an amount to a period. Amounts in the two directions are never mixed. Amounts paid by
 // an allocation are listed but do not affect the balance.
 
-import type { Sid, SiteName } from '../base/ids.ts'
+import type { JobId, Sid, SiteName } from '../base/ids.ts'
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
-import { microcredits, type Microcredits } from '../base/units.ts'
+import { formatCredits, microcredits, type Microcredits } from '../base/units.ts'
+import { jobIdOf } from '../rules/jobs/job.ts'
 import { addUsage, noUsage } from '../rules/jobs/run.ts'
 import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
+import { creditRefusalOf } from '../rules/ledger/billing-references.ts'
+import { hostTimeAtRest } from '../rules/ledger/billing-time.ts'
 import { dayOf } from '../rules/ledger/digest.ts'
 import type { Usage } from '../rules/ledger/statement.ts'
-import type {
-  Claim,
-  History,
-  HistoryEvent,
-  HoldHistory,
-  PairSums,
-  Settled,
-  StatementRef,
+import {
+  timesOf,
+  type Claim,
+  type History,
+  type HistoryEvent,
+  type HoldHistory,
+  type PairSums,
+  type Settled,
+  type StatementRef,
 } from './history.ts'
+import { itemize, withAdjustment, type Itemized } from './invoice-prices.ts'
 
-/** An invoice with more accepted amounts has one line for each day, direction and payer instead. */
+/** An invoice with more accepted amounts has one line for each day, direction, payer and price instead. */
 const invoiceLinesMax = 100_000
 
 /** `fromEpochMs` is inclusive and `untilEpochMs` is exclusive. */
@@ -32,7 +37,7 @@ export interface Period {
 }
 
 /** An accepted amount, which the debtor (the home) owes the creditor (the host). */
-export interface InvoiceLine {
+export interface InvoiceLine extends Itemized {
   readonly creditor: SiteName
   readonly debtor: SiteName
   /** The statement that accepted the amount. */
@@ -40,6 +45,10 @@ export interface InvoiceLine {
   /** The usage statement for which the amount was accepted. */
   readonly usage: StatementRef
   readonly final: 0 | 1
+  /** The time that assigns the amount to a period. */
+  readonly billedEpochMs: number
+  /** Absent in a day's line. */
+  readonly job?: JobId
   readonly hold: Sid
   readonly holdIndex: number
   readonly contract: Sid
@@ -56,6 +65,9 @@ export interface InvoiceLine {
 export interface InvoiceRun {
   readonly hold: HoldHistory
   readonly claim: Claim
+  /** The times of the `held` and of the claim, corrected if the host's timestamps stand still. */
+  readonly heldEpochMs: number
+  readonly claimedEpochMs: number
 }
 
 export interface InvoiceSums {
@@ -66,9 +78,12 @@ export interface InvoiceSums {
   readonly granted: Microcredits
   /** Paid by the debtor of this direction. */
   readonly settled: Microcredits
+  /** The part of `settled` that the creditor has credited or forgiven. */
+  readonly credited: Microcredits
 }
 
 export interface Invoice {
+  readonly federation: string
   readonly us: SiteName
   readonly them: SiteName
   readonly period: Period
@@ -109,6 +124,7 @@ export function openInvoice(
   let openingBalance = 0n
   const items: InvoiceLine[] = []
   const days = new Map<string, InvoiceLine>()
+  const pricedDays = new Map<string, InvoiceLine>()
   const settlements: Settled[] = []
   const runs: InvoiceRun[] = []
   const isOurs = (creditor: SiteName, debtor: SiteName): boolean =>
@@ -119,26 +135,26 @@ export function openInvoice(
   }
   const addLine = (line: InvoiceLine): void => {
     if (items.push(line) <= linesMax && days.size === 0) return
-    for (const item of items.splice(0)) if (days.size <= linesMax) addToDay(days, item)
+    for (const item of items.splice(0)) {
+      const { price: _price, gpus: _gpus, ...unpriced } = item
+      if (days.size <= linesMax) addToDay(days, unpriced)
+      if (pricedDays.size <= linesMax) addToDay(pricedDays, item)
+    }
   }
   const when = (at: number): 'before' | 'in' | 'after' =>
     at < period.fromEpochMs ? 'before' : at < period.untilEpochMs ? 'in' : 'after'
   return {
     take(event) {
       switch (event.kind) {
-        case 'claimed':
-          if (
-            withRuns &&
-            isOurs(event.hold.host, event.hold.home) &&
-            when(event.claim.said.at) === 'in'
-          ) {
-            collect(runs, { hold: event.hold, claim: event.claim })
-          }
+        case 'claimed': {
+          const run = withRuns && isOurs(event.hold.host, event.hold.home) && runOf(event)
+          if (run && when(run.claimedEpochMs) === 'in') collect(runs, run)
           return
+        }
         case 'accepted': {
           const line = lineOf(event)
           if (!isOurs(line.creditor, line.debtor)) return
-          const timing = when(line.accepted.at)
+          const timing = when(line.billedEpochMs)
           if (timing === 'in') addLine(line)
           if (timing === 'before') openingBalance += signed(us, line.creditor, owedOf(line))
           return
@@ -147,7 +163,7 @@ export function openInvoice(
           const { kind: _, ...settled } = event
           if (!isOurs(settled.creditor, settled.debtor)) return
           if (settled.how === 'forgiven' && allocationPaymentOf(settled)) return
-          const timing = when(settled.said.at)
+          const timing = when(settled.billedEpochMs)
           if (timing === 'in') collect(settlements, settled)
           if (timing === 'before') openingBalance -= signed(us, settled.creditor, settled.amount)
           return
@@ -158,7 +174,9 @@ export function openInvoice(
       }
     },
     result(history) {
-      const lines = [...items, ...days.values()]
+      const lines = [...items, ...(pricedDays.size <= linesMax ? pricedDays : days).values()].map(
+        withAdjustment,
+      )
       if ([lines, settlements, runs].some(({ length }) => length > linesMax)) {
         return refuse({ reason: 'too_many_lines', max: linesMax })
       }
@@ -166,6 +184,7 @@ export function openInvoice(
         lines.reduce((sum, line) => sum + signed(us, line.creditor, owedOf(line)), 0n) -
         settlements.reduce((sum, one) => sum + signed(us, one.creditor, one.amount), 0n)
       return ok({
+        federation: history.federation(),
         us,
         them,
         period,
@@ -190,11 +209,44 @@ export function contractText({ contract, items }: InvoiceLine): string {
   return items === undefined ? contract.slice(0, 12) : `${items} ${items === 1 ? 'item' : 'items'}`
 }
 
-function addToDay(days: Map<string, InvoiceLine>, line: InvoiceLine): void {
-  const key = `${dayOf(line.accepted.at)} ${line.creditor} ${line.grant}`
-  const { items = 0, amount = 0n, used = noUsage } = days.get(key) ?? {}
+/** Describes a settlement for a reader: a credit note with its job and hold, or the reference. */
+export function settlementText(settled: Settled): { readonly how: string; readonly text: string } {
+  const { how, reference, creditNote: note } = settled
+  const refusal = how === 'forgiven' && creditRefusalOf(settled)
+  if (refusal)
+    return { how: 'declined', text: `hold ${refusal.hold.slice(0, 12)}: ${refusal.text}` }
+  if (!note) return { how, text: reference }
+  const elsewhere =
+    settled.amount === 0n
+      ? `, ${formatCredits(note.amount)} to the authority of its site allocation`
+      : ''
+  return {
+    how: 'credit note',
+    text: `job ${note.job}, hold ${note.hold.slice(0, 12)}${elsewhere}: ${note.text}`,
+  }
+}
+
+function runOf({ hold, claim }: Pick<InvoiceRun, 'hold' | 'claim'>): InvoiceRun {
+  const { at } = claim.said
+  const start = at === hold.heldEpochMs ? hostTimeAtRest(timesOf(hold, claim)) : at
+  if (start === at)
+    return { hold, claim, heldEpochMs: hold.heldEpochMs ?? hold.asked.at, claimedEpochMs: at }
+  const { core_s, tasks } = claim.usage
+  const seconds = Math.min(
+    hold.terms.walltime_s,
+    Math.ceil(core_s / (hold.terms.cores * Math.max(1, tasks))),
+  )
+  return { hold, claim, heldEpochMs: start, claimedEpochMs: Math.min(at, start + seconds * 1_000) }
+}
+
+function addToDay(days: Map<string, InvoiceLine>, { job: _, ...line }: InvoiceLine): void {
+  const prices = Object.values(line.price ?? {}).join(' ')
+  const key = `${dayOf(line.billedEpochMs)} ${line.creditor} ${line.grant} ${line.gpus} ${prices}`
+  const { items = 0, amount = 0n, used = noUsage, gpu_ms: before = 0 } = days.get(key) ?? {}
+  const gpu_ms = before + (line.gpu_ms ?? 0)
   days.set(key, {
     ...line,
+    ...(gpu_ms > 0 && { gpu_ms }),
     items: items + 1,
     amount: microcredits(amount + line.amount),
     used: addUsage(used, line.used),
@@ -215,6 +267,9 @@ function lineOf(event: Extract<HistoryEvent, { readonly kind: 'accepted' }>): In
     grant: hold.grant,
     used,
     amount: moved,
+    billedEpochMs: event.billedEpochMs,
+    job: jobIdOf(hold.terms.job as Sid),
+    ...itemize(hold, used),
   }
 }
 
@@ -242,6 +297,11 @@ function sumsFor(
     granted: total(lines.map((line) => line.amount - owedOf(line))),
     settled: total(
       settlements.filter((one) => one.creditor === creditor).map(({ amount }) => amount),
+    ),
+    credited: total(
+      settlements
+        .filter((one) => one.creditor === creditor && one.how === 'forgiven')
+        .map(({ amount }) => amount),
     ),
   }
 }

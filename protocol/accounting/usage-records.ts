@@ -28,6 +28,8 @@ interface UsageFacts {
   readonly hold: string
   readonly job: string
   readonly cores: number
+  /** The GPUs and the metered cores of one task. */
+  readonly gpu?: { readonly gpus: number; readonly cores: number } | undefined
   readonly heldEpochMs: number
   readonly claimedEpochMs: number
   readonly used: Usage
@@ -36,7 +38,7 @@ interface UsageFacts {
   readonly failed?: number
 }
 
-export function factsOfRun({ hold, claim }: InvoiceRun): UsageFacts {
+export function factsOfRun({ hold, claim, ...times }: InvoiceRun): UsageFacts {
   return {
     host: hold.host,
     home: hold.home,
@@ -44,8 +46,8 @@ export function factsOfRun({ hold, claim }: InvoiceRun): UsageFacts {
     hold: hold.sid,
     job: hold.terms.job,
     cores: hold.terms.cores,
-    heldEpochMs: hold.heldEpochMs ?? hold.asked.at,
-    claimedEpochMs: claim.said.at,
+    gpu: hold.gpu,
+    ...times,
     used: claim.usage,
     amount: claim.amount,
   }
@@ -65,6 +67,7 @@ export interface JobFacts {
   readonly failed: number
   readonly coreSeconds: number
   readonly amount: bigint
+  readonly gpuSeconds?: number
   /** If undefined, only the month is known. */
   readonly ran: RunTimes | undefined
 }
@@ -80,6 +83,7 @@ export function usageRecords(usages: readonly UsageFacts[], format: RecordFormat
       host: facts.host,
       coreSeconds: facts.used.core_s,
       cores: facts.cores,
+      gpuSeconds: facts.gpu && Math.floor((facts.used.core_s * facts.gpu.gpus) / facts.gpu.cores),
       amount: facts.amount,
       // All runs are within this interval, according to the host's clock.
       startedEpochMs: facts.heldEpochMs,
@@ -119,6 +123,7 @@ export function jobRecords(
         job,
         name,
         coreSeconds: facts.coreSeconds,
+        gpuSeconds: facts.gpuSeconds,
         amount: facts.amount,
         ...ofMonth,
         ...facts.ran,
@@ -144,6 +149,7 @@ interface RecordFacts extends RunTimes {
   readonly amount: bigint
   readonly job: string
   readonly localJob?: string
+  readonly gpuSeconds: number | undefined
   readonly name?: string
   readonly queue?: string
   readonly status: 'completed' | 'failed' | undefined
@@ -209,6 +215,16 @@ function apelRecordOf(facts: RecordFacts): MarkupElement {
     element('urf:SubmitHost', {}, home),
     named('urf:Queue', facts.queue),
     element('urf:Site', {}, host),
+    ...gpuResources(facts, wallSeconds),
+  )
+}
+
+/** The record has no element for GPUs. APEL's loader ignores these additional ones. */
+function gpuResources({ gpuSeconds }: RecordFacts, wallSeconds: number): MarkupElement[] {
+  if (!gpuSeconds) return []
+  const amounts = { GPUs: Math.ceil(gpuSeconds / Math.max(1, wallSeconds)), GpuSeconds: gpuSeconds }
+  return Object.entries(amounts).map(([name, amount]) =>
+    element('urf:ConsumableResource', { 'urf:description': name }, String(amount)),
   )
 }
 

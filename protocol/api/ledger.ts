@@ -45,7 +45,7 @@ export interface LedgerNote {
 
 /** A ledger item that awaits a decision. */
 export interface OpenRow {
-  readonly kind: 'hold' | 'claim' | 'dispute' | 'proposal' | 'payment'
+  readonly kind: 'hold' | 'claim' | 'dispute' | 'proposal' | 'payment' | 'refund'
   readonly sid: string
   /** The other site. */
   readonly site: string

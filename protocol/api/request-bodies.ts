@@ -64,7 +64,9 @@ export interface DraftTreeBody {
 export type StatementBody =
   | { verb: 'accept' | 'agree'; hold: string; amount?: string }
   | { verb: 'dispute'; hold: string; contested: string; reason: string; doc: string }
-  | { verb: 'offer' | 'forgive_claim' | 'rule'; hold: string; amount: string }
+  | { verb: 'offer' | 'rule'; hold: string; amount: string }
+  | { verb: 'forgive_claim'; hold: string; amount: string; reference?: string | undefined }
+  | { verb: 'decline'; hold: string; reason: string }
   | { verb: 'clause'; hold: string }
   | { verb: 'ruling'; hold: string; note: string }
   | {

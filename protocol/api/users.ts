@@ -88,6 +88,7 @@ export type AllocationRequest = Pick<
   'payer' | 'name' | 'amount' | 'start' | 'end'
 > &
   Partial<Pick<DatedAllocation, 'members' | 'perUserLimit' | 'onExhaustion' | 'overdraft'>> & {
+    readonly add?: number
     readonly reason?: string
   }
 

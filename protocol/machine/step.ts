@@ -5,6 +5,7 @@
 import { unreachable } from '../base/assert.ts'
 import type { SiteName } from '../base/ids.ts'
 import { draft, type Tables, type View, type Write } from '../base/tables.ts'
+import { creditNoteOf } from '../rules/ledger/billing-references.ts'
 import { directionOf, type Logged } from '../rules/ledger/ledger.ts'
 import { everybody, type PairStatement } from '../rules/ledger/statement.ts'
 import { onClockAdvanced } from './clock-steps.ts'
@@ -35,6 +36,7 @@ import { onNativeObserved } from './home/native/observation.ts'
 import { onNativeUpdated } from './home/native/updates.ts'
 import { onHeadShown, proveMarked } from './home/proofs.ts'
 import { dispatch as dispatchJobs } from './home/queue/dispatch.ts'
+import { wakeAll } from './home/queue/parking.ts'
 import { onQuoteRequested } from './home/quotes.ts'
 import { closeContractsWithAccused } from './home/records.ts'
 import { onPeersWanted } from './home/rentals/peers.ts'
@@ -461,8 +463,10 @@ function onStatement(turn: Turn, logged: Logged<PairStatement>): void {
       return statement.side === 'clause' ? onClause(turn, from, statement.hold) : undefined
     case 'credit':
     case 'dispute':
-    case 'settle':
       return undefined
+    case 'settle':
+      // A credit note may have refilled an allowance.
+      return statement.side === 'forgive' && creditNoteOf(statement) ? wakeAll(turn) : undefined
     case 'reconcile':
       return statement.side === 'close'
         ? recovery.onClose(turn, from)

@@ -13,6 +13,7 @@ import { corpus } from './corpus.ts'
 import { federationTargets } from './federation-targets.ts'
 import { kubernetesTargets } from './kubernetes-targets.ts'
 import { leaderTokenTarget } from './leader-token-target.ts'
+import { billingTarget } from './ledger/billing-target.ts'
 import { metricsTargets } from './metrics-targets.ts'
 import { nativeTargets } from './native/native-targets.ts'
 import { nodeTargets } from './node-targets.ts'
@@ -43,6 +44,7 @@ export function allTargets(): Target[] {
     ...apiTargets,
     ...routeTargets,
     leaderTokenTarget,
+    billingTarget,
     elfTarget,
     secretTarget,
     tesTarget,

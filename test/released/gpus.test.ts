@@ -60,6 +60,15 @@ for (const version of released) {
     // Each second costs one credit per core and two credits for the GPU.
     const spent = BigInt((await jobOf(home, job)).spent)
     assert.ok(spent >= 4_000_000n && spent % 2_000_000n === 0n, String(spent))
+    const invoice = async (format: string): Promise<string> =>
+      (
+        await gridnodeAs(today, ['billing', 'invoice', home.name, '-f', format], {
+          user: 'ada',
+          folder,
+        })
+      ).out
+    assert.match(await invoice('csv'), new RegExp(`"${job}",.*,1,[0-9.]+,0,3600,0,7200,1,0\r`))
+    assert.match(await invoice('apel'), '"GPUs">1<')
     await bothVerify(pair)
   })
 }

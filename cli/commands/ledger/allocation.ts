@@ -18,6 +18,7 @@ const settings = {
   amount: { kind: 'value', value: 'CREDITS', help: 'set: the total' },
   start: { kind: 'value', value: 'DATE', help: "set: the first day, in the site's time zone" },
   end: { kind: 'value', value: 'DATE', help: 'set: the last day, inclusive' },
+  add: { kind: 'flag', help: 'set: add a further grant, with its own amount and dates' },
   member: {
     kind: 'list',
     value: 'MEMBER',
@@ -144,12 +145,16 @@ async function set(context: Context): Promise<number> {
   const known = await find(context, who)
   const base = known?.renewal && known.renewal.start === args.value('start') ? known.renewal : known
   const required = known
-    ? []
+    ? args.flag('add')
+      ? ['amount', 'start', 'end']
+      : []
     : ['amount', 'start', 'end', ...(who.payer === 'project' ? ['member'] : [])]
   const missing = required.filter((option) => !args.given.some(({ name }) => name === option))
   if (missing.length > 0) {
     throw usageFailure(
-      `${who.payer} ${who.name} has no dated allocation; a new one requires --${missing.join(', --')}`,
+      known
+        ? `--add requires --${missing.join(', --')}`
+        : `${who.payer} ${who.name} has no dated allocation; a new one requires --${missing.join(', --')}`,
     )
   }
   const action = args.value('on-exhaustion') ?? base?.onExhaustion ?? 'stop'
@@ -169,6 +174,7 @@ async function set(context: Context): Promise<number> {
         ? undefined
         : (credits('per-user-limit') ?? known?.perUserLimit),
     onExhaustion,
+    ...(args.flag('add') && { add: 1 }),
     overdraft: credits('overdraft') ?? (action === 'deprioritize' ? base?.overdraft : undefined),
     reason: args.value('reason'),
   }
@@ -211,6 +217,9 @@ function detailsOf({ terminal }: Context, row: DatedAllocation): string {
     total:
       amountText(totalOf(row)) +
       (toppedUp === '0' ? '' : `, including top-ups of ${amountText(toppedUp)}`),
+    grants: row.grants
+      ?.map((one) => `${amountText(one.amount)} from ${one.start} to ${one.end} (${one.state})`)
+      .join('; '),
     spent: amountText(row.spent),
     reserved: amountText(row.held),
     left: left && amountText(left),

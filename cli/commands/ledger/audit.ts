@@ -6,13 +6,12 @@
 // received from this one may be newer than the local head, so their absence is not an error.
 
 import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
-import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { plural } from '../../../protocol/base/units.ts'
-import type { Client } from '../../base/client.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { failure, hasCode, usageFailure } from '../../base/failure.ts'
 import { lightAudit, type LightReport } from '../../verify/light-audit.ts'
+import { siteFiles } from '../../verify/site-files.ts'
 import { checkLogs } from './verify.ts'
 
 export const audit: Command = {
@@ -116,30 +115,4 @@ function lightText(report: LightReport, isTerminal: boolean): string {
     ...(isTerminal ? [] : [`${site}: ${report.verdict}, ${from}`]),
   ]
   return `${lines.join('\n')}\n`
-}
-
-/** Returns the ledger files of a site, which are fetched on demand. */
-function siteFiles(client: Client, site: string, signal: AbortSignal): LogFiles {
-  return {
-    name: `${site} (live)`,
-    async read(path, bytesMax) {
-      const parts: Uint8Array[] = []
-      let size = 0
-      try {
-        for await (const part of client.bytes('GET /v1/sites/:site/log', {
-          site,
-          query: { path },
-          signal,
-        })) {
-          parts.push(part)
-          size += part.length
-          if (size > bytesMax) break
-        }
-      } catch (error) {
-        if (hasCode(error, 'not_found')) return undefined
-        throw error
-      }
-      return Buffer.concat(parts).subarray(0, bytesMax + 1)
-    },
-  }
 }

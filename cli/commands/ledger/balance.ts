@@ -8,12 +8,13 @@ import {
 import type { PairSums } from '../../../protocol/accounting/history.ts'
 import { findNetting, type Debt, type Netting } from '../../../protocol/accounting/netting.ts'
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
-import { microcredits, plural } from '../../../protocol/base/units.ts'
+import { decimalCredits, microcredits, plural } from '../../../protocol/base/units.ts'
 import { allocationText } from '../../accounting/allocation-text.ts'
 import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import {
   fromDirectories,
+  memberLedgers,
   openLedgers,
   requireMember,
   selectLedger,
@@ -26,12 +27,12 @@ import { usageFailure } from '../../base/failure.ts'
 import { credits, table } from '../../base/output.ts'
 
 export const balance: Command = {
-  usage: ['[options] [SITE]', '[options] --from DIR... [SITE]', '--netting --from DIR...'],
+  usage: ['[options] [SITE]', '[options] --from DIR... [SITE]', '--netting [--from DIR...]'],
   about:
     'Shows the agreed, claimed, disputed and settled amounts between this site and each other ' +
     "site, with totals. The data comes from the local daemon's ledger or from exported " +
     'ledgers, which are verified first. With --netting, it finds cycles of debt among the ' +
-    'sites whose ledgers are given and proposes the statements that would settle them. Nothing ' +
+    'members, or among the exports, and prints the commands that would settle them. Nothing ' +
     'is signed.',
   options: {
     from: { kind: 'list', value: 'DIR', help: 'an exported ledger, or a directory of them' },
@@ -57,13 +58,16 @@ export const balance: Command = {
 async function runBalance(context: Context): Promise<number> {
   const { args, terminal } = context
   const isNetting = args.flag('netting')
-  if (isNetting && args.list('from').length === 0) {
-    throw usageFailure('--netting requires the ledgers of the sites: --netting --from DIR...')
+  if (isNetting && args.words.length > 0 && args.list('from').length === 0) {
+    throw usageFailure('--netting takes no site; name exports with --from DIR...')
   }
   const siteArg = isNetting ? undefined : args.words[0]
   const directories = fromDirectories(args, isNetting ? args.words : args.words.slice(1))
   const other = siteArg === undefined ? undefined : siteArgument(siteArg)
-  const sources = await openLedgers(context, directories)
+  const sources =
+    isNetting && directories.length === 0
+      ? await memberLedgers(context)
+      : await openLedgers(context, directories)
   if (isNetting) {
     const debts = await debtsIn(context, sources)
     const netting = findNetting(debts)
@@ -211,15 +215,16 @@ function nettingText(context: Context, netting: Netting, debts: readonly Debt[])
       settlements
         .map(
           ({ debtor, creditor }) =>
-            `  ${debtor}: settle, offer, to ${creditor}: ${credits(amount)} cr, payer author, ` +
-            `reference "${reference}"\n  ${creditor}: settle, agree\n`,
+            `  at ${debtor}: gridnode billing ledger settle ${creditor} ${decimalCredits(amount)} ` +
+            `--paid-by us --reference '${reference}'\n` +
+            `  at ${creditor}: gridnode billing ledger settle --agree STATEMENT\n`,
         )
         .join(''),
   )
   const caution =
     'This is a proposal; nothing has been signed. Each pair settles separately, so all sites ' +
     "in a cycle should agree before the first one signs. Once all have signed, each site's " +
-    'total balance is unchanged.'
+    "total balance is unchanged. 'gridnode billing ledger open' shows each STATEMENT."
   return (
     `${parts.join('\n')}\n${plural(netting.circles.length, 'cycle')} would clear ` +
     `${credits(netting.cleared)} cr of ${plural(debts.length, 'debt')}\n` +

@@ -29,7 +29,8 @@ export const invoice: Command = {
   usage: ['[options] SITE', '[options] SITE --from DIR...'],
   about:
     'Prints the statement of account between SITE and this site for a period: each accepted ' +
-    'amount with its usage, the settlements, and the opening and closing balances. The data ' +
+    'amount with its job, usage and prices, the credit notes and payments, ' +
+    'and the opening and closing balances. The data ' +
     "comes from the local daemon's ledger or from exported ledgers, which are verified first.",
   options: {
     period: {
@@ -70,7 +71,7 @@ export const invoice: Command = {
     ],
   ],
   notes:
-    "A statement is assigned to a period by its author's timestamp. With --period, the " +
+    'A charge belongs to the period of its acceptance. With --period, the ' +
     'document is an invoice, with a number, a due date, and the addresses and currency from ' +
     '[billing]. The ur and apel formats contain one record per final usage statement, whether ' +
     'or not it was accepted.',

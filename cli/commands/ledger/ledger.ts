@@ -39,6 +39,8 @@ const advancedNotes = [
   "'accept' accepts a claim, 'dispute' contests it, and 'resolve' ends a dispute. 'forgive' " +
     "writes off a claim or a balance. 'rule' prints an arbiter's signed ruling. " +
     "'close' closes the open items with a site that has left.",
+  "With a HOLD from an invoice, 'dispute' requests a credit note, 'forgive' issues one, and " +
+    "'decline' rejects the request.",
 ].join('\n\n')
 
 export const ledger: Command = {
@@ -132,6 +134,7 @@ export const ledger: Command = {
       'resolve HOLD --offer CREDITS | --agree [CREDITS]',
       'resolve HOLD --clause | --ruling FILE',
       'forgive HOLD|SITE CREDITS [--reference TEXT]',
+      'decline HOLD --reason TEXT',
       'rule HOLD CREDITS',
       'close SITE [--forgive]',
       'digest DAY',

@@ -1,6 +1,6 @@
 // `gridnode billing ledger open`, and the statements that an operator issues manually: accept, dispute,
-// resolve, forgive, rule, settle and close. This file converts arguments into requests; the daemon
-// decides whether a statement may be issued.
+// decline, resolve, forgive, rule, settle and close. This file converts arguments into requests; the
+// daemon decides whether a statement may be issued.
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -19,13 +19,13 @@ export const statementOptions: OptionTable = {
     kind: 'value',
     isAdvanced: true,
     value: 'CREDITS',
-    help: 'dispute: the contested part of the claim',
+    help: 'dispute: the contested part of the claim or charge',
   },
   reason: {
     kind: 'value',
     isAdvanced: true,
     value: 'TEXT',
-    help: 'dispute: reason, recorded in both ledgers',
+    help: 'dispute, decline: reason, recorded in both ledgers',
   },
   doc: {
     kind: 'value',
@@ -89,6 +89,12 @@ export const statementActions: Readonly<Record<string, Run>> = {
       doc: doc === undefined ? '' : sha256Hex(fileBytes(resolve(terminal.cwd, doc))),
     })
   },
+  decline: (context, positionals) =>
+    requestStatement(context, {
+      verb: 'decline',
+      hold: holdArgument(expectArguments(positionals, ['HOLD'])[0]),
+      reason: requiredOption(context, 'reason'),
+    }),
   resolve: resolveHold,
   forgive: (context, positionals) => {
     const [target = '', amount] = expectArguments(positionals, ['HOLD or SITE', 'CREDITS'])
@@ -97,6 +103,7 @@ export const statementActions: Readonly<Record<string, Run>> = {
       return requestStatement(context, {
         verb: 'forgive_claim',
         hold: target,
+        reference: context.args.value('reference'),
         amount: creditsArgument(amount),
       })
     }

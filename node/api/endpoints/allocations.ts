@@ -1,12 +1,14 @@
 // Local API endpoints for dated allocations, which administrators and allocation portals use
 // [ALLOW-12].
 
-import type { AllocationChange } from '../../../protocol/api/users.ts'
+import type { AllocationChange, DatedAllocation } from '../../../protocol/api/users.ts'
+import { amountText } from '../../../protocol/base/amount-text.ts'
 import { parseMonth } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import {
   amount,
   described,
+  integer,
   list,
   oneOf,
   optional,
@@ -57,6 +59,12 @@ const requestShape = record({
     described(
       'Required for a project: `ada`, `ada@site`, `%unix-group` or `claim:provider-group`.',
       list(text({ bytesMax: 1_024 }), { max: 5_000 }),
+    ),
+  ),
+  add: optional(
+    described(
+      '1 adds the amount and dates to the active allocation as a further grant.',
+      integer({ min: 0, max: 1 }),
     ),
   ),
   perUserLimit: optional(described('The most that one member may spend.', amount())),
@@ -121,8 +129,10 @@ async function setAllocation(
   // The price list has the site's time zone.
   const term = termOf(request, zoneOf(node.self.prices ?? { offset_minutes: 0 }))
   if (!term.ok) return refused('malformed', term.refusal)
+  const before = allocationOf(accountingOf(node), request)
   const response = await node.watchers.request(node.loop, {
     kind: 'allowanceSet',
+    isAdded: request.add === 1,
     wanted: {
       payer,
       name,
@@ -135,7 +145,29 @@ async function setAllocation(
       ...(each !== undefined && { each }),
     },
   })
-  return changeOf(node, request, response, caller)
+  const change = await changeOf(node, request, response, caller)
+  if (!change.ok || before?.state !== 'active') return change
+  const { allocation, notes } = change.value
+  return ok({ ...change.value, notes: [...replacementNotes(before, allocation), ...notes] })
+}
+
+/** Warns if a request cuts the active allocation short, or merges its grants. */
+function replacementNotes(before: DatedAllocation, after: DatedAllocation): string[] {
+  const { renewal } = after
+  const next = after.start > before.start ? after : renewal && renewal.start <= after.end && renewal
+  if (!next)
+    return before.grants && !after.grants
+      ? ['its grants are now one total; use --add to change a single grant']
+      : []
+  const left = BigInt(before.left ?? before.amount)
+  return [
+    `from ${next.start}, ${amountText(next.amount)} replaces the allocation that was to end on ` +
+      `${before.end}, of which ${amountText(left)} is left; to keep both, ` +
+      (next === after
+        ? `set ${amountText(before.amount)} from ${before.start} to ${before.end} again, then `
+        : '') +
+      'repeat this command with --add',
+  ]
 }
 
 function whyInvalid({ users }: Services, request: SetRequest): string | undefined {
@@ -205,6 +237,7 @@ function commandOf(verb: string, request: PayerName & Partial<SetRequest>): stri
     'billing',
     'allocation',
     verb,
+    ...(request.add === 1 ? ['--add'] : []),
     ...Object.entries(options).flatMap(([option, value]) =>
       value === undefined
         ? []

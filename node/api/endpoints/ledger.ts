@@ -43,6 +43,7 @@ import { federationView } from '../../views/site/federation-view.ts'
 import { openRows } from '../../views/site/open-items.ts'
 import { entryRow, evidenceRows, ledgerSummary } from '../../views/site/site-view.ts'
 import { entryProof } from '../ledger/entry-proof.ts'
+import { withCharge } from '../ledger/find-charge.ts'
 import { previewStatements } from '../ledger/ledger-draft.ts'
 import { digestOf, pairOf, prune, receiptOf, snapshot } from '../ledger/ledger-maintenance.ts'
 import { ledgerNotes, notesIn } from '../ledger/ledger-notes.ts'
@@ -348,7 +349,10 @@ export const ledgerEndpoints = [
       log: (params) => statementArgs(params),
     },
     json(operatorShape),
-    (node, params) => issueForOperator(node, operatorRequest(params)),
+    async (node, params) => {
+      const asked = await withCharge(node, operatorRequest(params))
+      return asked.ok ? issueForOperator(node, asked.value) : asked
+    },
   ),
 
   /**
@@ -359,14 +363,13 @@ export const ledgerEndpoints = [
     'POST /v1/view/ledger/draft',
     { socket: 'user', browser: 'admin', remote: 'admin' },
     json(draftShape),
-    async ({ tables, self }, params) =>
-      previewStatements(
-        { tables, self },
-        params.verb === 'credit'
-          ? { kind: 'creditRequested', ...params }
-          : { kind: 'operatorRequested', asked: operatorRequest(params) },
-        clock.now(),
-      ),
+    async (node, params) => {
+      if (params.verb === 'credit')
+        return previewStatements(node, { kind: 'creditRequested', ...params }, clock.now())
+      const asked = await withCharge(node, operatorRequest(params))
+      if (!asked.ok) return asked
+      return previewStatements(node, { kind: 'operatorRequested', asked: asked.value }, clock.now())
+    },
   ),
 
   /** Sets the maximum amount that `site` may owe this site. */

@@ -1,6 +1,7 @@
 // Local API endpoints for the site's users and their keys.
 
 import type { AccountResponse } from '../../../protocol/api/users.ts'
+import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { isoTime } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
@@ -16,6 +17,7 @@ import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { defaultNotifications, setDefaultNotifications } from '../../users/default-notifications.ts'
 import { addLoginKey, handleKeyRequest, tokensOf } from '../../users/key-requests.ts'
+import { eraseGuest } from '../../users/remove-user.ts'
 import { userSummaries } from '../../users/user-summaries.ts'
 import { logAdminAction } from '../admin-log.ts'
 import { verifyRequest } from '../request-target.ts'
@@ -199,7 +201,13 @@ export const usersEndpoints = [
       // The admin log must not link the name to its pseudonym.
       log: () => ['people', 'erase'],
     },
-    json(record({ user })),
-    async ({ users }, params) => users.erase(params.user),
+    json(record({ user: text({ bytesMax: 128 }) })),
+    async (node, { user: name }) => {
+      const [login = '', home = node.self.site, ...more] = name.split('@')
+      if (!userPattern.test(login) || !parseSiteName(home) || more.length > 0) {
+        return refused('malformed', `expected USER or USER@SITE, got ${JSON.stringify(name)}`)
+      }
+      return home === node.self.site ? node.users.erase(login) : eraseGuest(node, name)
+    },
   ),
 ]

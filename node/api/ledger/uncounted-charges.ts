@@ -56,7 +56,7 @@ async function compute({ tables, store, self }: Parts): Promise<readonly MonthOf
       if (!parsed.ok) continue
       for (const event of history.take({ index, ...parsed.value })) {
         if (event.kind !== 'accepted') continue
-        add([monthOf(event.said.at), event.hold.home, event.hold.host], event.moved)
+        add([monthOf(event.billedEpochMs), event.hold.home, event.hold.host], event.moved)
       }
     }
   } finally {

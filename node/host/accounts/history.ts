@@ -103,6 +103,25 @@ function isSameJob(one: HistoryRecord, other: SchedulerJobRow): boolean {
   return one.job === other.job && one.home === other.home && one.user === other.user
 }
 
+/** [NAME-9] Replaces `USER@SITE` with a pseudonym. Returns the number of changed records. */
+export async function eraseHistory(
+  store: HistoryStore,
+  { guest, pseudonym }: { readonly guest: string; readonly pseudonym: string },
+): Promise<number> {
+  let count = 0
+  for (const kind of ['assignment', 'job', 'stray'] as const) {
+    const renamed: HistoryRecord[] = []
+    for await (const one of recordsOf(store, kind)) {
+      if (`${one.user}@${one.home}` !== guest) continue
+      count++
+      if (renamed.push({ ...one, user: pseudonym }) >= deletesPerCommit)
+        await addRecords(store, kind, renamed.splice(0))
+    }
+    if (renamed.length > 0) await addRecords(store, kind, renamed)
+  }
+  return count
+}
+
 /** Deletes what ended before the time, and the oldest records beyond the limits. */
 export async function pruneHistory(store: HistoryStore, beforeEpochMs: number): Promise<void> {
   const keys: string[] = []

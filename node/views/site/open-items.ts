@@ -4,6 +4,8 @@
 import type { OpenRow } from '../../../protocol/api/ledger.ts'
 import { trancheIdOf, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { decimalCredits } from '../../../protocol/base/units.ts'
+import { requestIn } from '../../../protocol/rules/ledger/charge.ts'
 import { chargeFor, clauseMax } from '../../../protocol/rules/ledger/holds.ts'
 import type { HoldRecord, Proposal } from '../../../protocol/rules/ledger/tables.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
@@ -25,7 +27,7 @@ export function openRows(tables: Tables, own: SiteName, now: number): OpenRow[] 
     .map((hold) => holdRow(context, hold))
   const proposals = sorted(tables, 'ledgerProposals')
     .filter(([, { kind }]) => kind !== 'reconcile')
-    .map(([sid, proposal]) => proposalRow(context, sid, proposal))
+    .map(([sid, proposal]) => asRequest(proposalRow(context, sid, proposal), proposal))
   return [...holds, ...proposals].toSorted(
     (a, b) => Number(b.pastDue) - Number(a.pastDue) || a.sinceEpochMs - b.sinceEpochMs,
   )
@@ -93,6 +95,24 @@ function todoFor({ tables, own, now }: LedgerContext, hold: HoldRecord): string[
   if ((contract?.terms.arbiter ?? '') !== '') todo.push(`resolve ${id} --ruling FILE`)
   if (!isHome) todo.push(`forgive ${id} AMOUNT`)
   return todo
+}
+
+/** A request for a credit note is recorded as a payment of 0. */
+function asRequest(row: OpenRow, proposal: Proposal): OpenRow {
+  const request = requestIn(row.sid, proposal)
+  if (!request) return row
+  const { payment: _, ...rest } = row
+  const id = request.hold.slice(0, 16)
+  return {
+    ...rest,
+    kind: 'refund',
+    amount: String(request.amount),
+    detail: `${request.home} requests a credit note for hold ${id}: ${request.text}`,
+    todo:
+      row.role === 'author'
+        ? []
+        : [`forgive ${id} ${decimalCredits(request.amount)}`, `decline ${id} --reason TEXT`],
+  }
 }
 
 function proposalRow({ own, now }: LedgerContext, sid: string, proposal: Proposal): OpenRow {

@@ -23,6 +23,7 @@ import { checkNow } from '../../rules/ledger/entry.ts'
 import { logOrigin, parseStatement } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
 import { bundlesOf, type Bundle } from './bundles.ts'
+import { creditedHold, creditNoteFindings } from './credit-notes.ts'
 import type { LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
 import { findStart } from './pruned-log.ts'
@@ -105,6 +106,7 @@ export async function verifyLog(
   try {
     let entry: ReadEntry | undefined
     let done = start.bundle
+    const holds = new Set<Sid>()
     const replay = openReplay(
       site,
       (sealed, verifier) => (entry?.check ?? checkNow)(sealed, verifier),
@@ -126,6 +128,8 @@ export async function verifyLog(
       }
       for (entry of bundle.entries) {
         if (done++ >= start.index) found(...replay.take(entry.bytes, entry.read))
+        const credited = creditedHold(site, entry.read)
+        if (credited) holds.add(credited)
       }
       await compareTiles({ end: false })
       options.onProgress?.(done)
@@ -136,6 +140,10 @@ export async function verifyLog(
     if (summary && summary.decisions.length < decisions.length) {
       const number = summary.decisions.length + 1
       fault('I14', undefined, `decision ${number} is invalid or lacks the required votes`)
+    }
+    if (summary && holds.size > 0 && findings.length === 0) {
+      const search = { holds, terms: spill?.recordsOf('terms', () => true), signal: options.signal }
+      for await (const finding of creditNoteFindings(files, summary, search)) found(finding)
     }
     return { files, head, findings, findingsMore: more, summary }
   } finally {

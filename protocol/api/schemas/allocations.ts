@@ -30,6 +30,12 @@ export const datedAllocation = named(
     spent: amount('Charges minus refunds, plus the amounts granted to other sites.'),
     held: amount('The amount that is reserved for placed tasks.'),
     left: optional(amount('Absent if exceeding the allocation only causes a warning.')),
+    grants: optional(
+      list(
+        object({ ...termFields, amount: amount() }),
+        'The parts of the total, if it has several. Only active ones can be spent.',
+      ),
+    ),
     renewal: optional(object(grantFields, 'The allocation that follows this one.')),
     usage: optional(
       list(

@@ -30,7 +30,7 @@ import {
   type CopyState,
 } from '../ledger/delivery.ts'
 import { finishSnapshot } from '../ledger/snapshots.ts'
-import { countingTransfers } from '../ledger/usage-months.ts'
+import { countingTransfers } from '../ledger/transfers.ts'
 import { isQuarantined, quarantine } from '../links/quarantine.ts'
 import { isRecovering, isWritingSnapshot, noteCounterReceived } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'

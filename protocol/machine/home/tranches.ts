@@ -23,6 +23,7 @@ import { clampMicrocredits } from '../../base/units.ts'
 import { trancheTasksMax } from '../../rules/jobs/data/data-needs.ts'
 import { traitsOf } from '../../rules/jobs/platform/scheduler-traits.ts'
 import { addUsage, maxUsage, noUsage } from '../../rules/jobs/run.ts'
+import { holdValidMs } from '../../rules/ledger/billing-time.ts'
 import { trancheCommitment, trancheDocument } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
 import { noteHeld } from '../ledger/spending.ts'
@@ -59,7 +60,6 @@ import { promisedUntil } from './stall-timeout.ts'
 import { childBudgetOf } from './users/children.ts'
 
 const startGraceSeconds = 30
-const holdValidMs = 3_600_000
 const leaseAfterRentalMs = 3_600_000
 const rampTasksMin = 64
 /** Copying inputs of this size takes about as long as creating the task's directory. */

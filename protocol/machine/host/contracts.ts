@@ -4,6 +4,7 @@
 import { contractIdOf, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { emptyRanges } from '../../base/ranges.ts'
+import { gpuTermsFields } from '../../rules/ledger/billing-references.ts'
 import type { Logged } from '../../rules/ledger/ledger.ts'
 import type { ContractOffer, PairStatement, StatementOf } from '../../rules/ledger/statement.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
@@ -21,7 +22,7 @@ import { whyBlocked } from './blocks.ts'
 import { coresLeft, isDraining, memoryLeft } from './capacity.ts'
 import { exposedTo } from './exposure.ts'
 import { whyNoHold } from './guest-capacity.ts'
-import { isPriceOver } from './prices.ts'
+import { gpuTermsFor, isPriceOver } from './prices.ts'
 import { queueShareOf } from './queue-share.ts'
 import { noteOutcome, noteTasks } from './recent-calls.ts'
 import { deleteContract, slotsUsedBy } from './records.ts'
@@ -53,7 +54,7 @@ export function onContractOffer(
   if (!agreed.ok) return count(turn, `contract_not_agreed_${agreed.refusal.reason}`)
   noteOutcome(turn, mine, { kind: 'won', tasks: 0 })
   onAuctionClosed(turn, home, terms.auction)
-  openContract(turn, {
+  const contract = openContract(turn, {
     home,
     sid: logged.sid,
     id: contractIdOf(logged.sid),
@@ -75,6 +76,8 @@ export function onContractOffer(
     pricedUntilEpochMs: turn.now + turn.self.market.bidValidSeconds * 1_000,
     ...rentalTerms(mine, terms.tasks_max),
   })
+  const gpu = gpuTermsFor(turn, contract, terms.tariff)
+  if (gpu) issue(turn, { kind: 'settle', to: home, side: 'forgive', ...gpuTermsFields(gpu) })
 }
 
 /** Returns the fields by which a contract takes over the booking of a bid, if it is for a rental. */

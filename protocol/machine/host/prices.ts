@@ -6,7 +6,8 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { clampMicrocredits, formatDuration, hourMs } from '../../base/units.ts'
+import { clampMicrocredits, formatDuration, hourMs, zeroMicrocredits } from '../../base/units.ts'
+import type { GpuTerms } from '../../rules/ledger/billing-references.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
@@ -146,13 +147,32 @@ export function isDedicated(row: HostPriceRow): row is HostPriceRow & { readonly
   return row.for === 'rentals' && row.queue !== undefined
 }
 
-function tariffOf({ tariff }: Self, row: PriceRow, task: HostTask): TariffRates {
+function unitPrices(row: PriceRow, task: HostTask): Omit<GpuTerms, 'contract'> {
   const { gpus, allocated } = task
   const core_hour = clampMicrocredits(row.core_hour * BigInt(allocated?.rateFactor ?? 1))
   // The price of the GPUs is spread over the cores that are metered.
   const cores = allocated && allocated.rateFactor === undefined ? allocated.cores : task.cores
+  return { gpus, cores, core_hour, gpu_hour: row.gpu_hour }
+}
+
+/** Returns the list prices behind the rate of a contract with GPUs. */
+export function gpuTermsFor(turn: Turn, contract: HostContract, tariff: Sid): GpuTerms | undefined {
+  const agreed = turn.view.get('ledgerTariffs', tariff)
+  if (!agreed || !contract.gpus || contract.sid === '') return undefined
+  const task = contractTask(contract)
+  const current = priceForTask(turn, task, contract.row).row
+  const row = [current, ...pricesNow(turn).rows].find(
+    (one) => keyOf(tariffOf(turn.self, one, task)) === keyOf(agreed),
+  )
+  // The price list may have been reloaded since the bid.
+  const combined = !row && { core_hour: agreed.core_hour, gpu_hour: zeroMicrocredits }
+  return { contract: contract.sid, ...unitPrices(row ?? current, task), ...combined }
+}
+
+function tariffOf({ tariff }: Self, row: PriceRow, task: HostTask): TariffRates {
+  const units = unitPrices(row, task)
   return {
-    ...ratesFor({ ...row, core_hour }, { cores, gpus }),
+    ...ratesFor({ ...row, ...units }, units),
     speed_permille: tariff.speedPermille,
     factor_permille_max: row.factor_permille_max,
   }

@@ -33,7 +33,7 @@ import { onOldStatement, onStatementRefused } from './evidence-search.ts'
 import { isFrozen } from './evidence.ts'
 import { scheduleReconcile } from './quiet.ts'
 import { wantReceipt } from './receipts.ts'
-import { countingTransfers } from './usage-months.ts'
+import { countingTransfers } from './transfers.ts'
 
 const retryMs = 3_000
 /** Maximum number of unacknowledged statements in flight to one peer. */

@@ -56,6 +56,7 @@ export function addToJob(
     job: id as JobId,
     name: job.name,
     ...(times && { ran: times }),
+    ...(known?.credited !== undefined && { credited: known.credited }),
   })
 }
 

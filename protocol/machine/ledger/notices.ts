@@ -1,7 +1,7 @@
 // Queues notifications for users and external programs until the daemon reports that they were
 // delivered or abandoned.
 
-import { trancheIdOf, type Sid } from '../../base/ids.ts'
+import { contractIdOf, trancheIdOf, type Sid } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { UsageTotal } from '../../rules/jobs/run.ts'
 import type { HoldRecord } from '../../rules/ledger/tables.ts'
@@ -29,6 +29,8 @@ export function noteFinalUsage(
   const terms = view.get('ledgerContracts', hold.contract)?.terms
   if (self.usageRecords !== true || !terms) return
   const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
+  const { gpus, allocated } = view.get('hostContracts', contractIdOf(hold.contract)) ?? {}
+  const cores = allocated && allocated.rateFactor === undefined ? allocated.cores : terms.cores
   queueNotice(turn, `usage/${claim.sid}`, {
     kind: 'usage',
     epochMs: now,
@@ -37,6 +39,7 @@ export function noteFinalUsage(
     home: hold.home,
     job: terms.job,
     cores: terms.cores,
+    ...(gpus !== undefined && gpus > 0 && { gpu: { gpus, cores } }),
     heldEpochMs: tranche?.takenEpochMs ?? hold.askedEpochMs,
     used: claim.used,
     amount: claim.amount,

@@ -17,12 +17,13 @@ import {
 } from '../../rules/jobs/users/allowance.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HomeTranche } from '../model/home-records.ts'
+import type { UsageGroup } from '../model/log-records.ts'
 import { hasUserRules, payerOf, type JobPayer } from '../model/payers.ts'
 import type { Turn } from '../model/turn.ts'
 import { chargeTerm, termSpent } from './term-spending.ts'
 
 /** The part of a turn needed to update the totals. */
-interface SpendingWriter {
+export interface SpendingWriter {
   readonly now: number
   readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site' | 'people'>
@@ -71,18 +72,22 @@ function charge(turn: SpendingWriter, who: JobPayer, month: string, amount: bigi
   if (payer) chargeTerm(turn, payer, who.user, amount)
 }
 
+/** Adds to the totals of whichever payer a usage record was charged to. A refund is negative. */
+export function addUsed(turn: SpendingWriter, used: UsageGroup, amount: bigint): void {
+  const { home, month, user, project, granted, slice } = used
+  if (home !== turn.self.site || user === '' || (granted && !slice)) return
+  const paid = slice ? { allocation: project } : project !== '' && { project }
+  add(turn, { user, ...paid }, month, amount)
+}
+
 /** Recomputes the totals at startup and after the rules have changed. */
 export function countSpending(turn: Turn): void {
-  const { view, self, now } = turn
+  const { view, now } = turn
   for (const [key] of Array.from(view.entries('spending'))) view.remove('spending', key)
   if (!hasUserRules(turn)) return
   const oldest = monthAfter(monthOf(now), 1 - longestPeriodMonths)
   for (const [, used] of view.entries('usageMonths')) {
-    const { home, month, user, project, amount, refunded } = used
-    const isOther = used.granted && !used.slice
-    if (home !== self.site || month < oldest || user === '' || isOther) continue
-    const paid = used.slice ? { allocation: project } : project !== '' && { project }
-    add(turn, { user, ...paid }, month, amount - (refunded ?? 0n))
+    if (used.month >= oldest) addUsed(turn, used, used.amount - (used.refunded ?? 0n))
   }
   for (const [, tranche] of view.entries('homeTranches')) {
     if (tranche.state.kind !== 'settled') noteHeld(turn, tranche, heldFor(turn, tranche))

@@ -6,6 +6,7 @@
 
 import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { Payer } from '../../rules/jobs/users/allowance.ts'
+import { drawnAfter } from '../../rules/jobs/users/grants.ts'
 import { payerKey, payerName } from '../model/payers.ts'
 import type { Turn } from '../model/turn.ts'
 import type { TermSpending } from '../model/user-records.ts'
@@ -40,8 +41,11 @@ export function chargeTerm(turn: Writer, payer: Payer, user: string, amount: big
     const spent = clampMicrocredits(termSpent(view, payer, user) + amount)
     view.put('termSpending', `${keyOf(payer)}/${user}`, { sinceEpochMs: total.sinceEpochMs, spent })
   }
+  const { allowance } = payer
   view.put('termSpending', keyOf(payer), {
     ...total,
+    ...(allowance.period === 'total' &&
+      allowance.grants && { drawn: drawnAfter(allowance, total, { amount, nowMs: now }) }),
     spent: clampMicrocredits(total.spent + amount),
   })
 }

@@ -1,7 +1,7 @@
 // Maintains monthly totals of usage and cost for reports, since jobs themselves are purged after a
 // few weeks. Sites do not share user names with each other.
 //
-// Invariant: an amount is counted when the ledger transfers it, in the month of that statement. The
+// Invariant: an amount is counted when the ledger transfers it, in the month of its billing time. The
 // totals therefore match the invoices, even after a crash.
 
 import { sha256Hex } from '../../base/crypto.ts'
@@ -14,8 +14,6 @@ import {
   type TrancheId,
 } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import type { View } from '../../base/tables.ts'
 import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { OutputRequest } from '../../rules/jobs/output-names.ts'
 import {
@@ -32,8 +30,7 @@ import {
   longestPeriodMonths,
   slicedProject,
 } from '../../rules/jobs/users/allowance.ts'
-import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
-import type { Direction, HoldRecord } from '../../rules/ledger/tables.ts'
+import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { JobUsage, UsageGroup, UsageMonth } from '../model/log-records.ts'
@@ -64,54 +61,32 @@ const aggregatedPerDay = 10_000
 const jobOf = ({ job }: CoreTables['hostJobs']): string => job
 
 /** The part of a turn needed to count usage. */
-interface UsageWriter {
+export interface UsageWriter {
   /** Absent while an exported ledger is replayed. */
   readonly now?: number
   readonly view: Turn['view']
   readonly self: Pick<Turn['self'], 'site' | 'people'>
 }
 
-/** Logs a statement by calling `log`, and counts the amounts that it transfers. */
-export function countingTransfers<Logged>(
-  writer: UsageWriter,
-  log: (view: View<CoreTables>) => Outcome<Logged, LedgerRefusal>,
-): Outcome<Logged, LedgerRefusal> {
-  const { view, self } = writer
-  const moves: { readonly hold: HoldRecord; readonly amount: bigint }[] = []
-  let issuedEpochMs = 0
-  const logged = log({
-    ...view,
-    put(table, key, value) {
-      if (table === 'ledgerHolds') {
-        const hold = value as HoldRecord
-        const amount = hold.accepted - (view.get('ledgerHolds', key)?.accepted ?? 0n)
-        if (amount > 0n) moves.push({ hold, amount })
-      }
-      // Every statement is recorded as the latest of its direction.
-      if (table === 'ledgerDirections') issuedEpochMs = (value as Direction).at
-      view.put(table, key, value)
-    },
-  })
-  if (!logged.ok) return logged
-  for (const {
-    hold: { sid, home, host, grant },
-    amount,
-  } of moves) {
-    const job = view.get('homeTranches', trancheIdOf(sid))?.job
-    const who =
-      home === self.site && job !== undefined
-        ? ownerOf(writer, job)
-        : { ...noOwner, ...(grant !== '' && { granted: 1 as const }) }
-    const group = { month: monthOf(issuedEpochMs), home, site: host, ...who }
-    add(
-      writer,
-      group,
-      { ...nothing, amount: clampMicrocredits(amount) },
-      job === undefined ? undefined : { id: job },
-    )
-    noteSpent({ view, self, now: writer.now ?? issuedEpochMs }, { sid, home }, group.month, amount)
-  }
-  return logged
+/** Counts an amount that the ledger has transferred. `epochMs` is its billing time. */
+export function countCharge(
+  writer: Required<UsageWriter>,
+  { sid, home, host, grant }: HoldRecord,
+  { amount, epochMs }: { readonly amount: bigint; readonly epochMs: number },
+): void {
+  const job = writer.view.get('homeTranches', trancheIdOf(sid))?.job
+  const who =
+    home === writer.self.site && job !== undefined
+      ? ownerOf(writer, job)
+      : { ...noOwner, ...(grant !== '' && { granted: 1 as const }) }
+  const group = { month: monthOf(epochMs), home, site: host, ...who }
+  add(
+    writer,
+    group,
+    { ...nothing, amount: clampMicrocredits(amount) },
+    job === undefined ? undefined : { id: job },
+  )
+  noteSpent(writer, { sid, home }, group.month, amount)
 }
 
 /**
@@ -160,14 +135,27 @@ export function countOwnWork(turn: Turn, job: JobId, amount: Microcredits): void
 
 /** [ALLOW-8] Records a refund in a `jobUsage` record and in the totals of its group. */
 export function countRefund(
-  turn: Turn,
+  turn: UsageWriter,
   { key, record }: { readonly key: string; readonly record: JobUsage },
   refunded: Microcredits,
 ): void {
-  const { month, home, site, user, project, queue } = record
+  const { month, home, site, user, project, queue, granted, slice } = record
   const more = { ...nothing, refunded }
   putJobUsage(turn.view, key, { ...record, ...grown(record, more) })
-  add(turn, { month, home, site, user, project, queue }, more)
+  add(
+    turn,
+    {
+      month,
+      home,
+      site,
+      user,
+      project,
+      queue,
+      ...(granted && { granted }),
+      ...(slice && { slice }),
+    },
+    more,
+  )
 }
 
 /** Counts a guest task that has finished at this site. */

@@ -235,6 +235,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly kind: 'allowanceSet'
       readonly request: string
       readonly wanted: Omit<StoredAllowance, 'renewal'>
+      /** Adds a grant to the active allowance instead of replacing it. */
+      readonly isAdded?: boolean
     }
   | ({ readonly kind: 'allowanceRemoved'; readonly request: string } & PayerName)
   /** A user has signed in at the OpenID Connect provider. */

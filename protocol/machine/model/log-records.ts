@@ -5,6 +5,7 @@ import type { Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Frontier } from '../../base/merkle.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { RunTimes, UsageDetails, UsageTotal } from '../../rules/jobs/run.ts'
+import type { OpenCreditRequest } from '../../rules/ledger/charge.ts'
 
 /** Statement number `n` of epoch `e` in its author's sequence to one site. */
 export interface ReceiptNumber {
@@ -72,6 +73,21 @@ export interface JobUsage extends UsageMonth {
   readonly ran?: RunTimes
   /** Set if it is included in `spentDays`. */
   readonly summed?: 1
+  /** The part of `amount` for which the host has issued credit notes. */
+  readonly credited?: Microcredits
+}
+
+/** A credit note that this site has received, or the refusal of its request. */
+export interface CreditOutcome {
+  readonly host: SiteName
+  readonly hold: Sid
+  readonly request?: OpenCreditRequest
+  /** 0 for a refusal. */
+  readonly amount: Microcredits
+  /** The part of `amount` that was refunded to the job's owner. */
+  readonly refunded: Microcredits
+  readonly text: string
+  readonly epochMs: number
 }
 
 /** The cost of a user's archived `JobUsage` records of one day. */
@@ -172,6 +188,8 @@ export interface LogTables {
   jobUsage: JobUsage
   /** Always archived. By job: the keys of its `jobUsage` records that have been archived. */
   jobUsageKeys: readonly string[]
+  /** Always archived, because 0.4.0 lacks the table. Key 'own': the latest, oldest first. */
+  creditOutcomes: readonly CreditOutcome[]
   /** By `day/user`. */
   spentDays: SpentDay
   /** By pseudonym and last page. */

@@ -61,6 +61,8 @@ export interface UsageNotice {
   readonly home: SiteName
   readonly job: string
   readonly cores: number
+  /** The GPUs and the metered cores of one task; absent without GPUs. */
+  readonly gpu?: { readonly gpus: number; readonly cores: number }
   /** When this site accepted the work. */
   readonly heldEpochMs: number
   readonly used: UsageTotal

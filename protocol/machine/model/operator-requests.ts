@@ -2,7 +2,14 @@
 
 import type { Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { Charge } from '../../rules/ledger/charge.ts'
 import type { RelationRequest } from './relation-records.ts'
+
+/** The charge of an ended hold, which the daemon has read from the log. */
+export interface FoundCharge extends Charge {
+  /** The `creditMark` before the log was read. */
+  readonly mark: bigint
+}
 
 /** `hold` is a prefix of the hold's sid, such as a tranche id. */
 export type OperatorRequest =
@@ -15,14 +22,24 @@ export type OperatorRequest =
       readonly contested: Microcredits
       readonly reason: string
       readonly doc: Hash | ''
+      /** Makes it a request for a credit note. */
+      readonly charge?: FoundCharge
     }
   | { readonly verb: 'offer'; readonly hold: string; readonly amount: Microcredits }
   /** Agrees to the other site's latest proposal. An amount, if given, must match the proposal. */
   | { readonly verb: 'agree'; readonly hold: string; readonly amount?: Microcredits }
   | { readonly verb: 'clause'; readonly hold: string }
   | { readonly verb: 'ruling'; readonly hold: string; readonly note: string }
-  /** The host reduces its claim by this amount. */
-  | { readonly verb: 'forgive_claim'; readonly hold: string; readonly amount: Microcredits }
+  /** The host reduces its claim by this amount, or with `charge` issues a credit note. */
+  | {
+      readonly verb: 'forgive_claim'
+      readonly hold: string
+      readonly amount: Microcredits
+      readonly reference?: string
+      readonly charge?: FoundCharge
+    }
+  /** The host declines a request for a credit note. */
+  | { readonly verb: 'decline'; readonly hold: string; readonly reason: string }
   | {
       readonly verb: 'forgive_balance'
       readonly site: SiteName
@@ -38,6 +55,7 @@ export type OperatorRequest =
       readonly payer: 'us' | 'them'
       readonly reference: string
     }
+  | { readonly verb: 'erase_guest'; readonly guest: string; readonly pseudonym: string }
   | { readonly verb: 'settle_agree'; readonly settle: string }
   | { readonly verb: 'close'; readonly site: SiteName; readonly forgive: boolean }
   /** `job` is a prefix of the job id. Without an amount, refunds everything not yet refunded. */

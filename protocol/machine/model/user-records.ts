@@ -3,6 +3,7 @@
 import type { JobId } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { DatedAllowance, Period } from '../../rules/jobs/users/allowance.ts'
+import type { GrantSpending } from '../../rules/jobs/users/grants.ts'
 import type { Term } from '../../rules/jobs/users/term.ts'
 import type { TokenScope } from '../../rules/jobs/users/token.ts'
 
@@ -129,10 +130,9 @@ export interface StoredAllowance extends PayerName {
   readonly isCopy?: true
 }
 
-export interface TermSpending {
+export interface TermSpending extends GrantSpending {
   /** The time of the payer's first charge or top-up in the term. */
   readonly sinceEpochMs: number
-  readonly spent: Microcredits
   readonly toppedUp?: Microcredits
 }
 

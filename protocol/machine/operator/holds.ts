@@ -42,7 +42,7 @@ function findHold(turn: Turn, prefix: string): Found {
   if (only) return ok(only)
   return refused(
     'not_found',
-    `hold ${prefix} not found at this site; run 'gridnode billing ledger open'`,
+    `hold ${prefix} not found at this site; run 'gridnode billing ledger open', or copy all 12 digits from an invoice`,
   )
 }
 

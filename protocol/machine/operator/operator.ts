@@ -7,6 +7,8 @@ import { propose, vote } from '../federation/governance/motions.ts'
 import type { EventOf } from '../model/events.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import { answer, count, type Turn } from '../model/turn.ts'
+import { decline, issueCredit, requestCredit } from './credit-notes.ts'
+import { eraseGuest } from './erase-guest.ts'
 import * as holds from './holds.ts'
 import * as pairs from './pairs.ts'
 import { refund, topup } from './refunds.ts'
@@ -28,7 +30,9 @@ function execute(turn: Turn, params: OperatorRequest): OperatorResult {
     case 'accept':
       return holds.accept(turn, params)
     case 'dispute':
-      return holds.dispute(turn, params)
+      return params.charge
+        ? requestCredit(turn, params, params.charge)
+        : holds.dispute(turn, params)
     case 'offer':
       return holds.offer(turn, params)
     case 'agree':
@@ -38,7 +42,9 @@ function execute(turn: Turn, params: OperatorRequest): OperatorResult {
     case 'ruling':
       return holds.ruling(turn, params)
     case 'forgive_claim':
-      return holds.forgive(turn, params)
+      return params.charge ? issueCredit(turn, params, params.charge) : holds.forgive(turn, params)
+    case 'decline':
+      return decline(turn, params)
     case 'forgive_balance':
       return pairs.forgive(turn, params)
     case 'rule':
@@ -51,6 +57,8 @@ function execute(turn: Turn, params: OperatorRequest): OperatorResult {
       return pairs.close(turn, params)
     case 'refund':
       return refund(turn, params)
+    case 'erase_guest':
+      return eraseGuest(turn, params)
     case 'topup':
       return topup(turn, params)
     case 'settle_allocations':

@@ -20,6 +20,7 @@ import type { OperatorRequest } from '../model/operator-requests.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import type { PaymentRecord } from '../model/trust-records.ts'
 import type { Turn } from '../model/turn.ts'
+import { datedFor } from './dated-reference.ts'
 import {
   conflict,
   notFound,
@@ -103,7 +104,7 @@ export function settle(turn: Turn, request: RequestOf<'settle'>): OperatorResult
     side: 'offer',
     amount,
     payer: payer === 'us' ? 'author' : 'addressee',
-    reference,
+    reference: datedFor(turn, site, reference),
   })
   if (issued.ok) {
     const { sid } = issued.value
@@ -171,7 +172,13 @@ export function forgive(
         'must be above 0 and at most that',
     )
   }
-  const issued = issue(turn, { kind: 'settle', to: site, side: 'forgive', amount, reference })
+  const issued = issue(turn, {
+    kind: 'settle',
+    to: site,
+    side: 'forgive',
+    amount,
+    reference: datedFor(turn, site, reference),
+  })
   if (issued.ok)
     storePayment(turn, paymentKey(site, reference), { ...payment, sid: issued.value.sid })
   const detail = `forgave ${formatCredits(amount)} of ${formatCredits(owed)}`
@@ -202,7 +209,7 @@ export function settleAllocations(
     to: site,
     side: 'forgive',
     amount: zeroMicrocredits,
-    reference: paymentReference({ amount, reference }),
+    reference: datedFor(turn, site, paymentReference({ amount, reference })),
   })
   if (issued.ok) storePayment(turn, paymentKey(site, name), { ...payment, sid: issued.value.sid })
   return resultFromLedger(

@@ -5,17 +5,14 @@ import { compareBytes } from '../../base/ids.ts'
 import { monthOf } from '../../base/months.ts'
 import { ok } from '../../base/outcome.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
-import { endOf, monthsOfPeriod, type Payer } from '../../rules/jobs/users/allowance.ts'
-import { isOver, termState } from '../../rules/jobs/users/term.ts'
+import { endOf } from '../../rules/jobs/users/allowance.ts'
+import { isOver } from '../../rules/jobs/users/term.ts'
 import { wakeAll } from '../home/queue/parking.ts'
 import { topupKey } from '../home/users/allowances.ts'
 import { termFor } from '../home/users/terms.ts'
+import { refundJob, unrefunded } from '../ledger/job-refunds.ts'
 import { jobUsageOf } from '../ledger/job-usage.ts'
-import { countSpending } from '../ledger/spending.ts'
-import { timeOfUsage } from '../ledger/spent-days.ts'
-import { chargeTerm, termSpent, topUpTerm } from '../ledger/term-spending.ts'
-import { countRefund } from '../ledger/usage-months.ts'
-import type { JobUsage } from '../model/log-records.ts'
+import { topUpTerm } from '../ledger/term-spending.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import { payerOf } from '../model/payers.ts'
 import type { Turn } from '../model/turn.ts'
@@ -51,18 +48,7 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
   }
   // Nothing below can fail.
   const payer = payerOf(turn, { user, project })
-  let [left, restored] = [amount, 0n]
-  for (const [key, record] of records) {
-    const part = left < unrefunded(record) ? left : unrefunded(record)
-    if (part === 0n) continue
-    countRefund(turn, { key, record }, clampMicrocredits(part))
-    left -= part
-    if (payer) restored += restore(turn, payer, record, part)
-  }
-  const job = view.get('jobs', id)
-  const refunded = clampMicrocredits((job?.refunded ?? 0n) + amount)
-  if (job) view.put('jobs', id, { ...job, refunded })
-  countSpending(turn)
+  const restored = refundJob(turn, records, amount)
   wakeAll(turn)
   const effect = !payer
     ? 'no allocation applies to it'
@@ -71,19 +57,6 @@ export function refund(turn: Turn, request: Request<'refund'>): OperatorResult {
       : `${formatCredits(amount - restored)} of it belongs to a period that has ended; ` +
         `gridnode billing topup adds to the current allocation of ${payer.name}`
   return done(amount, `refunded ${formatCredits(amount)} for job ${id} of ${user}; ${effect}`)
-}
-
-/** Returns the part of a refund that the payer can spend again. */
-function restore(turn: Turn, payer: Payer, record: JobUsage, amount: bigint): bigint {
-  const { allowance } = payer
-  if (allowance.period !== 'total') {
-    return monthsOfPeriod(allowance.period, turn.now).includes(record.month) ? amount : 0n
-  }
-  if (timeOfUsage(record) < allowance.term.fromEpochMs) return 0n
-  const spent = termSpent(turn.view, payer, record.user)
-  const part = amount < spent ? amount : spent
-  chargeTerm(turn, payer, record.user, -part)
-  return isOver(termState(allowance.term, turn.now)) ? 0n : part
 }
 
 /** [ALLOW-9] A top-up applies to the period that contains its month, or to the current term. */
@@ -108,10 +81,6 @@ export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'
     `added ${formatCredits(amount)} to the allocation of ${payer.name} until the ` +
       `end of ${endOf(payer.allowance, now)}`,
   )
-}
-
-function unrefunded({ amount, refunded }: JobUsage): bigint {
-  return amount - (refunded ?? 0n)
 }
 
 function done(amount: bigint, detail: string): OperatorResult {

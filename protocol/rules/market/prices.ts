@@ -294,7 +294,10 @@ function nextChange({ hours = [], neededMs }: RowTimes, nowMs: number, zone: Zon
 }
 
 /** Returns the contract rates for such tasks; `core_hour` includes their GPUs. */
-export function ratesFor(row: PriceRow, { cores, gpus }: Processors): Rates {
+export function ratesFor(
+  row: Rates & Pick<PriceRow, 'gpu_hour'>,
+  { cores, gpus }: Processors,
+): Rates {
   const ofGpus = mulDivUp(row.gpu_hour, BigInt(gpus), BigInt(cores))
   return {
     task: row.task,

@@ -136,7 +136,10 @@ t('netting finds a cycle of debts, and the statements that would settle it', asy
   const shown = await run(ctx, ['balance', '--netting', '--from', folder], wide)
   assert.equal(shown.code, 0)
   assert.match(shown.out, '0.20 cr  a.example owes b.example owes c.example owes a.example\n')
-  assert.match(shown.out, /a\.example: settle, offer, to b\.example: 0\.20 cr, payer author, ref/)
+  assert.match(
+    shown.out,
+    /a\.example: gridnode billing ledger settle b\.example 0\.20* --paid-by us --ref/,
+  )
   assert.match(shown.out, '1 cycle would clear 0.60 cr of 3 debts')
   const two = [join(folder, 'a.example'), join(folder, 'b.example')]
   const less = await run(ctx, ['balance', '--netting', '--from', two[0]!, two[1]!])
@@ -223,7 +226,7 @@ t(
       run(ctx, ['invoice', site, '-p', '2025-06', '-f', format, '--dir', directory])
     type Doc = { invoice: { number: string } }
     const { invoice: head } = parsed<Doc>(await invoice(a.name, atB, 'json'))
-    assert.match(head.number, /^202506-[0-9A-F]{8}$/)
+    assert.match(head.number, /^202506-[0-9A-F]{8}-[0-9A-F]{6}$/)
     assert.equal(head as unknown, {
       number: head.number,
       date: '2025-06-30',
@@ -399,7 +402,7 @@ t('rejects invalid arguments with a message that states what was expected', asyn
       2,
       'the ledger of this site was not specified',
     ],
-    [['balance', '--netting'], 2, '--netting requires the ledgers of the sites'],
+    [['balance', '--netting', 'a.example'], 2, '--netting takes no site'],
     [['balance', 'z.example', '--from', a], 1, 'site z.example not found'],
     [['balance', 'a.example', 'b.example'], 2, 'expected one site'],
     [['reputation', 'a.example', '--from', a], 2, 'the ledger of another site is also required'],

@@ -209,6 +209,15 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     home.tables.get('links')!.delete(host.name)
     return { unlinkedMs: () => 5 * 60_000 }
   },
+  credit_requests({ home, host, world }) {
+    const reference = `credit request, hold ${'a'.repeat(64)}, 5 microcredits: slow`
+    const offer = { kind: 'settle', from: host.name, to: home.name, amount: 0n, reference }
+    home.tables.set('ledgerProposals', new Map([['1', { ...offer, atEpochMs: world.nowMs }]]))
+  },
+  credit_notes({ home, host, world }) {
+    const outcome = { host: host.name, hold: 'a', amount: 0n, text: 'no', epochMs: world.nowMs }
+    home.tables.set('creditOutcomes', new Map([['own', [outcome]]]))
+  },
   overdue({ home, host }) {
     const [creditor, debtor] = [home.name, host.name]
     const account = { creditor, debtor, held: 0n, asked: 0n, claimed: 0n, posted: 5n, settled: 0n }

@@ -113,6 +113,40 @@ t(
   },
 )
 
+t('[ALLOW-12] each grant of a project is available during its own term', () => {
+  const site = open()
+  const add = (allowance: DatedAllowance) =>
+    site.send({
+      kind: 'allowanceSet',
+      request: 'r',
+      isAdded: true,
+      wanted: { ...physics, allowance, members: [] },
+    })
+  const [brief, late] = [dated(50, 100, 100_000n), dated(150, 400, 70_000n)]
+  assert.match(add(brief), 'no active allocation')
+  site.set(dated(-9, 200))
+  site.set(brief)
+  assert.equal([add(brief), add(brief), site.row().renewal], ['project/physics', '', undefined])
+  add(late)
+  assert.equal(site.set(dated(-9, 400, total + 170_000n)), '')
+  const leftAt = (seconds: number): bigint => {
+    site.until(seconds)
+    return BigInt(site.row().left!)
+  }
+  site.submit()
+  site.finish()
+  assert.equal([leftAt(49), leftAt(50)], [total - 2_000n, total + 98_000n])
+  site.submit()
+  site.finish()
+  assert.equal([99, 100, 150, 200, 400].map(leftAt), [
+    total + 96_000n,
+    total - 2_000n,
+    total + 68_000n,
+    70_000n,
+    0n,
+  ])
+})
+
 t('[ALLOW-12] spending survives a restart, an extension, a supplement and a removal', () => {
   const site = open()
   const job = away()

@@ -1,12 +1,18 @@
 // Tests invoices: opening + invoiced - settled = closing, for every period and for each direction
 // separately.
 
+import { invoiceCsv, invoiceHead } from '../../../protocol/accounting/invoice-document.ts'
 import {
   contractText,
   openInvoice,
   type Invoice,
   type Period,
 } from '../../../protocol/accounting/invoice.ts'
+import { factsOfRun, usageRecords } from '../../../protocol/accounting/usage-records.ts'
+import { dayMs, hourMs } from '../../../protocol/base/units.ts'
+import { defaultTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
+import { gpuTermsFields } from '../../../protocol/rules/ledger/billing-references.ts'
+import { billingTime } from '../../../protocol/rules/ledger/billing-time.ts'
 import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, must, site, start } from '../rules/ledger/sites.ts'
 import { walkOf, type Walk } from './walk.ts'
@@ -137,6 +143,73 @@ t(
     assert.equal([open.map(({ claimed }) => claimed), closingBalance], [[300n], 0n])
   },
 )
+
+t('a line shows the GPU terms of its host only if they add up to the tariff', () => {
+  const withPrice = (gpuHour: number): Invoice => {
+    const walk = walkOf(us)
+    const tariff = walk.say(us, '*', {
+      kind: 'tariff',
+      task: 0n,
+      core_hour: 7_236_000_000n,
+      gib_hour: 0n,
+    })
+    const hold = walk.hold(them, us, 99_000_000, {
+      terms: { tariff, cores: 1, factor_permille: 1_250 },
+    })
+    const { contract } = walk.history.openHolds()[0]!
+    const terms = {
+      contract,
+      gpus: 2,
+      cores: 1,
+      core_hour: credits(36_000_000),
+      gpu_hour: credits(gpuHour),
+    }
+    walk.say(us, them, { kind: 'settle', side: 'forgive', ...gpuTermsFields(terms) })
+    walk.held(hold)
+    const usage = walk.say(
+      us,
+      them,
+      { kind: 'usage', hold, amount: 25_125_000n, final: 1, tasks: 1, core_s: 10, gib_s: 0 },
+      start + 10_000,
+    )
+    walk.accept(hold, usage, 25_000_000)
+    return invoiceOf(walk, all)
+  }
+  const invoice = withPrice(3_600_000_000)
+  assert.match(invoiceCsv(invoice, undefined), /,2,20,0,36,0,3600,1\.25,-0\.125\r\n$/)
+  assert.match(usageRecords(invoice.runs.map(factsOfRun), 'apel'), /"GPUs">2<.*"GpuSeconds">20</s)
+  assert.match(invoiceCsv(withPrice(1), undefined), ',"","",0,7236,0,"",1.25,-0.125')
+})
+
+t('one wrong clock does not move a charge, and a late acceptance keeps its date', () => {
+  // Days: the home's real time, then the timestamps of the hold, the usage and the acceptance.
+  for (const [name, real, asked, claimed, accepted, billed] of [
+    ['correct clocks', 0, 0, 1, 200, 200],
+    ['the home was ahead', 0, 40, 1, 40, 1],
+    ['the home is ahead', 40, 40, 1, 41, 1],
+    ['the home steps ahead', 0, 0, 1, 401, 1],
+    ['the home steps back', 0, 0, 3, 0, 3],
+    ['the host is ahead', 0, 0, 400, 1, 1],
+    ['the host steps back', 0, 0, 0, 3, 3],
+    ['both sequences are ahead', 0, 371, 400, 371, 0],
+  ] as const) {
+    const at = (days: number): number => start + days * dayMs
+    const hold = {
+      askedEpochMs: at(asked),
+      validUntilEpochMs: at(real) + hourMs,
+      claimedEpochMs: at(claimed),
+    }
+    assert.equal(billingTime(hold, at(accepted), 'home'), at(billed), name)
+  }
+})
+
+t('the same sites have different invoice numbers in two federations', () => {
+  const invoice = invoiceOf(world(), { fromEpochMs: start, untilEpochMs: start + dayMs })
+  const numbers = [invoice, { ...invoice, federation: hashOf('other') }].map(
+    (one) => invoiceHead(one, defaultTerms, 0)!.number,
+  )
+  assert.equal(new Set(numbers).size, 2)
+})
 
 t('an invoice with too many items has one line for each day and direction', () => {
   const walk = world()

@@ -24,7 +24,8 @@ export function limitText(of: Used): string {
  */
 export function lastSettled(settled: readonly LedgerEntryRow[], site: string): string {
   const last = settled.find(
-    ({ from, to, body }) => (from === site || to === site) && body['side'] !== 'offer',
+    ({ from, to, body }) =>
+      (from === site || to === site) && body['side'] !== 'offer' && body['amount'] !== '0',
   )
   const at = last?.body['at']
   return typeof at === 'number' ? new Date(at).toISOString().slice(0, 10) : ''
@@ -36,6 +37,7 @@ export function pendingItemText({ kind, site, role, asks, amount, payment }: Ope
   if (payment) {
     return `${site} reports that ${payment.debtor} paid ${cr} cr (reference: ${payment.reference})`
   }
+  if (kind === 'refund') return `${site} requests a credit note of ${cr} cr`
   if (kind === 'proposal') return `${site} offers to resolve a credit hold at ${cr} cr`
   return role === 'host'
     ? `${site} has not responded to a claim of ${cr} cr`

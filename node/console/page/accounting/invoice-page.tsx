@@ -8,9 +8,11 @@ import {
   invoiceCsv,
   invoiceHead,
 } from '../../../../protocol/accounting/invoice-document.ts'
+import { priceColumns, priceFormula } from '../../../../protocol/accounting/invoice-prices.ts'
 import {
   contractText,
   openInvoice,
+  settlementText,
   type Invoice,
   type InvoiceLine,
 } from '../../../../protocol/accounting/invoice.ts'
@@ -38,7 +40,7 @@ import { Banner, ErrorState, Loading } from '../shared/status.tsx'
 import { pendingItemText, waitsForUs } from './account-text.ts'
 import { invoiceCommand } from './commands.ts'
 import { instant } from './entry-fields.ts'
-import { accountActions, type LedgerAction } from './ledger-actions.ts'
+import { accountActions, creditNoteActions, type LedgerAction } from './ledger-actions.ts'
 import { StatementDialog } from './statement-button.tsx'
 
 const notesPerRequest = 1_000
@@ -160,7 +162,7 @@ function AccountActions({
   const { value } = useResponse('GET /v1/ledger', { everyMs: pollIntervalMs })
   const [chosen, setChosen] = useState<LedgerAction>()
   const pair = value?.pairs.find(({ site }) => site === them)
-  const items = (pair ? accountActions(pair) : []).map((order) => ({
+  const items = (pair ? [...accountActions(pair), ...creditNoteActions] : []).map((order) => ({
     label: order.title,
     onSelect: () => setChosen(order),
   }))
@@ -262,6 +264,8 @@ function Sums({
     }
     if (sums.settled > 0n)
       rows.push([`Settled by ${home === us ? 'us' : 'them'}`, sum(sums.settled)])
+    if (sums.credited > 0n)
+      rows.push([`Of that, credited by ${host === us ? 'us' : 'them'}`, sum(sums.credited)])
   }
   for (const { creditor, claimed, disputed } of open) {
     if (claimed > 0n) rows.push([`Claimed by ${creditor === us ? 'us' : 'them'}`, sum(claimed)])
@@ -311,17 +315,28 @@ function Sums({
         const part = lines.filter(({ creditor }) => creditor === host)
         return (
           part.length > 0 && (
-            <Card title={`Usage at ${host} by ${home}`} flush>
-              <Table
-                label={`usage at ${host}`}
-                columns={lineColumns}
-                rows={part}
-                keyOf={({ accepted }) => accepted.index}
-              />
-            </Card>
+            <>
+              <Card title={`Usage at ${host} by ${home}`} flush>
+                <Table
+                  label={`usage at ${host}`}
+                  columns={lineColumns}
+                  rows={part}
+                  keyOf={({ accepted }) => accepted.index}
+                />
+              </Card>
+              <Card title={`Prices of ${host}`} flush>
+                <Table
+                  label={`prices of ${host}`}
+                  columns={pricedColumns(part)}
+                  rows={part}
+                  keyOf={({ accepted }) => accepted.index}
+                />
+              </Card>
+            </>
           )
         )
       })}
+      {lines.length > 0 && <p>{capitalized(priceFormula)}</p>}
       {settlements.length > 0 && (
         <Card title="Settlements" flush>
           <Table
@@ -341,7 +356,7 @@ const entryLink = (index: number): Rendered => (
 )
 
 const lineColumns: readonly Column<InvoiceLine>[] = [
-  { title: 'Accepted', cell: ({ accepted }) => instant(accepted.at) },
+  { title: 'Accepted', cell: ({ billedEpochMs }) => instant(billedEpochMs) },
   { title: 'Entry', number: true, cell: ({ accepted }) => entryLink(accepted.index) },
   { title: 'Usage entry', number: true, cell: ({ usage }) => entryLink(usage.index) },
   {
@@ -354,13 +369,24 @@ const lineColumns: readonly Column<InvoiceLine>[] = [
   { title: 'Amount (cr)', number: true, cell: ({ amount }) => <Money amount={amount} /> },
 ]
 
+function pricedColumns(lines: readonly InvoiceLine[]): Column<InvoiceLine>[] {
+  return [
+    { title: 'Job', cell: ({ job }) => <span class="id">{job}</span> },
+    { title: 'Entry', number: true, cell: ({ accepted }) => entryLink(accepted.index) },
+    { title: 'Hold', cell: ({ hold }) => <span class="id">{hold.slice(0, 12)}</span> },
+    ...priceColumns
+      .filter(({ value }) => lines.some(value))
+      .map(({ title, value }) => ({ title, number: true, cell: value })),
+  ]
+}
+
 type Settled = Invoice['settlements'][number]
 
 const settledColumns: readonly Column<Settled>[] = [
-  { title: 'Agreed', cell: ({ said }) => instant(said.at) },
+  { title: 'Agreed', cell: ({ billedEpochMs }) => instant(billedEpochMs) },
   { title: 'Entry', number: true, cell: ({ said }) => entryLink(said.index) },
   { title: 'By', cell: ({ debtor }) => debtor },
-  { title: 'Method', cell: ({ how }) => how },
-  { title: 'Reference', wide: true, cell: ({ reference }) => plain(reference) },
+  { title: 'Method', cell: (one) => settlementText(one).how },
+  { title: 'Reference', wide: true, cell: (one) => plain(settlementText(one).text) },
   { title: 'Amount (cr)', number: true, cell: ({ amount }) => <Money amount={amount} /> },
 ]

@@ -35,6 +35,42 @@ const amountField = (name: string, label: string, amount: bigint | string): Fiel
   kind: 'credits',
 })
 
+const reasonField: Field = {
+  name: 'reason',
+  label: 'reason, recorded in both ledgers',
+  kind: 'text',
+}
+const chargeFields: readonly Field[] = [
+  { name: 'hold', label: 'hold, as shown on the invoice', kind: 'text' },
+  { name: 'amount', label: 'credits', kind: 'credits' },
+  reasonField,
+]
+
+/** The actions on an accepted charge. */
+export const creditNoteActions: readonly LedgerAction[] = [
+  {
+    title: 'Request a credit note…',
+    fields: chargeFields,
+    body: ({ hold = '', amount = '', reason = '' }) => ({
+      verb: 'dispute',
+      hold,
+      contested: amount,
+      reason,
+      doc: '',
+    }),
+  },
+  {
+    title: 'Issue a credit note…',
+    fields: chargeFields,
+    body: ({ hold = '', amount = '', reason = '' }) => ({
+      verb: 'forgive_claim',
+      hold,
+      amount,
+      reference: reason,
+    }),
+  },
+]
+
 export const exceedsReported = ({ asks, reported = asks }: OpenRow): boolean =>
   BigInt(asks) > BigInt(reported)
 
@@ -69,7 +105,7 @@ export function ledgerActionFor(row: OpenRow, todo: string): LedgerAction | unde
             'disputed amount in credits',
             beyond > 0n && beyond < remaining ? beyond : remaining,
           ),
-          { name: 'reason', label: 'reason, recorded in both ledgers', kind: 'text' },
+          reasonField,
         ],
         body: ({ contested = '', reason = '' }) => ({
           verb: 'dispute',
@@ -111,12 +147,24 @@ export function ledgerActionFor(row: OpenRow, todo: string): LedgerAction | unde
         fields: [],
         body: () => ({ verb: 'settle_agree', settle: hold }),
       }
+    case 'decline --reason':
+      return {
+        title: 'Decline…',
+        fields: [reasonField],
+        body: ({ reason = '' }) => ({ verb: 'decline', hold, reason }),
+      }
     default:
       return verb !== 'forgive'
         ? undefined
         : {
-            title: 'Reduce the claim…',
-            fields: [amountField('amount', 'credits to forgive', remaining)],
+            title: row.kind === 'refund' ? 'Issue a credit note…' : 'Reduce the claim…',
+            fields: [
+              amountField(
+                'amount',
+                'credits to forgive',
+                row.kind === 'refund' ? amount : remaining,
+              ),
+            ],
             body: ({ amount = '' }) => ({ verb: 'forgive_claim', hold, amount }),
           }
   }

@@ -42,7 +42,8 @@ export function PendingItem({
               `${hundredths(reported)} cr`}
           . <span class="note">{left}</span>
         </p>
-        {kind !== 'payment' && (
+        {kind === 'refund' && <p class="note">{sentence(detail)}</p>}
+        {kind !== 'payment' && kind !== 'refund' && (
           <p class="note">
             Credit hold <span class="id">{sid.slice(0, 8)}</span>: {sentence(detail)}
           </p>

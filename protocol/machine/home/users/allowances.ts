@@ -18,6 +18,7 @@ import {
   type NearlySpent,
   type Payer,
 } from '../../../rules/jobs/users/allowance.ts'
+import { unavailable } from '../../../rules/jobs/users/grants.ts'
 import { periodOf } from '../../../rules/jobs/users/slices.ts'
 import { isOver, termState } from '../../../rules/jobs/users/term.ts'
 import type { Obstacle } from '../../../rules/jobs/wait-reason.ts'
@@ -56,7 +57,7 @@ export function allowanceFor(turn: SpendingReader, who: JobPayer): Balance | und
 }
 
 export function balanceOf(turn: SpendingReader, found: Payer, user: string): Balance {
-  const { each, ...shared } = withTopups(turn, found)
+  const { each, ...shared } = withTopups(turn, withActiveGrants(turn, found))
   const payer = user === '' || each === undefined ? shared : { ...shared, each }
   const all = spendingAt(turn, payer)
   const own = payer.isProject ? spendingAt(turn, payer, user) : undefined
@@ -77,6 +78,15 @@ export function topupKey({ name, isProject }: Payer, month: string): string {
   return `${month}/${isProject ? 'project' : 'user'}/${name}`
 }
 
+function withActiveGrants(turn: SpendingReader, payer: Payer): Payer {
+  const { allowance } = payer
+  if (allowance.period !== 'total' || !allowance.grants) return payer
+  const spending = termTotal(turn.view, payer) ?? { spent: zeroMicrocredits }
+  const slicedBefore = (epochMs: number): bigint => grantedToOthers(turn, payer, epochMs)
+  const gets = allowance.gets - unavailable(allowance, spending, { nowMs: turn.now, slicedBefore })
+  return { ...payer, allowance: { ...allowance, gets: clampMicrocredits(gets) } }
+}
+
 /** [ALLOW-9] Adds the top-ups of the current period to the allowance. */
 function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
   const { period } = payer.allowance
@@ -95,11 +105,12 @@ function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
 export function grantedToOthers(
   { view, self, now }: SpendingReader,
   { name, isProject, allowance }: Payer,
+  untilEpochMs = Infinity,
 ): bigint {
   if (!isProject) return 0n
   const { fromEpochMs } = periodOf(allowance, now)
   return slicesOf(view, { authority: self.site, project: name })
-    .filter(({ startsEpochMs }) => startsEpochMs >= fromEpochMs)
+    .filter(({ startsEpochMs }) => startsEpochMs >= fromEpochMs && startsEpochMs < untilEpochMs)
     .reduce((sum, { amount }) => sum + amount, 0n)
 }
 

@@ -4,7 +4,12 @@
 // name of its project would otherwise become a label without a limit.
 
 import { monthAfter, monthOf } from '../../../base/months.ts'
-import { longestPeriodMonths, type Project } from '../../../rules/jobs/users/allowance.ts'
+import {
+  longestPeriodMonths,
+  type DatedAllowance,
+  type Project,
+} from '../../../rules/jobs/users/allowance.ts'
+import { grantsMax, termKey, withGrant } from '../../../rules/jobs/users/grants.ts'
 import { termState } from '../../../rules/jobs/users/term.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import { usageOf } from '../../ledger/usage-months.ts'
@@ -20,13 +25,24 @@ import { countQueues } from './queues.ts'
 const recordsMax = 50_000
 
 /** Like `onAllowanceRemoved`, responds with the key of the record, or '' if nothing has changed. */
-export function onAllowanceSet(turn: Turn, { request, wanted }: EventOf<'allowanceSet'>): void {
+export function onAllowanceSet(turn: Turn, event: EventOf<'allowanceSet'>): void {
+  const { request } = event
   const { view, now } = turn
-  const key = payerKey(wanted)
+  const key = payerKey(event.wanted)
   const known = view.get('allowances', key)
-  const detail = whyConfigured(turn, wanted) ?? whyNotSet(turn, wanted, known)
+  const current = known && currentOf(known, now)
+  const active = current && termState(current.term, now) === 'active' ? current : undefined
+  const wanted = { ...event.wanted, allowance: combined(active, event) }
+  const detail =
+    whyConfigured(turn, wanted) ??
+    (event.isAdded ? whyNotAdded(active, wanted) : undefined) ??
+    whyNotSet(turn, wanted, known)
   if (detail !== undefined) return answer(turn, request, { kind: 'refused', code: 'state', detail })
-  const next = known ? updated(known, wanted, now) : wanted
+  const { renewal, ...rest }: StoredAllowance = known ? updated(known, wanted, now) : wanted
+  // A grant may first have been set as a renewal by mistake.
+  const isMistake =
+    event.isAdded && renewal && termKey(renewal.term) === termKey(event.wanted.allowance.term)
+  const next = { ...rest, ...(renewal && !isMistake && { renewal }) }
   if (known && valuesOf(settled(known, now)) === valuesOf(next)) {
     return answer(turn, request, { kind: 'done', detail: '' })
   }
@@ -103,6 +119,26 @@ function whyConfigured({ self }: Turn, who: PayerName): string | undefined {
   )
 }
 
+/** A request that repeats the total and the dates keeps the grants. */
+function combined(
+  active: DatedAllowance | undefined,
+  { wanted: { allowance }, isAdded }: EventOf<'allowanceSet'>,
+): DatedAllowance {
+  if (active && isAdded) return withGrant(active, allowance)
+  const isSame = active?.gets === allowance.gets && termKey(active.term) === termKey(allowance.term)
+  return isSame && active.grants ? { ...allowance, grants: active.grants } : allowance
+}
+
+function whyNotAdded(
+  active: DatedAllowance | undefined,
+  { payer, name, allowance: { grants = [] } }: StoredAllowance,
+): string | undefined {
+  if (!active) return `${payer} ${name} has no active allocation to add a grant to`
+  return grants.length > grantsMax
+    ? `an allocation has at most ${grantsMax} grants; renew it instead`
+    : undefined
+}
+
 function whyNotSet(
   { view, now }: Turn,
   wanted: StoredAllowance,
@@ -124,7 +160,8 @@ function valuesOf({ allowance, renewal, members, each }: StoredAllowance): strin
   const terms = [allowance, ...(renewal ? [renewal] : [])].map(({ gets, beyond, over, term }) =>
     [gets, beyond, over, term.fromEpochMs, term.untilEpochMs, term.removedEpochMs].join(' '),
   )
-  return JSON.stringify([terms, members, String(each)])
+  const grants = allowance.grants?.map(({ gets, term }) => `${gets} ${termKey(term)}`)
+  return JSON.stringify([terms, grants, members, String(each)])
 }
 
 /** Applies a renewal that has taken effect. */

@@ -33,6 +33,8 @@ interface Limits {
 export interface DatedAllowance extends Limits {
   readonly period: 'total'
   readonly term: Term
+  /** Present if it has several. `gets` is then their sum, and `term` ends with the last. */
+  readonly grants?: readonly Pick<DatedAllowance, 'gets' | 'term'>[]
 }
 
 export type Allowance =
