@@ -372,6 +372,7 @@ export const commandTable: CommandTable = {
       'clock',
       'backup',
       'restore',
+      'repair',
       'downgrade',
       'metrics',
       'guests',
@@ -418,6 +419,12 @@ export const commandTable: CommandTable = {
     isLocal: true,
     summary: 'restore a site from a backup',
     load: async () => (await import('./commands/ledger/repair.ts')).restore,
+  },
+  repair: {
+    role: 'administrator',
+    isLocal: true,
+    summary: 'check the database and repair damaged records',
+    load: async () => (await import('./commands/daemon/repair-database.ts')).repair,
   },
   downgrade: {
     role: 'administrator',

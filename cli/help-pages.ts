@@ -181,6 +181,7 @@ The data directory contains the following. Some entries exist only when they are
   history                    load and price history for 90 days; safe to delete
   clock                      the last confirmed time
   last-backup                a record of the most recent backup
+  damage-check               the position and findings of the database check
   node.sock, admin.sock      the command line's sockets, for users and for administrators
   console.sock               the web console's socket
   node.lock/                 the lock that prevents a second daemon from starting

@@ -117,7 +117,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
           }),
           (one) => one.stop(),
         )
+  opened.add(parts.damageWatch, (one) => one.stop()).start(network)
   const health = openSiteHealth({
+    damage: () => parts.damageWatch.damage(),
     standby,
     siteClock: parts.time.siteClock,
     logger,
@@ -231,6 +233,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     tables: loop.tables,
     store,
     confirmed: store.confirmed,
+    damageWatch: parts.damageWatch,
     network,
     watchers,
     chunks,

@@ -9,10 +9,12 @@ import { chunkGraceMs, maintainSpool } from './host/spool-space.ts'
 import { get } from './loop/tables.ts'
 import { requireFreePorts } from './net/free-ports.ts'
 import { selfOf } from './self.ts'
+import { DamageWatch } from './site/damage/damage-watch.ts'
 import { readKeys, runningKeyUses, type Keys } from './site/identity.ts'
 import { readNamedKeys, requireNewestKeys } from './site/key-rings.ts'
 import type { HeldSite, Leadership } from './site/open-site.ts'
 import { openChunkStore, type ChunkStore } from './staging/chunk-store.ts'
+import { checkedReads } from './store/damage/checked-reads.ts'
 import { checkMark, markName } from './store/high-water-mark.ts'
 import type { Store } from './store/level.ts'
 import {
@@ -44,6 +46,7 @@ export interface Storage extends Phase {
   readonly snapshots: SnapshotFiles
   readonly chunks: ChunkStore
   readonly time: ClockWatch
+  readonly damageWatch: DamageWatch
 }
 
 export function openStorage(
@@ -69,10 +72,16 @@ export function openStorage(
       one.stop(),
     )
     const snapshots = openSnapshotFiles(join(directory, snapshotsDirectory))
+    const damageWatch = new DamageWatch({ directory, store: database, tables, logger })
+    damageWatch.open()
+    const checked = {
+      ...database,
+      ...checkedReads(database, (damage) => database.inspection?.damageMet.notify(damage)),
+    }
     const chunks = opened.add(
       await openChunkStore({
         directory: join(directory, 'chunks'),
-        database,
+        database: checked,
         bytesMax: config.staging.spoolBytesMax,
         graceMs: chunkGraceMs,
         logger,
@@ -81,8 +90,18 @@ export function openStorage(
       (one) => one.close(),
     )
     // A step may record that a result has arrived, so its chunks must be durable no later.
-    const store: Store = { ...database, commit: (writes) => chunks.commit(writes) }
+    const store: Store = { ...checked, commit: (writes) => chunks.commit(writes) }
     opened.add(maintainSpool(tables, chunks, logger), (one) => one.stop())
-    return { leadership: site.leadership, keys, store, tables, self, snapshots, chunks, time }
+    return {
+      leadership: site.leadership,
+      keys,
+      store,
+      tables,
+      self,
+      snapshots,
+      chunks,
+      time,
+      damageWatch,
+    }
   })
 }

@@ -134,6 +134,7 @@ const lazyForCli = [
   'node/config/reference.ts',
   'node/console/offline.ts',
   'node/site/restore.ts',
+  'node/site/damage/rebuild.ts',
   'node/downgrade/downgrade.ts',
   'node/console/page-build.ts',
   'node/scheduler/native/observe.ts',

@@ -4,6 +4,7 @@ import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ApiError } from '../../protocol/api/jobs.ts'
 import { listingCoding, type Route } from '../../protocol/api/route-request.ts'
+import { streamErrorHeader, type StreamError } from '../../protocol/api/stream-error.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {
@@ -72,6 +73,7 @@ export async function requestStream(carrier: Carrier, call: Call): Promise<Incom
       path: carrier.prefix + call.path,
       ...(call.signal ? { signal: call.signal } : {}),
       headers: {
+        [streamErrorHeader]: '1',
         ...carrier.headers,
         ...call.headers,
         ...(call.body ? { 'content-length': call.body.length } : {}),
@@ -167,7 +169,10 @@ export async function* linesOf<Line>(incoming: IncomingMessage): AsyncIterable<L
     for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10)) {
       const line = rest.subarray(0, end).toString().trim()
       rest = rest.subarray(end + 1)
-      if (line !== '') yield JSON.parse(line) as Line
+      if (line === '') continue
+      const item = JSON.parse(line) as Partial<StreamError> | null
+      if (item?.streamError) throw failure(item.streamError.code, item.streamError.message)
+      yield item as Line
     }
     if (rest.length > lineBytesMax) throw new Error("a line in the daemon's response is too long")
   }

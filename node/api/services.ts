@@ -20,6 +20,7 @@ import type { SiteHealth } from '../monitoring/site-health.ts'
 import type { SiteMetrics } from '../monitoring/site-metrics.ts'
 import type { Network } from '../net/interface.ts'
 import type { Serving } from '../serving.ts'
+import type { DamageWatch } from '../site/damage/damage-watch.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { Store } from '../store/level.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
@@ -46,6 +47,7 @@ export interface Services {
   readonly store: Store
   /** The store's `confirmed`, which only a site with failover has. */
   readonly confirmed?: Store['confirmed']
+  readonly damageWatch: Pick<DamageWatch, 'repair'>
   readonly chunks: ChunkStore
   /** The chunk store as a browser or remote client may use it. */
   readonly uploads: Uploads

@@ -3,11 +3,13 @@
 // Invariants: a body never exceeds its limit, and all bodies share one memory budget, of which one
 // user cannot take everything. A stream is written only as fast as the client reads, and its source
 // is closed when the client disconnects. If the source fails, the connection is closed without a
-// proper ending, so a client cannot mistake a partial response for a complete one.
+// proper ending, or with an error line, so a client cannot mistake a partial response for a complete
+// one.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ApiError } from '../../protocol/api/jobs.ts'
 import { listingCoding } from '../../protocol/api/route-request.ts'
+import { streamErrorHeader, type StreamError } from '../../protocol/api/stream-error.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'
@@ -17,6 +19,7 @@ import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
 import {
   apiStatus,
+  damageRefusal,
   refused,
   type ApiReason,
   type ApiRefusal,
@@ -173,7 +176,14 @@ export async function writeResponse(
         : clock.every(options.quietMs, () => {
             if (!response.writableEnded && !response.writableNeedDrain) response.write('\n')
           })
-    await writeStream(response, result, line, options).finally(() => keepAlive?.stop())
+    const lastLine = (error: unknown): Uint8Array | undefined => {
+      const refusal = response.req.headers[streamErrorHeader] && damageRefusal(error)
+      if (!refusal) return undefined
+      return line({
+        streamError: { code: refusal.reason, message: refusal.detail },
+      } satisfies StreamError)
+    }
+    await writeStream(response, result, line, options, lastLine).finally(() => keepAlive?.stop())
   } else if (isFile(result)) {
     await writeFile(response, result, options)
   } else {
@@ -226,6 +236,7 @@ async function writeStream<Item>(
   items: AsyncIterable<Item>,
   encode: (item: Item) => Uint8Array,
   { signal, stallMs }: WriteOptions,
+  lastLine?: (error: unknown) => Uint8Array | undefined,
 ): Promise<void> {
   // Send the status before the first byte is available.
   response.flushHeaders()
@@ -241,6 +252,8 @@ async function writeStream<Item>(
     signal.throwIfAborted()
     response.end()
   } catch (error) {
+    const last = lastLine?.(error)
+    if (last) return void response.end(last)
     if (signal.aborted || error instanceof StalledReader) response.destroy()
     else abortResponse(response)
     // Not awaited, because the source may hang.

@@ -2,6 +2,7 @@
 // in the daemon and is reported as `internal`.
 
 import { refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { damageOf, describePublicly, isCorrupt } from '../store/damage/damage.ts'
 
 /** All codes of `ApiError`, each with its HTTP status. */
 export const apiStatus = {
@@ -65,6 +66,14 @@ export interface ApiRefused {
 }
 
 export type Reply<T> = Promise<Outcome<T, ApiRefusal>>
+
+/** Explains an error that damage in the database has caused. */
+export function damageRefusal(error: unknown): ApiRefusal | undefined {
+  if (!isCorrupt(error)) return undefined
+  const what = describePublicly(damageOf(error))
+  const detail = `${what} is damaged at this site; its administrator must run 'gridnode admin repair'`
+  return { reason: 'internal', detail }
+}
 
 export function refused(reason: ApiReason, detail: string): ApiRefused {
   return refuse({ reason, detail })

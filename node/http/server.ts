@@ -30,7 +30,7 @@ import {
   type BodyBudget,
 } from './exchange.ts'
 import { listen, listenAt, removeSocket } from './listen.ts'
-import { refused, type ApiReason, type ApiRefusal, type Reply } from './refusal.ts'
+import { damageRefusal, refused, type ApiReason, type ApiRefusal, type Reply } from './refusal.ts'
 import { checkQuery, findEndpoint, shorten, split } from './routing.ts'
 import { openShares, type Shares } from './shares.ts'
 import { boundUnauthenticated, type Unauthenticated } from './unauthenticated.ts'
@@ -401,7 +401,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
     response.destroy()
     return
   }
-  const detail = "internal error; see the daemon's log"
+  const detail = damageRefusal(error)?.detail ?? "internal error; see the daemon's log"
   await finishRefused(shared, request, response, { reason: 'internal', detail })
 }
 

@@ -1,7 +1,8 @@
-// The health checks of the spool, and of the file systems of the data directory and `staging.jobs`.
+// The health checks of stored data: the database, the spool, and their file systems.
 
 import type { Finding } from '../../protocol/api/health.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
+import { describePublicly } from '../store/damage/damage.ts'
 import type { HealthFacts } from './health-facts.ts'
 
 export function checkDisks({
@@ -20,6 +21,18 @@ export function checkDisks({
   return {
     text: `the site accepts no work: ${jobsFault}`,
     todo: 'check its free space, inodes, quota, mount and export; the site then resumes by itself',
+  }
+}
+
+export function checkDamage({
+  damage = [],
+}: HealthFacts): Pick<Finding, 'text' | 'todo' | 'count'> | undefined {
+  if (!damage[0]) return undefined
+  const more = damage.length > 1 ? ` (and ${damage.length - 1} more)` : ''
+  return {
+    text: `${describePublicly(damage[0])} is damaged${more}; backups fail until it is repaired`,
+    todo: "keep the existing backups, check the disk, and run 'gridnode admin repair'",
+    count: damage.length,
   }
 }
 

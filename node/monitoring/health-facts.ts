@@ -7,6 +7,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { RouteStatus } from '../net/interface.ts'
 import type { DriverFindings } from '../scheduler/driver.ts'
+import type { Damage } from '../store/damage/damage.ts'
 
 type HealthSelf =
   | 'site'
@@ -43,6 +44,7 @@ export interface HealthFacts {
   readonly sandboxFault?: string | undefined
   /** Free space in the data directory; undefined if the system does not report it. */
   readonly diskBytesFree: number | undefined
+  readonly damage?: readonly Damage[]
   /** Why `staging.jobs` can hold no task. */
   readonly jobsFault?: string | undefined
   readonly spool: { readonly bytes: number; readonly bytesMax: number }

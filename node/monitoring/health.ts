@@ -28,7 +28,7 @@ import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './ac
 import { checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { creditNoteChecks } from './credit-note-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
-import { checkDisks, checkSpool } from './disk-findings.ts'
+import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import { governanceChecks } from './governance-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
@@ -101,6 +101,7 @@ const checks: Readonly<Checks> = {
   },
 
   disk: checkDisks,
+  damage: checkDamage,
 
   database({ commitSeconds }) {
     if (commitSeconds < 10) return undefined

@@ -21,6 +21,7 @@ import { keyPath } from '../site/identity.ts'
 import { readLastBackup } from '../site/last-backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { JobsSpace } from '../staging/jobs-space.ts'
+import type { Damage } from '../store/damage/damage.ts'
 import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
 import type { Measurements } from '../system/measurements.ts'
@@ -52,6 +53,7 @@ interface SiteHealthParts {
   readonly standby?: StandbyWatch | undefined
   readonly pool: Pick<PoolKeeper, 'strays' | 'faults'>
   readonly probe: Pick<SiteProbe, 'latest'>
+  damage(): readonly Damage[]
   /** Why a valid config is unusable at this site. */
   configRefusal(config: Config): string | undefined
   /** Returns the config currently in effect. */
@@ -76,7 +78,7 @@ interface CachedHealth {
   readonly config: Config
   readonly drainedEpochMs: number | undefined
   readonly stepMs: number | undefined
-  /** Changes with the config file and with each backup. */
+  /** Changes with the config file, each backup and known damage. */
   readonly stamp: string
   readonly response: Promise<HealthResponse>
 }
@@ -145,6 +147,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       sandboxFault: parts.driver.isolation?.sandboxFault,
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,
+      damage: parts.damage(),
       jobsFault: (await parts.jobsSpace.check()).fault,
       spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },
       commitSeconds: Math.max(commit.worst(), commit.pending()),
@@ -171,8 +174,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     check() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
-      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state}`
       const stepMs = parts.siteClock.status().step?.byMs
+      const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state} ${parts.damage().length}`
       const isSame =
         cached?.config === config &&
         cached.drainedEpochMs === drainedEpochMs &&

@@ -29,8 +29,18 @@ import { ledgerHead, type LedgerHead } from '../../protocol/rules/ledger/tables.
 import { configFileName } from '../config/config.ts'
 import { hasEntry, includeName, isLink, readInitDefaults } from '../config/files/sources.ts'
 import { commitCountPath, parseCommitCount } from '../store/commit-count.ts'
+import {
+  damageOf,
+  describeDamage,
+  firstDamage,
+  isCorrupt,
+  type Damage,
+} from '../store/damage/damage.ts'
+import { ledgerScan } from '../store/damage/ledger-check.ts'
+import { fileScan } from '../store/damage/table-check.ts'
 import { markName } from '../store/high-water-mark.ts'
 import { openStore, type Store } from '../store/level.ts'
+import { StoreError } from '../store/store-error.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 import { syncDirectory } from '../system/files.ts'
@@ -41,6 +51,7 @@ import {
   copyEntries,
   protectAndSync,
 } from './backup.ts'
+import { checkFileName } from './damage/check-file.ts'
 import { requireOwner } from './directory-access.ts'
 import { loadDeployed } from './enrollment/planned-config.ts'
 import { readLeader } from './failover/status-files.ts'
@@ -72,6 +83,8 @@ interface RestoreOptions {
   readonly rootKey?: RootKeySource | undefined
   /** Also replaces a database that is not older than the backup. */
   readonly replace?: boolean
+  /** Skips the verification of the backup's records. */
+  readonly allowDamage?: boolean
 }
 
 export interface Restored extends Recovered {
@@ -104,6 +117,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     await copyEntries([source], { from: backup, to: work })
     renameSync(join(work, source), join(work, databaseName))
     await protectAndSync(work)
+    if (!options.allowDamage) await requireIntact(join(work, databaseName), backup)
     const head = await headOf(
       await openStore(join(work, databaseName), { acceptLostCommits: true }),
     )
@@ -194,6 +208,33 @@ function requireOwnSite(directory: string, backup: string): void {
   )
 }
 
+async function requireIntact(database: string, backup: string): Promise<void> {
+  const damage = await damageIn(database).catch((error: unknown) => {
+    if (!isCorrupt(error)) throw error
+    return damageOf(error)
+  })
+  if (!damage) return
+  throw new StoreError(
+    'CORRUPT',
+    `${describeDamage(damage)} is damaged in the backup ${backup}; nothing was changed. Restore ` +
+      "another backup. If none is intact, add --allow-damage, and then run 'gridnode admin repair'",
+  )
+}
+
+async function damageIn(database: string): Promise<Damage | undefined> {
+  // The files are checked first, because opening may compact them.
+  let damage = await firstDamage(fileScan(database))
+  if (damage) return damage
+  const store = await openStore(database, { acceptLostCommits: true })
+  try {
+    for (const scan of [ledgerScan(store), ...store.inspection!.scans])
+      damage ??= await firstDamage(scan)
+    return damage
+  } finally {
+    await store.close()
+  }
+}
+
 async function headOf(store: Store): Promise<LedgerHead | undefined> {
   try {
     return ledgerHead(draft<CoreTables>(await store.loadAll()))
@@ -259,7 +300,7 @@ async function moveIntoPlace(
         leaderDirectory,
       ]
   // The old database is moved first, along with the copy that an interrupted open would restore.
-  for (const name of [...old, lastBackupName, ...names]) {
+  for (const name of [...old, lastBackupName, checkFileName, ...names]) {
     if (!hasEntry(join(directory, name))) continue
     mkdirSync(replaced, { recursive: true, mode: 0o700 })
     renameSync(join(directory, name), join(replaced, name))

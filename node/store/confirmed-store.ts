@@ -43,6 +43,7 @@ export function confirmedStore(
     loadAll: () => onceConfirmed(store.loadAll()),
     copyTo: (directory) => onceConfirmed(store.copyTo(directory)),
     scanError: store.scanError,
+    ...(store.inspection && { inspection: store.inspection }),
     confirmed: () => confirmed,
     async close() {
       await confirmed.catch(() => undefined)

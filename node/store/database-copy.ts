@@ -78,7 +78,7 @@ async function copyOnce(
  * Returns the tables that are older than every write-ahead log. A newer one may be incomplete, with
  * a number that the manifest has not reserved: both databases would then write to the same file.
  */
-function sharedTables(names: readonly string[]): Set<string> {
+export function sharedTables(names: readonly string[]): Set<string> {
   const logs = names.filter((name) => /^\d+\.log$/.test(name)).map((name) => parseInt(name, 10))
   const oldestLog = logs.length > 0 ? Math.min(...logs) : 0
   return new Set(names.filter((name) => /^\d+\.ldb$/.test(name) && parseInt(name, 10) < oldestLog))

@@ -14,6 +14,7 @@ import { nodeKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { codeOf } from '../system/failure.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
+import { derivedHashes } from './damage/ledger-check.ts'
 import type { Store } from './level.ts'
 import { StoreError, storeError } from './store-error.ts'
 
@@ -134,20 +135,22 @@ export async function checkMark(
 
 /** Computes the root hash of the first `size` entries from stored tree nodes. */
 async function rootAt(store: Pick<Store, 'get'>, size: number): Promise<Uint8Array> {
-  const keys: string[] = []
+  const places: [level: number, index: number][] = []
   frontierAt(size, (level, index) => {
-    keys.push(nodeKey(level, index))
+    places.push([level, index])
     return new Uint8Array(32)
   })
-  const nodes = new Map<string, Uint8Array>()
-  for (const key of keys) {
-    const node = await store.get('ledgerNodes', key)
-    if (!(node instanceof Uint8Array)) {
-      throw new StoreError('CORRUPT', `tree node ${key} is missing from the database`)
+  // A damaged node must not keep the daemon, which repairs it, from starting.
+  const hashAt = derivedHashes(store)
+  const peaks: Uint8Array[] = []
+  for (const place of places) {
+    const node = await hashAt(...place)
+    if (!node) {
+      throw new StoreError('CORRUPT', `tree node ${nodeKey(...place)} is missing from the database`)
     }
-    nodes.set(key, node)
+    peaks.push(node)
   }
-  return root(frontierAt(size, (level, index) => nodes.get(nodeKey(level, index)) as Uint8Array))
+  return root({ size, peaks })
 }
 
 function checkOf({ origin, size, root: rootHash }: Mark): string {

@@ -15,8 +15,20 @@ import { attachArchive } from '../../protocol/base/archive.ts'
 import { integer, record, shaped } from '../../protocol/base/shape.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
 import { syncDirectory } from '../system/files.ts'
+import { Listeners } from '../system/listeners.ts'
 import { attachRanges, type ReadRange } from './archive-range.ts'
 import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
+import {
+  DamageError,
+  damageOf,
+  firstDamage,
+  isCorrupt,
+  type Damage,
+  type Scan,
+} from './damage/damage.ts'
+import { firstLedgerDamage } from './damage/ledger-check.ts'
+import { recordScan } from './damage/record-scan.ts'
+import { fileScan } from './damage/table-check.ts'
 import { findDatabase, preserveFiles, type PreservedFiles } from './database-files.ts'
 import { diskBudgetOf } from './disk-budget.ts'
 import {
@@ -32,7 +44,7 @@ import {
 } from './keyspace.ts'
 import { checkLayout, layoutAfter, layoutKey, layoutTable, type Layout } from './layout.ts'
 import { pointReads, type PointReads } from './point-reads.ts'
-import { checksumOf, openRecord, sealRecord } from './sealed-record.ts'
+import { checksumOf, damageAt, isSealed, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
 
 export interface Store {
@@ -43,13 +55,22 @@ export interface Store {
   get(table: string, key: string): Promise<unknown>
   /** Records with from ≤ key < to, in byte order of their keys, from one snapshot. */
   range(table: string, from: string, to: string): AsyncIterable<readonly [string, unknown]>
-  /** Copies a consistent snapshot of all records to a new database, without blocking commits. */
+  /** Copies and verifies a consistent snapshot of all records, without blocking commits. */
   copyTo(directory: string): Promise<Copied>
   /** Only with failover: resolves once all commits that have been requested are confirmed. */
   readonly confirmed?: () => Promise<void>
   /** Resolves if a background read fails, for example at a damaged block. */
   readonly scanError: Promise<StoreError>
+  readonly inspection?: Inspection
   close(): Promise<void>
+}
+
+interface Inspection {
+  /** Together they verify the checksums of all records and files. */
+  readonly scans: readonly Scan[]
+  readonly damageMet: Listeners<[Damage]>
+  /** Whether a resident record was last committed with this value. */
+  isCommitted(write: Write): boolean
 }
 
 export interface Copied {
@@ -139,8 +160,14 @@ function storeOn(
 ): Store {
   const checks = found.checks ?? new Map<string, number>()
   const scanError = Promise.withResolvers<StoreError>()
+  const damageMet = new Listeners<[Damage]>()
+  const failed = (cause: unknown, doing: string): StoreError => {
+    const error = storeError(cause, doing)
+    if (isCorrupt(error)) damageMet.notify(damageOf(error))
+    return error
+  }
   const reads = pointReads(database, (error) =>
-    scanError.resolve(storeError(error, `scanning the database ${directory}`)),
+    scanError.resolve(failed(error, `scanning the database ${directory}`)),
   )
   let { layout, oldestMark } = found
   let { sequence, count, sum } = found.mark
@@ -181,13 +208,24 @@ function storeOn(
   }
   return {
     scanError: scanError.promise,
+    inspection: {
+      scans: [recordScan(database), fileScan(directory)],
+      damageMet,
+      isCommitted({ table, key, value }) {
+        if (value === undefined) return false
+        const stored = storedKey(namespaceOf(table), key)
+        return checks.get(stored) === checksumOf(sealRecord(stored, value))
+      },
+    },
     async loadAll() {
       const tables: Tables = new Map()
       await readHot(database, (table, key, value) => {
         if (!tables.has(table)) tables.set(table, new Map())
         tables.get(table)!.set(innerKey(key), openRecord(key, value))
       })
-      const archive = archiveIn(database, reads, directory)
+      const archive = archiveIn(database, reads, (error) =>
+        failed(error, `reading the archive in ${directory}`),
+      )
       attachArchive(tables, archive.read)
       attachRanges(tables, archive.range)
       return tables
@@ -196,7 +234,7 @@ function storeOn(
       tail = tail
         .then(() => write(writes))
         .catch((error: unknown) => {
-          throw storeError(error, `writing to the database ${directory}`)
+          throw failed(error, `writing to the database ${directory}`)
         })
       return tail
     },
@@ -214,9 +252,9 @@ function storeOn(
     },
     async copyTo(target) {
       try {
-        return await copyAll(database, target)
+        return await copyVerified(database, target)
       } catch (error) {
-        throw storeError(error, `copying the database to ${target}`)
+        throw failed(error, `copying the database to ${target}`)
       }
     },
     async close() {
@@ -245,7 +283,7 @@ async function loadChecks(
 function archiveIn(
   database: Level,
   reads: PointReads,
-  directory: string,
+  failed: (error: unknown) => StoreError,
 ): { read: (key: string) => unknown; range: ReadRange } {
   const stored = (key: string): string => storedKey(namespaceOf('archive'), key)
   return {
@@ -253,7 +291,7 @@ function archiveIn(
       try {
         return reads.getSync(stored(key))
       } catch (error) {
-        throw storeError(error, `reading the archive in ${directory}`)
+        throw failed(error)
       }
     },
     async range({ after, before }, limit) {
@@ -263,14 +301,44 @@ function archiveIn(
           .all()
         return found.map(([key, value]) => [innerKey(key), openRecord(key, value)])
       } catch (error) {
-        throw storeError(error, `reading the archive in ${directory}`)
+        throw failed(error)
       }
     },
   }
 }
 
-/** Copies all records. An iterator reads a snapshot taken when it was created. */
-async function copyAll(database: Level, directory: string): Promise<Copied> {
+/** Opens a disposable copy of a database, without any of the checks. */
+export async function openUnchecked(
+  directory: string,
+): Promise<Level & { getProperty(name: string): string }> {
+  const database = new Level(directory, { createIfMissing: false })
+  await database.open()
+  return database as Awaited<ReturnType<typeof openUnchecked>>
+}
+
+async function copyVerified(database: Level, target: string): Promise<Copied> {
+  const file = await firstDamage(fileScan(database.location))
+  if (file) throw new DamageError(file)
+  const copied = await copyAll(database, target, (key) => {
+    throw new DamageError(damageAt(key))
+  })
+  // Only the commit mark and the Merkle tree show that no record is missing.
+  await using copy = await openUnchecked(target)
+  await survey(copy, database.location, { isDowngrade: true })
+  const reads = pointReads(copy)
+  const damage = await firstLedgerDamage({
+    get: (table, key) => reads.get(storedKey(namespaceOf(table), key)),
+  })
+  if (damage) throw new DamageError(damage)
+  return copied
+}
+
+/** Copies all intact records. An iterator reads a snapshot taken when it was created. */
+export async function copyAll(
+  database: Level,
+  directory: string,
+  onDamaged: (key: string) => void,
+): Promise<Copied> {
   const copy = new Level(directory, {
     keyEncoding: 'utf8',
     valueEncoding: 'utf8',
@@ -283,11 +351,14 @@ async function copyAll(database: Level, directory: string): Promise<Copied> {
     for (;;) {
       const found = await iterator.nextv(pageSize)
       if (found.length === 0) break
-      for (const [key] of found) {
+      const batch: Operation[] = []
+      for (const [key, value] of found) {
         if (key.startsWith(markKeys)) commits = Number(key.slice(markKeys.length))
+        if (isSealed(key, value)) batch.push({ type: 'put', key, value })
+        else onDamaged(key)
       }
-      records += found.length
-      await copy.batch(found.map(([key, value]) => ({ type: 'put', key, value })))
+      records += batch.length
+      await copy.batch(batch)
     }
     // A synced write also flushes all earlier writes.
     await copy.batch([{ type: 'del', key: markKey(0) }], { sync: true })
@@ -409,7 +480,7 @@ function lost(directory: string, what: string): StoreError {
   return new StoreError(
     'CORRUPT',
     `the database ${directory} has lost records (${what}); check the disk, keep a copy of the ` +
-      'directory, and stop using it',
+      "directory, and run 'gridnode admin repair --rebuild'",
   )
 }
 

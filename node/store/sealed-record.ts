@@ -3,7 +3,8 @@
 
 import { crc32 } from 'node:zlib'
 import { pack, unpack } from '../../protocol/base/record.ts'
-import { StoreError } from './store-error.ts'
+import { DamageError, type Damage } from './damage/damage.ts'
+import { boundsOf, innerKey, namespaceOf, storedTables } from './keyspace.ts'
 
 const checksumDigits = 8
 
@@ -14,15 +15,18 @@ export function sealRecord(storedKey: string, value: unknown): string {
 
 /** Decodes a record. Throws CORRUPT if the bytes are not those written under this key. */
 export function openRecord(storedKey: string, stored: string): unknown {
-  const text = stored.slice(checksumDigits)
-  if (stored.slice(0, checksumDigits) !== checksum(storedKey, text)) {
-    throw new StoreError(
-      'CORRUPT',
-      `the stored record ${printable(storedKey)} is damaged: checksum mismatch; check the ` +
-        'disk, keep a copy of the directory, and stop using it',
-    )
-  }
-  return unpack(text)
+  if (!isSealed(storedKey, stored)) throw new DamageError(damageAt(storedKey))
+  return unpack(stored.slice(checksumDigits))
+}
+
+export function isSealed(storedKey: string, stored: string): boolean {
+  return stored.slice(0, checksumDigits) === checksum(storedKey, stored.slice(checksumDigits))
+}
+
+/** Names the record with a stored key, which may itself be damaged. */
+export function damageAt(storedKey: string): Damage {
+  const table = storedTables.find((one) => storedKey.startsWith(boundsOf(namespaceOf(one)).first))
+  return table === undefined ? { table: '', key: storedKey } : { table, key: innerKey(storedKey) }
 }
 
 /** Returns the checksum of a sealed record as a number. */
@@ -34,8 +38,4 @@ function checksum(storedKey: string, text: string): string {
   return crc32(text, crc32(`${storedKey}\n`))
     .toString(16)
     .padStart(checksumDigits, '0')
-}
-
-function printable(key: string): string {
-  return JSON.stringify(key.slice(0, 100))
 }

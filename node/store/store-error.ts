@@ -65,8 +65,8 @@ export function storeError(error: unknown, doing: string): StoreError {
   if (codes.includes('LEVEL_CORRUPTION') || /corruption/i.test(texts) || isEmptyTable) {
     return new StoreError(
       'CORRUPT',
-      `${doing}: the database is damaged (${texts}); check the disk, keep a copy of the ` +
-        'directory, and stop using it',
+      `${doing}: the database is damaged (${texts}); check the disk, stop the daemon, and ` +
+        "run 'gridnode admin repair --rebuild'",
       error,
     )
   }

@@ -7,6 +7,7 @@ export const healthChecks = {
   scheduler: 'critical',
   disk: 'critical',
   database: 'critical',
+  damage: 'critical',
   job_accounts: 'critical',
   kubernetes: 'critical',
   submissions: 'warning',
@@ -204,4 +205,14 @@ export interface ProbeResponse {
   /** `incomplete`: nothing has failed, but some jobs have not finished in time. */
   readonly state: 'running' | 'passed' | 'failed' | 'incomplete'
   readonly jobs: readonly ProbeJob[]
+}
+
+export interface RepairResponse {
+  readonly repaired: number
+  /** Number of records and files that are still damaged. `damaged` describes the first ones. */
+  readonly remaining: number
+  readonly damaged: readonly string[]
+  /** The sites and directories that could not be read, each with the reason. */
+  readonly failures: readonly string[]
+  readonly advice: readonly string[]
 }

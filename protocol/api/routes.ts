@@ -45,7 +45,7 @@ import type {
 import type { EvidenceDocument, EvidenceRow } from './evidence.ts'
 import type { ChallengeResponse, GatewayResponse, ProofResponse } from './gateway.ts'
 import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from './guests.ts'
-import type { ClockStatus, HealthResponse, ProbeResponse } from './health.ts'
+import type { ClockStatus, HealthResponse, ProbeResponse, RepairResponse } from './health.ts'
 import type { taskStates } from './job-states.ts'
 import type {
   DaemonInfo,
@@ -172,6 +172,7 @@ export interface Routes {
   'POST /v1/backup': { body: { directory: string }; response: BackupResponse }
   'GET /v1/clock': { response: ClockStatus }
   'POST /v1/clock/confirm': { body: Empty; response: ClockStatus }
+  'POST /v1/repair': { body: { from: readonly string[] }; response: RepairResponse }
   'POST /v1/drain': { body: { drain: number; reason: string; until_ms?: number }; response: Done }
   'GET /v1/view/promises': { response: readonly PromisesRow[] }
   'GET /v1/view/history': {

@@ -23,6 +23,7 @@ import { scanTarget } from './scan-target.ts'
 import { slurmPolicyTarget } from './schedulers/slurm-policy-target.ts'
 import { sessionTargets } from './session-targets.ts'
 import { stepTargets } from './step-targets.ts'
+import { tableBlockTarget } from './store/table-block-target.ts'
 import type { Target } from './target.ts'
 import { ticketTargets } from './ticket-targets.ts'
 import { userTargets } from './user-targets.ts'
@@ -45,6 +46,7 @@ export function allTargets(): Target[] {
     ...routeTargets,
     leaderTokenTarget,
     billingTarget,
+    tableBlockTarget,
     elfTarget,
     secretTarget,
     tesTarget,

@@ -28,6 +28,7 @@ interface RemoteOptions {
 /** These name a path on the daemon's machine. node.sock cannot tell that the client is remote. */
 const localCommands: Readonly<Partial<Record<Route, string>>> = {
   'POST /v1/backup': 'backup',
+  'POST /v1/repair': 'repair',
   'POST /v1/ledger/export': 'ledger export',
 }
 

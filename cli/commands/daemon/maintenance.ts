@@ -2,7 +2,6 @@
 
 import { resolve } from 'node:path'
 import { standardKey } from '../../../protocol/api/config-aliases.ts'
-import type { BackupResponse } from '../../../protocol/api/site.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { readTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { rejectWords } from '../../base/arguments.ts'
@@ -52,7 +51,7 @@ export const backup: Command = {
   notes:
     "The daemon writes the backup, and only its account can read it. Restore it with 'gridnode " +
     "admin restore'. A plain copy does not start, because the site has signed further statements " +
-    'since the backup.',
+    'since the backup. The backup fails if any record is damaged.',
   run: runBackup,
 }
 
@@ -60,7 +59,8 @@ async function runBackup(context: Context): Promise<number> {
   const { args, terminal } = context
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
-  const response = await requestBackup(context, resolve(terminal.cwd, named))
+  const body = { directory: resolve(terminal.cwd, named) }
+  const response = await untilFinished(() => context.client().call('POST /v1/backup', { body }))
   return printResult(
     context,
     response,
@@ -71,16 +71,16 @@ async function runBackup(context: Context): Promise<number> {
 }
 
 /** Each request waits for ten minutes, so this allows a day. */
-const backupRequestsMax = 144
+const requestsMax = 144
 
-/** The daemon continues a backup after a timeout, and a repeated request waits for it. */
-async function requestBackup(context: Context, directory: string): Promise<BackupResponse> {
+/** The daemon continues the work after a timeout, and a repeated request waits for it. */
+export async function untilFinished<T>(request: () => Promise<T>): Promise<T> {
   for (let requests = 1; ; requests++) {
     try {
-      return await context.client().call('POST /v1/backup', { body: { directory } })
+      return await request()
     } catch (error) {
       const isLate = hasCode(error, 'timeout')
-      if (!isLate || requests === backupRequestsMax) throw error
+      if (!isLate || requests === requestsMax) throw error
     }
   }
 }

@@ -36,6 +36,7 @@ export const restore: Command = {
   options: {
     'root-key': rootKeyOption,
     replace: { kind: 'flag', help: 'also replace a database that is not older than the backup' },
+    'allow-damage': { kind: 'flag', help: 'accept a backup with damaged records, to repair later' },
   },
   examples: [
     [
@@ -60,6 +61,7 @@ async function runRestore(context: Context): Promise<number> {
     backup: resolve(terminal.cwd, backup),
     rootKey: rootKeyOf(context),
     replace: args.flag('replace'),
+    allowDamage: args.flag('allow-damage'),
   })
   const unused = done.unusedConfig
   return await printRecovered(context, done, [

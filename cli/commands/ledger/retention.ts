@@ -50,7 +50,9 @@ export async function prune(context: Context): Promise<number> {
   return printResult(
     context,
     response,
-    () => `pruned the entries below ${response.below}; they remain in the mirrors\n`,
+    () =>
+      `pruned the entries below ${response.below}; they remain in the mirrors\n` +
+      'hosts can no longer verify payments from site allocations or shared projects\n',
   )
 }
 

@@ -5,7 +5,13 @@ import { clip } from '../../../protocol/base/clip.ts'
 import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
 import { isoTime } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
-import { integer, optional as optionalField, record, text } from '../../../protocol/base/shape.ts'
+import {
+  integer,
+  list,
+  optional as optionalField,
+  record,
+  text,
+} from '../../../protocol/base/shape.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
@@ -240,6 +246,19 @@ export const siteEndpoints = [
         return refused('conflict', messageOf(error))
       }
     },
+  ),
+
+  /** Checks and repairs the database. `from` has exports or backups on the daemon's machine. */
+  endpoint(
+    'POST /v1/repair',
+    {
+      socket: 'admin',
+      browser: 'none',
+      remote: 'local',
+      log: ({ from }) => ['repair', ...from.flatMap((path) => ['--from', path])],
+    },
+    json(record({ from: list(text({ bytesMax: 4_096, pattern: /^\// }), { max: 16 }) })),
+    async ({ damageWatch }, { from }) => ok(await damageWatch.repair(from)),
   ),
 
   /** `drain` = 1 drains the site; 0 resumes it. `until_ms` announces a downtime. */

@@ -17,6 +17,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'POST /v1/probe/cancel': 'Cancels the test jobs.',
   'POST /v1/mail/test': 'Sends a test email.',
   'POST /v1/reload': 'Reloads the configuration.',
+  'POST /v1/repair': 'Checks the database, and repairs damaged records.',
   'POST /v1/backup': "Writes a backup to a directory on the daemon's machine.",
   'GET /v1/clock': "Returns the site's time, the system clock, and an unconfirmed step of that clock.",
   'POST /v1/clock/confirm': 'Accepts the system clock.',

@@ -76,7 +76,7 @@ const listed = {
     POST /v1/preflight/share, PUT /v1/jobs/:id/copy-back`,
   allocations: 'GET /v1/allocations, PUT /v1/allocations, POST /v1/allocations/remove',
   local: `
-    POST /v1/backup, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
+    POST /v1/backup, POST /v1/repair, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
     POST /v1/people/nonce, POST /v1/native-jobs, POST /v1/native-jobs/arguments`,
 }
 

@@ -63,6 +63,7 @@ sweoA --ra -  GET /v1/peers
 ----A ---- -  POST /v1/probe/cancel
 ----A ---a -  POST /v1/reload
 ----A ---- -  POST /v1/backup
+----A ---- -  POST /v1/repair
 ----A ---a -  POST /v1/drain
 ----A ---a -  GET /v1/bids
 sweoA ---- -  GET /v1/guests

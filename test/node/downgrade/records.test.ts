@@ -1,6 +1,6 @@
 // Tests the inspection and conversion of the records that the state machine and the spool have written.
 
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { convertRecords } from '../../../node/downgrade/convert.ts'
@@ -81,7 +81,8 @@ t(
     const { store: first, directory } = await storeOf(ctx, home)
     const path = join(directory, 'copy')
     await first.commit([setLayout(layouts.downgrading)])
-    await first.copyTo(path)
+    // The fixture has no ledger entries, so `copyTo` would reject it.
+    cpSync(join(directory, 'db'), path, { recursive: true })
 
     // Steps that are complete commit nothing, except for these writes, which every attempt repeats.
     const isRepeated = ({ table, value }: { table: string; value: unknown }): boolean =>

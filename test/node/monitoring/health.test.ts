@@ -97,6 +97,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   },
   disk: () => ({ diskBytesFree: gibibyte - 1 }),
   database: () => ({ commitSeconds: 11 }),
+  damage: () => ({ damage: [{ table: 'ledgerEntries', key: '000000000007' }] }),
   submissions({ home, world }) {
     const record = {
       times: 3,

@@ -269,11 +269,11 @@ t('[DAY-2] only entries that precede both a snapshot and a reconciliation can be
 
 t('[DAY-2] a site whose only partner is retired takes a snapshot and prunes', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
-  const begun = { epochMs: world.now - 60_000, isNew: false, heardEpochMs: 0 }
+  const begun = { epochMs: world.nowMs - 60_000, isNew: false, heardEpochMs: 0 }
   a.tables.set('begun', new Map([['own', begun]]))
   dispatch(world, a, { kind: 'snapshotRequested', request: 's' })
   assert.equal(said(a, 'snapshot'), [])
-  a.tables.set('departed', new Map([[b.name, { kind: 'retired', sinceEpochMs: world.now }]]))
+  a.tables.set('departed', new Map([[b.name, { kind: 'retired', sinceEpochMs: world.nowMs }]]))
   dispatch(world, a, { kind: 'snapshotRequested', request: 's' })
   const snapshot = said(a, 'snapshot')[0]!.size
   dispatch(world, a, { kind: 'pruneRequested', request: 'p', below: 2, snapshot, sites: [b.name] })
