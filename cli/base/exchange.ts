@@ -3,8 +3,12 @@
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { ApiError } from '../../protocol/api/jobs.ts'
-import { listingCoding, type Route } from '../../protocol/api/route-request.ts'
-import { streamErrorHeader, type StreamError } from '../../protocol/api/stream-error.ts'
+import {
+  listingCoding,
+  type Route,
+  streamErrorHeader,
+  type StreamError,
+} from '../../protocol/api/route-request.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {

@@ -8,8 +8,11 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { ApiError } from '../../protocol/api/jobs.ts'
-import { listingCoding } from '../../protocol/api/route-request.ts'
-import { streamErrorHeader, type StreamError } from '../../protocol/api/stream-error.ts'
+import {
+  listingCoding,
+  streamErrorHeader,
+  type StreamError,
+} from '../../protocol/api/route-request.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'

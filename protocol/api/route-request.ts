@@ -128,3 +128,13 @@ export function requestFor<R extends Route>(route: R, args: AnyArgs = {}): Route
  * checksum, which the daemon would have to compute over the whole listing for each user.
  */
 export const listingCoding = 'x-deflate-raw'
+
+/**
+ * The request header with which a client accepts a `StreamError` as the last line of a stream. Other
+ * clients would take it for an item, so their connection is closed instead.
+ */
+export const streamErrorHeader = 'gridnode-stream-error'
+
+export interface StreamError {
+  readonly streamError: { readonly code: string; readonly message: string }
+}

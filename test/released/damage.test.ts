@@ -59,7 +59,7 @@ t('damage is reported everywhere, and repaired when the counterparty returns', a
   assert.ok(!existsSync(join(folder, 'backup')))
   await expect(1, /entry 100 cannot read earlier.example.*--from DIR/, 'admin', 'repair')
   await earlier.start()
-  await eventually(async () => (await run('health')).code < 2)
+  await eventually(async () => (await run('health')).code !== 2)
   await expect(0, /./, 'billing', 'balance')
   await expect(0, /copied/, 'admin', 'backup', join(folder, 'backup'))
   await bothVerify(pair)

@@ -6,7 +6,7 @@ import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { directionOf } from '../../rules/ledger/ledger.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
-import { isRetired, needsApproval } from '../ledger/credit-limits.ts'
+import { needsApproval } from '../ledger/credit-limits.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
 import { isQuarantined } from './quarantine.ts'
@@ -85,7 +85,7 @@ function isLastMember({ view, now }: Time): boolean {
   if (now < (view.get('begun', 'own')?.epochMs ?? now) + aloneMs) return false
   const { site } = openHead(view)
   for (const [peer] of view.entries('ledgerMembers')) {
-    if (peer !== site && !isRetired(view, peer as SiteName)) return false
+    if (peer !== site && view.get('departed', peer)?.kind !== 'retired') return false
   }
   return true
 }

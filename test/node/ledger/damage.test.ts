@@ -81,7 +81,8 @@ async function repaired(store: Store, ...copies: LogCopy[]): Promise<readonly Da
 }
 
 async function assertComplete(store: Pick<Store, 'range'>): Promise<void> {
-  const found = await Array.fromAsync(store.range('ledgerEntries', entryKey(0), entryKey(999)))
+  const found: unknown[] = []
+  for await (const one of store.range('ledgerEntries', entryKey(0), entryKey(999))) found.push(one)
   assert.equal(found, [...own.tables.get('ledgerEntries')!])
 }
 
