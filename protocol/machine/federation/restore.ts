@@ -27,6 +27,7 @@ import {
 } from '../../rules/ledger/statement.ts'
 import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { skipLostNumbers } from '../home/archive/job-numbers.ts'
+import { noteEpochStart } from '../links/epoch-start.ts'
 import { taskKey, type CoreTables } from '../model/tables.ts'
 
 /** More would exceed the statement size limit. Further peers are simply not listed. */
@@ -118,11 +119,12 @@ export function endWork(
 ): Ended {
   const jobs = endJobs(view, { now, keepResultsMs })
   skipLostNumbers(view, now)
+  noteEpochStart(view, now)
   endChecks(view)
   const tranches = endHosting(view)
   for (const table of lost) clear(view, table)
   for (const [name] of Array.from(view.entries('timers'))) {
-    if (!/^(forget|invite|key)\//.test(name)) view.remove('timers', name)
+    if (!/^(forget|invite|key|retain)\//.test(name)) view.remove('timers', name)
   }
   return { jobs, tranches }
 }

@@ -9,6 +9,13 @@ import type { Turn } from '../model/turn.ts'
 
 type Reader = Pick<Turn['view'], 'get' | 'entries'>
 
+const startKey = 'epochStart'
+
+/** [CLOCK-3] The genesis of a restore on another machine has the date of the backup. */
+export function noteEpochStart(view: Pick<Turn['view'], 'put'>, now: number): void {
+  view.put('offerSequence', startKey, now)
+}
+
 export function isOfCurrentEpoch(
   view: Reader,
   { grantee, startsEpochMs }: Pick<GrantRecord, 'grantee' | 'startsEpochMs'>,
@@ -32,5 +39,6 @@ function epochStart(view: Reader, site: SiteName, epoch: number): number {
     const isEarlier = head.site === site && !origin.endsWith(`/e${epoch}`)
     if (isEarlier) start = Math.max(start, head.seenEpochMs)
   }
-  return start
+  const isOwn = view.get('ledgerHead', 'head')?.site === site
+  return Math.max(start, (isOwn && view.get('offerSequence', startKey)) || 0)
 }

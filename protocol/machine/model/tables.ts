@@ -265,8 +265,8 @@ export interface CoreTables
   /** By peer: why its statements are refused. */
   troubles: { readonly detail: string; readonly epochMs: number }
   /**
-   * Key 'own' for offers. It also has the counter of job numbers, because released versions reject
-   * a database with a table that they do not know.
+   * Key 'own' for offers. It also has the counter of job numbers and the start of the epoch, because
+   * released versions reject a database with a table that they do not know.
    */
   offerSequence: number
   /** By sid: the signed notes of tariffs, which are sent with bids. */

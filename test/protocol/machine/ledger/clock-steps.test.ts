@@ -1,12 +1,17 @@
 // Tests that the state machine does nothing irreversible by an unconfirmed time, and recovers from a
 // wrong one.
 
+import { keyPairFromSeed, toHex } from '../../../../protocol/base/crypto.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
+import { endWork, logRenewal, sealEpoch } from '../../../../protocol/machine/federation/restore.ts'
+import { isOfCurrentEpoch } from '../../../../protocol/machine/links/epoch-start.ts'
 import { wakeAt } from '../../../../protocol/machine/step.ts'
 import { directionOf } from '../../../../protocol/rules/ledger/ledger.ts'
+import { rootSigner } from '../../../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
+import { must } from '../../../sim/site/identity.ts'
 import * as pair from '../pair.ts'
 
 const t = suite('steps of the clock')
@@ -115,4 +120,23 @@ t('[CLOCK-5] [CLOCK-7] a site that has signed with a wrong date hosts again', ()
   pair.pass(world, 30_000)
   run(world, home, host)
   assert.ok(pair.view(host).get('timers', 'day/own')! < world.nowMs + 2 * dayMs)
+})
+
+t('[GRANT-3] an epoch starts at the restore, even if its genesis has an earlier date', () => {
+  const [world, home] = pair.federation(1) as [pair.World, pair.Site]
+  const view = pair.view(home)
+  const newKey = (seed: number) => toHex(keyPairFromSeed(new Uint8Array(32).fill(seed)).publicKey)
+  const { network } = view.get('ledgerMembers', home.name)!.keys
+  const keys = { statement: newKey(201), log: newKey(202), witness: newKey(203), network }
+  must(
+    logRenewal(
+      view,
+      must(sealEpoch(view, rootSigner(home.name, home.identity.root), { keys, at: world.nowMs }))
+        .note,
+    ),
+  )
+  endWork(view, { now: world.nowMs + 2 * dayMs, keepResultsMs: dayMs })
+  const isNew = (days: number): boolean =>
+    isOfCurrentEpoch(view, { grantee: home.name, startsEpochMs: world.nowMs + days * dayMs })
+  assert.equal([isNew(1), isNew(3)], [false, true])
 })
