@@ -31,7 +31,7 @@ export interface InvoiceHead {
   /** Microcredits; never negative. */
   readonly total: bigint
   /** The credit notes and forgiven debts of each party, which `total` includes. */
-  readonly credited: { readonly byPayee: bigint; readonly byPayer: bigint }
+  readonly credited?: { readonly byPayee: bigint; readonly byPayer: bigint }
   /** Decimal strings. */
   readonly money?: {
     readonly currency: string
@@ -89,7 +89,9 @@ export function invoiceHead(
     payee: party(payee),
     payer: party(payer),
     total,
-    credited: { byPayee: creditedBy(payee), byPayer: creditedBy(payer) },
+    ...(creditedBy(us) + creditedBy(them) > 0n && {
+      credited: { byPayee: creditedBy(payee), byPayer: creditedBy(payer) },
+    }),
     ...(value && {
       money: {
         currency: value.currency,
@@ -106,7 +108,7 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
   const { money, total } = head
   const party = ({ site, address }: Party): string => [site, ...address].join('\n')
   const credits = `${decimalCredits(total)} cr`
-  const { byPayee, byPayer } = head.credited
+  const { byPayee = 0n, byPayer = 0n } = head.credited ?? {}
   const credited = [
     byPayee > 0n && `${decimalCredits(byPayee)} cr by ${head.payee.site}, deducted from the total`,
     byPayer > 0n &&

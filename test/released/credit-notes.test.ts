@@ -11,7 +11,8 @@ import { allReleased } from './versions.ts'
 
 const t = suite('credit notes with released gridnode versions')
 const options = [
-  ...['--scheduler', 'embedded', '--cores', '1'],
+  '--scheduler=embedded',
+  '--cores=1',
   ...[
     'scheduler.sandbox="none"',
     'tariff.task=96 cr',

@@ -15,6 +15,7 @@ import { isOpen } from '../../../protocol/rules/ledger/retention.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
 import type { Services } from '../services.ts'
 import { notesIn } from './ledger-notes.ts'
 
@@ -39,7 +40,7 @@ export async function withCharge(
   if (isPending || prefix.length < digitsMin) return ok(request)
   const mark = creditMark(view, self.site)
   const first = get(tables, 'pruned', 'own')?.below ?? 0
-  const deadline = AbortSignal.timeout(searchMsMax)
+  const deadline = clock.now() + searchMsMax
   const instead = "the host can run 'gridnode billing ledger forgive SITE CREDITS' instead"
   const related: LoggedStatement[] = []
   let hold: { readonly sid: Sid; readonly contract: Sid } | undefined
@@ -48,7 +49,7 @@ export async function withCharge(
     end > first;
     end -= pageEntries
   ) {
-    if (deadline.aborted)
+    if (clock.now() > deadline)
       return refused('conflict', `the search for hold ${prefix} timed out; ${instead}`)
     const start = Math.max(first, end - pageEntries)
     const page = await notesIn(store, start, end)

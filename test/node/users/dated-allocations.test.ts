@@ -23,7 +23,7 @@ import {
   homeTranches,
   pass,
   restart,
-  runAll,
+  runOpen,
   startMs,
   takeAll,
   view,
@@ -87,7 +87,7 @@ function open(config = '') {
     isPlaced: ({ id }: SignedJob) => homeTranches(home).some(({ job }) => job === id),
     until: (seconds: number) => pass(world, startMs + seconds * 1_000 - world.nowMs),
     finish() {
-      runAll(world, host!)
+      runOpen(world, host!)
       takeAll(world, home)
       pass(world, 5_000)
     },
@@ -145,6 +145,20 @@ t('[ALLOW-12] each grant of a project is available during its own term', () => {
     70_000n,
     0n,
   ])
+})
+
+t('[ALLOW-12] a job waits for a grant that has not started', () => {
+  const [site, job] = [open(), away()]
+  site.set(dated(-9, 900, 62_000n))
+  site.submit()
+  site.finish()
+  const wanted = { ...physics, allowance: dated(100, 900), members: [] }
+  site.send({ kind: 'allowanceSet', request: 'r', isAdded: true, wanted })
+  site.submit(job)
+  site.until(99)
+  assert.equal([site.isPlaced(job), site.job(job).state.kind], [false, 'open'])
+  site.until(200)
+  assert.ok(site.isPlaced(job))
 })
 
 t('[ALLOW-12] spending survives a restart, an extension, a supplement and a removal', () => {

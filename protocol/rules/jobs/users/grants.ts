@@ -4,7 +4,7 @@
 // Invariant: the first grant has all spending that no other has, including that before their addition.
 
 import { clampMicrocredits, type Microcredits } from '../../../base/units.ts'
-import type { DatedAllowance } from './allowance.ts'
+import { limitsOf, type DatedAllowance } from './allowance.ts'
 import { termState, type Term } from './term.ts'
 
 export const grantsMax = 16
@@ -27,6 +27,8 @@ export function withGrant(known: DatedAllowance, added: DatedAllowance): DatedAl
   const gets = clampMicrocredits(grants.reduce((sum, one) => sum + one.gets, 0n))
   return {
     ...added,
+    // Only `slow` has an explicit overdraft; the default follows the total.
+    ...(added.beyond !== 'slow' && limitsOf(gets, added.beyond, undefined)),
     gets,
     term: { ...known.term, end, untilEpochMs },
     ...(grants.length > 1 && { grants }),

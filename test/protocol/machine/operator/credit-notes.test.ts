@@ -22,6 +22,7 @@ import {
   dispatch,
   federation,
   homeTranches,
+  meet,
   pass,
   restart,
   runAll,
@@ -53,7 +54,7 @@ async function found(site: Site, request: OperatorRequest): Promise<OperatorRequ
 }
 
 /** Runs a job that costs 11,000 microcredits, and waits until a reconciliation discards its hold. */
-function charged(ahead?: 'home') {
+function charged(ahead?: 'home' | 'host') {
   const everybody = {
     gets: credits(9_000_000),
     period: 'month',
@@ -70,7 +71,9 @@ function charged(ahead?: 'home') {
       must(issue(turn, { kind: 'credit', to: to.name, limit })),
     )
   }
-  if (ahead) pinAhead(home, host)
+  if (ahead === 'home') pinAhead(home, host)
+  if (ahead === 'host') pinAhead(host, home)
+  meet(world, home, host)
   const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
   submitJob(world, home, job)
   const sid = homeTranches(home)[0]!.hold as Sid
@@ -199,3 +202,8 @@ t(
     assert.equal([spent(), totals()], [10_000n, [9_500n, 9_500n]])
   },
 )
+
+t('a host whose sequence is dated 400 days ahead bills in the current month', () => {
+  const { spent, totals } = charged('host')
+  assert.equal([spent(), totals()], [11_000n, [11_000n, 11_000n]])
+})
