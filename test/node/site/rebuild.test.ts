@@ -54,7 +54,12 @@ t('a resident record is rewritten from memory, unless it differs from the commit
     block[block.indexOf(sha256Hex('300').slice(20, 26))]! ^= 1
   })
   const store = await openStore(database)
-  const logger = createLogger({ level: 'error', sink: { write() {} }, readable: false })
+  const logger = createLogger({
+    level: 'error',
+    sink: { write() {} },
+    readable: false,
+    linesPerSecondMax: 1,
+  })
   const watch = new DamageWatch({ directory, store, tables, logger })
   ctx.after(() => watch.stop().then(() => store.close()))
   watch.open()
