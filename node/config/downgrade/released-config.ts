@@ -36,6 +36,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['project.NAME.end', 'allocations'],
   ['project.NAME.start', 'allocations'],
   ['queue.NAME.urgent_after', 'settings'],
+  ['scheduler.apptainer', 'settings'],
   ['scheduler.routes', 'config_limits'],
   ['sign_on.groups_claim', 'settings'],
   ['sign_on.groups_lifetime', 'settings'],
