@@ -6,13 +6,13 @@ import {
   type WhyResponse,
   type WhyRow,
 } from '../../protocol/api/jobs.ts'
+import { jobLabel } from '../../protocol/api/shown-state.ts'
 import {
   noRoundYetText,
   revisionText,
   schedulingFacts,
-} from '../../protocol/api/scheduling-text.ts'
-import { jobLabel } from '../../protocol/api/shown-state.ts'
-import { startText } from '../../protocol/api/start-text.ts'
+} from '../../protocol/api/text/scheduling-text.ts'
+import { startText } from '../../protocol/api/text/start-text.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'

@@ -2,7 +2,7 @@
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../protocol/api/jobs.ts'
 import { jobLabel, stateText } from '../../protocol/api/shown-state.ts'
-import { freeSiteText, shortageText } from '../../protocol/api/start-text.ts'
+import { freeSiteText, shortageText } from '../../protocol/api/text/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
 import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'

@@ -11,9 +11,9 @@ import {
   type JobDetail,
   type TaskRow,
 } from '../../protocol/api/jobs.ts'
-import { recallText, schedulingFacts } from '../../protocol/api/scheduling-text.ts'
 import { jobLabel, rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
-import { startText } from '../../protocol/api/start-text.ts'
+import { recallText, schedulingFacts } from '../../protocol/api/text/scheduling-text.ts'
+import { startText } from '../../protocol/api/text/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'

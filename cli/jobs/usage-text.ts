@@ -8,7 +8,7 @@ import {
   usageSections,
   withRunning,
   type UsageSection,
-} from '../../protocol/api/usage-text.ts'
+} from '../../protocol/api/text/usage-text.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { hasCode } from '../base/failure.ts'
 import { printable } from '../base/output.ts'

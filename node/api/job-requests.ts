@@ -6,7 +6,7 @@
 // size, rate and duration of requests and responses are bounded.
 
 import type { AskArgs, AskBody, AskResponse } from '../../protocol/api/requests.ts'
-import { withRunning } from '../../protocol/api/usage-text.ts'
+import { withRunning } from '../../protocol/api/text/usage-text.ts'
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'

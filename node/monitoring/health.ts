@@ -21,11 +21,10 @@ import { get, sorted, viewOf } from '../loop/tables.ts'
 import { isLoopback } from '../net/addresses.ts'
 import type { DriverCheck, DriverFinding as Found } from '../scheduler/driver.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
-import { clockOffsets } from '../views/site/clock-offsets.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './account-findings.ts'
-import { checkClockStep, checkFutureDates } from './clock-findings.ts'
+import { checkClockSkew, checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { creditNoteChecks } from './credit-note-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
@@ -48,7 +47,6 @@ type Checks = Partial<Record<HealthCheck, Check>> & Record<Exclude<HealthCheck, 
 
 /** Warning threshold for credit usage, in thousandths of the limit. */
 const creditPermille = 850n
-const clockOffMsMax = minuteMs
 const downMsMax = 5 * minuteMs
 /** Number of failed attempts to open an on-demand link, which together take about `downMsMax`. */
 const downTriesMax = 5
@@ -240,26 +238,7 @@ const checks: Readonly<Checks> = {
 
   clock_step: checkClockStep,
   future_dates: checkFutureDates,
-
-  clock({ tables, self, now }) {
-    const offsets = clockOffsets(tables, self.site)
-    const off = offsets
-      .filter(({ aheadMs }) => Math.abs(aheadMs) > clockOffMsMax)
-      .toSorted((a, b) => Math.abs(b.aheadMs) - Math.abs(a.aheadMs))
-    const [worst] = off
-    if (!worst) return undefined
-    const by = `${formatElapsed(Math.abs(worst.aheadMs))} ${worst.aheadMs > 0 ? 'ahead of' : 'behind'}`
-    // With only one peer it is impossible to determine which clock is wrong.
-    const isOurs = offsets.length > 1 && 2 * off.length > offsets.length
-    return {
-      text: isOurs
-        ? `this machine's clock is ${by} most other sites (${formatTime(now)})`
-        : `this machine's clock is ${by} that of ${worst.site}`,
-      todo: 'timedatectl',
-      count: off.length,
-    }
-  },
-
+  clock: checkClockSkew,
   spool: checkSpool,
   credit_received: (input) => checkCredit(input, 'received'),
   credit_given: (input) => checkCredit(input, 'given'),

@@ -1,6 +1,6 @@
 // Runs the site clock in the daemon: reviews it every second, stores its record and logs its steps.
 
-import { clockStepText } from '../../protocol/api/clock-text.ts'
+import { clockStepText } from '../../protocol/api/text/clock-text.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { get, viewOf } from '../loop/tables.ts'

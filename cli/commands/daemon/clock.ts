@@ -1,6 +1,6 @@
 // `gridnode admin clock`: shows the site's time, and confirms a step of the system clock.
 
-import { clockStepText } from '../../../protocol/api/clock-text.ts'
+import { clockStepText } from '../../../protocol/api/text/clock-text.ts'
 import { isoTime } from '../../../protocol/base/months.ts'
 import { rejectWords } from '../../base/arguments.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'

@@ -3,7 +3,7 @@
 
 import { adviceFor } from '../../../protocol/accounting/efficiency/advice.ts'
 import type { ChargeRow, JobUsage, UsageAdvice } from '../../../protocol/api/jobs.ts'
-import { adviceLine } from '../../../protocol/api/usage-text.ts'
+import { adviceLine } from '../../../protocol/api/text/usage-text.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { mulDivDown } from '../../../protocol/base/units.ts'

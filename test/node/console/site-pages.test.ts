@@ -20,7 +20,7 @@ import {
 } from '../../../node/console/page/sites/site-text.ts'
 import type { Finding } from '../../../protocol/api/health.ts'
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
-import { pointsText } from '../../../protocol/api/scheduling-text.ts'
+import { pointsText } from '../../../protocol/api/text/scheduling-text.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('administrator pages of the console')

@@ -1,7 +1,7 @@
 // The cost tab of a job: credits spent and reserved, their calculation, and the totals by site.
 
 import { totalClaimed, type ContractRow, type JobDetail } from '../../../../protocol/api/jobs.ts'
-import { chargingRule } from '../../../../protocol/api/usage-text.ts'
+import { chargingRule } from '../../../../protocol/api/text/usage-text.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { Money, MoneyStat, Table, type Column } from '../shared/components.tsx'

@@ -1,7 +1,7 @@
 // The key metrics and settings of a job, and the booked time of a rental.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
-import { schedulingFacts } from '../../../../protocol/api/scheduling-text.ts'
+import { schedulingFacts } from '../../../../protocol/api/text/scheduling-text.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { ownerLossText } from '../../../../protocol/rules/market/lost-work.ts'

@@ -3,7 +3,7 @@
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { jobLabel, rerunText, shownState } from '../../../../protocol/api/shown-state.ts'
-import { freeSiteText, shortageText, startText } from '../../../../protocol/api/start-text.ts'
+import { freeSiteText, shortageText, startText } from '../../../../protocol/api/text/start-text.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'

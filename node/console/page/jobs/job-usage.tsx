@@ -8,7 +8,7 @@ import {
   withRunning,
   type UsageRow,
   type UsedValue,
-} from '../../../../protocol/api/usage-text.ts'
+} from '../../../../protocol/api/text/usage-text.ts'
 import { optionValues } from '../../../../protocol/scripts/options/request-directives.ts'
 import { LinkButton } from '../shared/controls.tsx'
 import { capitalized, plain } from '../shared/format.ts'

@@ -1,7 +1,7 @@
 // Describes how tasks and jobs ended.
 
 import type { JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
-import { recallText } from '../../../../protocol/api/scheduling-text.ts'
+import { recallText } from '../../../../protocol/api/text/scheduling-text.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'

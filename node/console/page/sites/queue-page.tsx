@@ -2,7 +2,7 @@
 // expected start.
 
 import type { QueueRow } from '../../../../protocol/api/console.ts'
-import { pointsText } from '../../../../protocol/api/scheduling-text.ts'
+import { pointsText } from '../../../../protocol/api/text/scheduling-text.ts'
 import { CommandFooter, JobLink } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'

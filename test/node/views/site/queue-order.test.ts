@@ -3,7 +3,7 @@
 import { jobDetail, jobSummary, whyResponse } from '../../../../node/views/jobs/job-view.ts'
 import { effectivePriority, schedulingOf } from '../../../../node/views/site/queue-order.ts'
 import { queuePage } from '../../../../node/views/site/queue-view.ts'
-import { recallText, schedulingFacts } from '../../../../protocol/api/scheduling-text.ts'
+import { recallText, schedulingFacts } from '../../../../protocol/api/text/scheduling-text.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { auctionKey, taskKey } from '../../../../protocol/machine/model/tables.ts'

@@ -3,7 +3,7 @@
 
 import { useState } from 'preact/hooks'
 import type { JobDetail, WhyResponse, WhyRow } from '../../../../../protocol/api/jobs.ts'
-import { noRoundYetText } from '../../../../../protocol/api/scheduling-text.ts'
+import { noRoundYetText } from '../../../../../protocol/api/text/scheduling-text.ts'
 import { reasonPhrase } from '../../../../../protocol/base/standard-names.ts'
 import { formatDuration } from '../../../../../protocol/base/units.ts'
 import { allocatedText } from '../../../../../protocol/rules/market/allocation-unit.ts'

@@ -2,7 +2,7 @@
 // none was.
 
 import type { WhyResponse, WhyRow } from '../../../../../protocol/api/jobs.ts'
-import { revisionText } from '../../../../../protocol/api/scheduling-text.ts'
+import { revisionText } from '../../../../../protocol/api/text/scheduling-text.ts'
 import { credits, grouped, plural } from '../../shared/format.ts'
 
 /** @param later the number of tasks that followed the first ones as slots became free */

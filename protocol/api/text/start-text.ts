@@ -1,7 +1,7 @@
 // Formats the expected start of a job for the command line and the console.
 
-import { formatBytes, formatDuration, minuteMs, plural } from '../base/units.ts'
-import type { StartEstimate } from './jobs.ts'
+import { formatBytes, formatDuration, minuteMs, plural } from '../../base/units.ts'
+import type { StartEstimate } from '../jobs.ts'
 
 /** @param clockText formats a time in the reader's time zone */
 export function startText(

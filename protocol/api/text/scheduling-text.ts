@@ -1,7 +1,7 @@
 // Formats a pending job's position and priority, and the recalls of a task, for the command line
 // and the console.
 
-import type { Scheduling, TaskRow } from './jobs.ts'
+import type { Scheduling, TaskRow } from '../jobs.ts'
 
 type Recalls = NonNullable<TaskRow['recalled']>
 

@@ -1,7 +1,7 @@
 // Describes an unconfirmed step of the system clock, for the log, `health` and `admin clock`.
 
-import { formatDuration, minuteMs } from '../base/units.ts'
-import type { ClockStep } from './health.ts'
+import { formatDuration, minuteMs } from '../../base/units.ts'
+import type { ClockStep } from '../health.ts'
 
 export function clockStepText({ byMs, isProvisional, acceptedInMs }: ClockStep): string {
   const by = inMinutes(Math.abs(byMs))

@@ -1,14 +1,14 @@
 // Describes what a job used of its request, for the command line, the console and mail.
 
-import { amountText, grouped } from '../base/amount-text.ts'
-import { formatBytes, formatDuration, mebibyte, plural } from '../base/units.ts'
-import type { LiveMetrics, MeasuredResource } from '../rules/jobs/metrics/task-metrics.ts'
+import { amountText, grouped } from '../../base/amount-text.ts'
+import { formatBytes, formatDuration, mebibyte, plural } from '../../base/units.ts'
+import type { LiveMetrics, MeasuredResource } from '../../rules/jobs/metrics/task-metrics.ts'
 import {
   newUsageTally,
   type Measure,
   type UsageSummary,
-} from '../rules/jobs/usage/usage-summary.ts'
-import type { JobDetail, JobUsage } from './jobs.ts'
+} from '../../rules/jobs/usage/usage-summary.ts'
+import type { JobDetail, JobUsage } from '../jobs.ts'
 
 export const chargingRule =
   'Allocated cores, memory and GPUs are charged for the elapsed time, whether or not they are busy.'
