@@ -290,5 +290,5 @@ t('[DAY-2] an allocation that can still be spent prevents pruning', () => {
     dispatch(world, a, { kind: 'pruneRequested', request: 'p', below: 2, snapshot, sites: [] })
     return view(a).get('pruned', 'own')?.below
   }
-  assert.equal([prunedWith(world.now + 60_000), prunedWith(world.now - 1)], [undefined, 2])
+  assert.equal([prunedWith(world.nowMs + 60_000), prunedWith(world.nowMs - 1)], [undefined, 2])
 })
