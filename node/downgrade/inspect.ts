@@ -198,7 +198,8 @@ async function* inspectSite({ store, directory, nowEpochMs }: Site): AsyncIterab
   const council = await find(store, 'council', 'federation')
   if (council) yield ['governance', `policy ${council.motion.version}`]
   for await (const [site, { state }] of resident(store, 'arrivals')) {
-    if (state !== 'new' && !(await find(store, 'departed', site))) yield ['governance', site]
+    const departed = await find(store, 'departed', site)
+    if (state !== 'new' && departed?.kind !== 'retired') yield ['governance', site]
   }
   for await (const [account] of resident(store, 'poolAccounts')) yield ['pool', account]
   for await (const [, invite] of resident(store, 'invites')) {

@@ -45,6 +45,12 @@ export const governanceChecks = {
     if (isExpelled(view, self.site)) {
       return { text: 'the governors have expelled this site from the federation', todo: command }
     }
+    // The governors may disconnect this site before it receives their decision.
+    const expulsion = governanceView(tables).motions.find(({ expelled }) =>
+      expelled.some(({ site }) => site === self.site),
+    )
+    if (expulsion)
+      return { text: `${listText(expulsion.votes)} voted to expel this site`, todo: command }
     const todo = `${command} policy --recover --governor SITE`
     const dissenters = sorted(tables, 'dissenters')
       .map(([site]) => site as SiteName)

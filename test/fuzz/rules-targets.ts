@@ -42,6 +42,7 @@ import {
   parseOutputPatterns,
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
+import { readDecisions, replayDecisions } from '../../protocol/rules/ledger/decisions.ts'
 import { formatDigestRecord, readDigestRecord } from '../../protocol/rules/ledger/digest.ts'
 import {
   checkEvidence,
@@ -76,14 +77,18 @@ import { considerOffer, offerAttributes, sealOffer } from '../../protocol/rules/
 import { optionNames, readJobOption } from '../../protocol/scripts/options/option-table.ts'
 import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
 import { withRoots } from '../protocol/rules/jobs/roots-sample.ts'
+import { view as ledgerOf } from '../protocol/rules/ledger/sites.ts'
 import { goodCall, goodOffer } from '../protocol/rules/market/notes.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { genesisOf, identityOf, must } from '../sim/site/identity.ts'
 import { rentRow, spareRow } from '../sim/site/terms.ts'
+import { decisionCases } from '../vectors/ledger/decision-cases.ts'
 import type { Corpus } from './corpus.ts'
 import { requireThat, same } from './require-that.ts'
 import { scriptTargets } from './script-targets.ts'
 import type { Target } from './target.ts'
+
+const decisions = decisionCases()
 
 const detailMax = 3_000_000
 
@@ -514,6 +519,16 @@ const members = (corpus: Corpus): Target[] => [
       const read = parseJoinToken(input)
       detailed(read, input)
       if (read.ok) same(formatJoinToken(read.value), input)
+    },
+  },
+  {
+    name: 'decisions',
+    cost: 10,
+    seeds: () => [...decisions.accepted, ...decisions.rejected].map(([, , text]) => text),
+    check(input) {
+      const read = readDecisions(input)
+      detailed(read, input)
+      if (read.ok) replayDecisions(ledgerOf(decisions.site), read.value)
     },
   },
   {

@@ -128,6 +128,13 @@ function begin({ sites, happens }: Doings): void {
       authorities: [founder.name],
     },
   })
+  for (const change of [
+    { governors: sites.map(({ name }) => name) },
+    { threshold: sites.length },
+  ]) {
+    const asked = { verb: 'propose', change, recover: false } as const
+    happens(founder, { kind: 'operatorRequested', request: 'm', asked })
+  }
   happens(founder, {
     kind: 'grantRequested',
     request: 'g',

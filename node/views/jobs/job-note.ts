@@ -26,6 +26,7 @@ export function noteOf(
     /** The hosts of the queued tasks. */
     readonly hosts: readonly string[]
     readonly waitsFor: string
+    readonly witnesses?: string | undefined
     readonly parkedFor: string
     readonly staging: JobSummary['staging']
     readonly missed: JobControl['missed']
@@ -53,6 +54,7 @@ export function noteOf(
   const parts = running > 0 ? [`${running} running`] : []
   if (now.suspended > 0) parts.push(`${now.suspended} suspended`)
   if (queued > 0) parts.push(`${queued} queued${hostsText(now.hosts, now.delayed)}`)
+  if (now.witnesses) parts.push(now.witnesses)
   if (now.held > 0) parts.push(`${now.held} held`)
   if (now.staging) parts.push(stagingText(now.staging))
   const why = job.resultsWait ? ` (${job.resultsWait})` : ''

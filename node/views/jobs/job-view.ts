@@ -62,6 +62,7 @@ import { queuingHosts, withCurrentReason } from './pending-reason.ts'
 import { rentalOf, withRentalTimes } from './rental-view.ts'
 import { argsOf } from './script-args.ts'
 import { stagingOf, transfersOf } from './staging-view.ts'
+import { witnessWait } from './start/witness-wait.ts'
 import { preemptedRow, taskRow } from './task-row.ts'
 
 /** Returns a job's task records in order of their numbers, optionally restricted to `only`. */
@@ -127,6 +128,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
       : message
   const placing = waitsFor(tables, job)
   const staging = queued > 0 ? stagingOf(tables, job.id) : undefined
+  const witnesses = queued > 0 ? witnessWait(tables, job) : undefined
   const wait =
     job.state.kind !== 'open'
       ? undefined
@@ -134,8 +136,8 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
         ? placing.wait
         : control && rangesSize(job.parked) > 0
           ? parkedWait(control)
-          : job.wait?.reason === 'witnesses' && running === 0
-            ? job.wait
+          : witnesses && running === 0
+            ? { reason: 'witnesses' as const }
             : undefined
   return {
     job: job.id,
@@ -148,6 +150,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
       ...now,
       failed,
       delayed,
+      witnesses,
       held,
       suspended,
       hosts: queued > 0 ? queuingHosts(tables, job) : [],

@@ -17,7 +17,7 @@ import type { HostTranche } from '../model/host-records.ts'
 import { dayKey, digestKey, snapshotKey, type IssuedSnapshot } from '../model/log-records.ts'
 import { answer, count, setTimer, type Turn } from '../model/turn.ts'
 import { archiveLedger } from './archiving.ts'
-import { isRetired } from './credit-limits.ts'
+import { isCutOff } from './credit-limits.ts'
 import { takeSnapshot } from './snapshots.ts'
 import { purgeUsage } from './usage-months.ts'
 
@@ -204,7 +204,7 @@ function pruneObstacle(
   }
   for (const site of sites) {
     const agreed = view.get('ledgerReconciled', pairKey(self.site, site))
-    if (isRetired(view, site) || (agreed && agreed.index >= below)) continue
+    if (isCutOff(view, site) || (agreed && agreed.index >= below)) continue
     return (
       `entries below ${below} include unreconciled statements with ${site}, and the two ` +
       `${agreed ? `last reconciled at entry ${agreed.index}` : 'have never reconciled'}. ` +

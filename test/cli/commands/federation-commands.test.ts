@@ -312,15 +312,20 @@ federation(
   'setting a policy without witness sites requires an explicit --quorum 0',
   async (ctx) => {
     const { directory, asked } = await fixtureNode(ctx, {
+      'GET /v1/federation': { json: {} },
+      'GET /v1/info': { json: { site: 'a.example' } },
+      'GET /v1/peers': { json: [{ site: 'x.one' }, { site: 'x.two' }] },
       'POST /v1/federation/policy': { json: { sid: 'ab'.repeat(32) } },
     })
     const slip = await run(ctx, ['federation', '--dir', directory, 'policy'])
     assert.equal([slip.code, asked.length], [2, 0])
     assert.match(slip.err, '--witness SITE is required')
     const meant = await run(ctx, ['federation', '--dir', directory, 'policy', '--quorum', '0'])
-    assert.equal([meant.code, asked.length], [0, 1])
+    assert.equal([meant.code, asked.length], [0, 2])
+    const unclear = await run(ctx, ['federation', '--dir', directory, 'policy', '--witness', 'x'])
+    assert.match(unclear.err, 'ambiguous: x.one, x.two')
     for (const [names, words] of [
-      [['a.example'], '1 of 1 witness: a.example itself cannot spend site allocations'],
+      [['a'], '1 of 1 witness: a.example itself cannot spend site allocations'],
       [
         ['a', 'b', 'c'],
         '3 of 3 witnesses: all must be up; a fourth witness would allow 1 to be down',

@@ -11,6 +11,7 @@ import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import { assert, suite } from '../../harness.ts'
 import {
   capacity,
+  carry,
   federation,
   dispatch,
   pass,
@@ -205,6 +206,27 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const offer = { ...stored.offer, at: world.nowMs }
     home.tables.get('offers')!.set(host.name, { ...stored, offer, isSecondhand: true })
     return { unlinkedMs: () => 20_000 }
+  },
+  governance: ({ home, host }) => void home.tables.set('dissenters', new Map([[host.name, 1]])),
+  motions({ world, home, host }) {
+    const asked = {
+      verb: 'propose',
+      change: { governors: [home.name, host.name] },
+      recover: true,
+    } as const
+    dispatch(world, host, { kind: 'operatorRequested', request: 'r', asked })
+    carry(world)
+  },
+  outdated_members({ world, home, host }) {
+    const asked = { verb: 'propose', change: { governors: [home.name] }, recover: true } as const
+    dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
+    home.tables.set('outdated', new Map([[host.name, 1]]))
+  },
+  new_members({ home, host }) {
+    home.tables.set('arrivals', new Map([[host.name, { state: 'new', sinceEpochMs: 1 }]]))
+  },
+  unapproved_members({ home, host }) {
+    home.tables.set('arrivals', new Map([[host.name, { state: 'unapproved', sinceEpochMs: 1 }]]))
   },
   peer_down({ home, host }) {
     home.tables.get('links')!.delete(host.name)

@@ -30,6 +30,7 @@ import {
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 import { badKeys } from './crafted-signatures.ts'
+import { decisionCases } from './decision-cases.ts'
 import { invalid, seededKey, valid, type VectorCase, type VectorFile } from './vector-case.ts'
 
 type Files = Map<string, Uint8Array>
@@ -50,8 +51,22 @@ export function logVectors(): VectorFile {
       valid('home', 'a log with all kinds of statements', given(home.name, filesOf(home))),
       valid('host', 'a log in its second epoch', given(host.name, filesOf(host))),
       ...smallLog(),
+      ...withDecisions(),
     ],
   }
+}
+
+function withDecisions(): VectorCase[] {
+  const { site, accepted, rejected } = decisionCases()
+  const files = (text: string): Files => filesOf(site).set('decisions', Buffer.from(text))
+  return [
+    ...accepted.map(([name, why, text]) =>
+      valid(`decisions: ${name}`, why, given(site.name, files(text))),
+    ),
+    ...rejected.map(([name, why, text]) =>
+      broken(`decisions: ${name}`, why, files(text), [-1, 'I14']),
+    ),
+  ]
 }
 
 function given(site: string, files: Files): object {

@@ -11,6 +11,7 @@ import (
 type book struct {
 	self       string
 	federation string
+	founder    string
 	admitted   map[string]admission
 	members    map[string]*member
 	sequences  map[sequence]position
@@ -34,6 +35,7 @@ type statementKey struct {
 	number int64
 	last   map[string]int64
 	known  note.Verifiers
+	hex    string
 }
 
 type sequence struct{ from, to string }
@@ -73,7 +75,7 @@ func (b *book) take(index int64, s *statement) (note.Verifiers, error) {
 	}
 	if index == 0 {
 		root := s.body.get("root").text
-		b.federation = s.sid
+		b.federation, b.founder = s.sid, s.body.get("founder").text
 		b.admitted[s.body.get("founder").text] = admission{root: root}
 		return verifiersFor(s.signerName(), unhex(root))
 	}
@@ -212,7 +214,7 @@ func (b *book) remember(s *statement) error {
 			b.members[s.from] = of
 		}
 		of.root, of.genesis, of.epoch = s.body.get("root").text, s.sid, s.epoch
-		of.keys[s.epoch] = []statementKey{{number: 1, known: known}}
+		of.keys[s.epoch] = []statementKey{{number: 1, known: known, hex: keys.get("statement").text}}
 		of.logKeys[s.epoch] = unhex(keys.get("log").text)
 		of.current = keysOf(s)
 		of.used[keys.get("log").text], of.used[keys.get("statement").text] = true, true
@@ -230,7 +232,7 @@ func (b *book) remember(s *statement) error {
 		of.current["statement"], of.current["witness"] =
 			s.body.get("statement").text, s.body.get("witness").text
 		of.used[of.current["statement"]] = true
-		of.keys[s.epoch] = append(of.keys[s.epoch], statementKey{s.number, last, known})
+		of.keys[s.epoch] = append(of.keys[s.epoch], statementKey{s.number, last, known, of.current["statement"]})
 	case "policy":
 		if s.body.get("about").text != "admit" {
 			return nil

@@ -169,6 +169,7 @@ func (l *ledger) verify() {
 		l.fault(-1, errors.New("the root of the entries is not that of the checkpoint"))
 	}
 	l.checkHead(message, head)
+	l.checkDecisions()
 	l.checkProofs(head, derived, half, halfRoot)
 }
 

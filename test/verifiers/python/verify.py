@@ -272,6 +272,14 @@ reconcile/offer > side:=offer issued:tally received:tally state:hash
 reconcile/agree > side:=agree reconcile:hash
 reconcile/close > side:=close epoch:2..1000000000 ends:tally received:tally last:hash? issued:tally own:hash?
 '''
+DECISION_FIELDS = r'''
+@governor site:site key:hash
+@former site:site e:tally n:tally
+@expelled site:site kept:[site;10000]
+@motion fed:hash term:tally after:hash? version:1..1099511627776 governors:[@governor;15] threshold:1..15 witnesses:[site;15] quorum:0..15 authorities:[site;15] former:[@former;10000] expelled:[@expelled;10000]
+@decision motion:@motion votes:[t512;45]
+@vote motion:hash site:site round:tally step:=support|commit
+'''
 SITE = r'(?=.{1,63}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*'
 PATTERNS = {
     'hash': r'[0-9a-f]{64}', 'nonce': r'[0-9a-f]{32}', 'site': SITE,
@@ -285,7 +293,7 @@ RANGES = {'count': (1, 10**9), 'tally': (0, 2**53 - 1), 'permille': (1, 10**6),
 
 def read_fields():
     records, kinds = {}, {}
-    for line in FIELDS.split('\n')[1:-1]:
+    for line in filter(None, (FIELDS + DECISION_FIELDS).split('\n')):
         head, *fields = line.split(' ')
         if head[0] == '@':
             records[head] = dict(field.split(':', 1) for field in fields)
@@ -394,7 +402,7 @@ class Log:
         self.directory, self.faults = directory, []
         self.federation, self.admitted, self.roots, self.keys, self.log_keys = '', {}, {}, {}, {}
         self.sequences, self.publics, self.genesis, self.used = {}, {}, {}, {}
-        self.current, self.size, self.site = {}, 0, directory
+        self.current, self.size, self.site, self.founder = {}, 0, directory, ''
 
     def fault(self, fault, index=-1):
         """Keeps a fault of an entry, or of the log as a whole."""
@@ -442,6 +450,59 @@ class Log:
         key = bytes.fromhex(self.log_keys.get(epoch, ''))
         if name != origin or not signed_by(text, signatures, origin, key):
             self.fault(Fault('I1', 'the checkpoint is not signed by the log key of the genesis'))
+        if os.path.exists(os.path.join(self.directory, 'decisions')):
+            *lines, rest = self.read('decisions').decode(errors='replace').split('\n')
+            need(rest == '', 'I14', 'the decisions are truncated')
+            last = {'id': '', 'term': 0}
+            for line in lines:
+                last = self.adopt(last, line)
+
+    def adopt(self, last, line):
+        """Returns the motion of the next decision, with its id [GOVERN-2]."""
+        body = record_in(line, '@decision')
+        need(body, 'I14', 'a decision is malformed')
+        motion = body['motion']
+        text = f'gridnode/v1/motion\n{json.dumps(motion, separators=(",", ":"))}\n'.encode()
+        ident, term, after = sha(text).hex(), motion['term'], motion['after']
+        need(len(text) <= 256 * 1024 and motion['fed'] == self.federation and valid_motion(motion),
+             'I14', f'motion {ident} is invalid')
+        is_recovery = term > 0 and not after
+        if is_recovery:
+            follows = term > last['term'] \
+                or term == last['term'] and not last['after'] and ident < last['id']
+        else:
+            follows = (after, term) == (last['id'], last['term']) \
+                and (not after or motion['version'] == last['version'] + 1)
+        need(follows, 'I14', f'motion {ident} does not follow the preceding decision')
+        oldest = {each['site']: each['key'] for each in (last if after else motion)['governors']}
+        voters = set(oldest) if after or is_recovery else {self.founder}
+        needed, rounds = last['threshold'] if after else len(voters), {}
+        for vote in filter(None, (self.open_vote(note, oldest) for note in body['votes'])):
+            if (vote['motion'], vote['step']) == (ident, 'commit'):
+                rounds.setdefault(vote['round'], set()).add(vote['site'])
+        need(any(len(sites & voters) >= needed for sites in rounds.values())
+             and (not is_recovery or any(self.site in sites for sites in rounds.values())),
+             'I14', f'motion {ident} lacks the required votes')
+        return motion | {'id': ident}
+
+    def open_vote(self, note, oldest):
+        """Returns the body of an authentic vote [GOVERN-3], or None."""
+        try:
+            text, signatures = parse_note(note.encode())
+        except Fault:
+            return None
+        match = re.fullmatch(r'gridnode/v1/vote\n([^\n]*)\n', text)
+        vote = match and len(signatures) == 1 and record_in(match[1], '@vote')
+        if not vote:
+            return None
+        site = vote['site']
+        for epoch, chain in reversed(self.keys.get(site, {}).items()):
+            for _, _, key in reversed(chain):
+                if signed_by(text, signatures, f'{site}/gridnode/s{epoch}', bytes.fromhex(key)):
+                    return vote
+                if key == oldest.get(site):
+                    return None
+        return None
 
     def bundle(self, first, width):
         data, entries, at = self.read(tile_path('entries', first // 256, width)), [], 0
@@ -471,7 +532,7 @@ class Log:
         if index == 0:
             need(kind == 'federation', 'I1', 'entry 0 is no federation statement')
             need(statement.signed_with(body['root']), 'I1', 'the signature does not hold')
-            self.federation = statement.sid
+            self.federation, self.founder = statement.sid, body['founder']
             self.admitted[body['founder']] = (body['root'], '')
             return
         need(kind != 'federation', 'I1', 'a federation statement is entry 0')
@@ -575,6 +636,25 @@ class Log:
         need(number == last + 1, 'I2', f'number {number}, expected number {last + 1}')
         need(prev == last_sid, 'I2', f'number {number} does not follow the one before')
         need(body['at'] >= last_at, 'I8', 'its time is before that of the one before')
+
+
+def record_in(text, kind):
+    try:
+        value = canonical_json(text)
+    except Fault:
+        return None
+    return value if has_type(value, kind) else None
+
+
+def valid_motion(motion):
+    """Applies GOVERN-1."""
+    governors, witnesses = [each['site'] for each in motion['governors']], motion['witnesses']
+    expelled = {each['site'] for each in motion['expelled']}
+    return all(len(set(sites) - expelled) == len(sites)
+               for sites in (governors, witnesses, motion['authorities'])) \
+        and motion['threshold'] <= len(governors) < 2 * motion['threshold'] \
+        and motion['quorum'] <= len(witnesses) \
+        and (not witnesses or 3 * motion['quorum'] > 2 * len(witnesses))
 
 
 def used_by(body):

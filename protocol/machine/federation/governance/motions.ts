@@ -156,7 +156,8 @@ function draftMotion(view: View, change: PolicyChange, recover: boolean): Motion
     fed: federation,
     term: (last?.motion.term ?? 0) + (recover ? 1 : 0),
     after: recover ? '' : (last?.id ?? ''),
-    version: recover ? 1 : policy.version + 1,
+    // Dishonest governors may have used up the version numbers.
+    version: (recover ? policy.version % 1_000_000 : policy.version) + 1,
     governors: governors.map((site) => ({
       site,
       key: view.get('ledgerMembers', site)?.keys.statement ?? '',

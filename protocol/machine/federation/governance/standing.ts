@@ -21,7 +21,12 @@ const newMs = 7 * 24 * hourMs
 export function noteArrival(turn: Turn, site: SiteName): void {
   const { view, now } = turn
   if (isExpelled(view, site)) view.put('departed', site, { kind: 'retired', sinceEpochMs: now })
-  else view.put('arrivals', site, { state: stateOf(turn, site), sinceEpochMs: now })
+  else {
+    const state = stateOf(turn, site)
+    view.put('arrivals', site, { state, sinceEpochMs: now })
+    // It cannot connect, so nothing may wait for it.
+    if (state === 'excluded') view.put('departed', site, { kind: 'closed', sinceEpochMs: now })
+  }
 }
 
 function stateOf({ view, self }: Turn, site: SiteName): Arrival['state'] {
