@@ -13,7 +13,7 @@ export const orders: Readonly<Record<string, string>> = {
   protocol: 'api → machine | scripts | accounting → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
-    'step → timers → restart | refresh → clock-steps | operator | federation → home | host → ledger → links → ' +
+    'step → timers → restart | refresh → clock-steps | federation → operator → home | host → ledger → links → ' +
     'model',
   'protocol/scripts':
     'explain-rows | interpreter | site-defaults | site-templates | dependencies → ' +

@@ -15,7 +15,6 @@ import {
   onGrantRequested,
   onPolicyRequested,
 } from './federation/charter.ts'
-import { onBallots } from './federation/governance/ballots.ts'
 import * as peers from './federation/members.ts'
 import { storeOffer, storeVerifiedOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
@@ -111,6 +110,7 @@ import { decodeMessage, type Message } from './model/messages.ts'
 import type { CoreTables, Self } from './model/tables.ts'
 import { beginTurn, change, count, isUp, type Turn } from './model/turn.ts'
 import { onAdminAction } from './operator/admin-log.ts'
+import { onBallots } from './operator/governance/ballots.ts'
 import { onOperatorRequest } from './operator/operator.ts'
 import { refresh } from './refresh.ts'
 import { onConfigured, onDrainRequested, onStarted } from './restart.ts'

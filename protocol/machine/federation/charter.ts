@@ -24,8 +24,8 @@ import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { answer, count, send, type Turn } from '../model/turn.ts'
-import { notReadyMessages, onlyGovernorsText, propose } from './governance/motions.ts'
-import { closeExpelled } from './governance/standing.ts'
+import { notReadyMessages, onlyGovernorsText, propose } from '../operator/governance/motions.ts'
+import { closeExpelled } from '../operator/governance/standing.ts'
 
 /** Returns a hash of all policies and allocations, for comparison with peers. */
 export function charterDigest(view: View<CoreTables>): Hash {

@@ -62,10 +62,10 @@ import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { awaitSponsor, onPosition, positionOf, publishing } from '../operator/governance/ballots.ts'
+import { expireArrivals, noteArrival } from '../operator/governance/standing.ts'
+import { continueVoting, dropObsolete } from '../operator/governance/voting.ts'
 import { charterDigest, followDecisions, presentCharter, sendCharter } from './charter.ts'
-import { awaitSponsor, onPosition, positionOf, publishing } from './governance/ballots.ts'
-import { expireArrivals, noteArrival } from './governance/standing.ts'
-import { continueVoting, dropObsolete } from './governance/voting.ts'
 import { evictOffers } from './offers.ts'
 
 const exchangeMs = 15_000

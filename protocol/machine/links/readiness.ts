@@ -6,7 +6,6 @@ import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { directionOf } from '../../rules/ledger/ledger.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
-import { needsApproval } from '../ledger/credit-limits.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { change, setTimer, type Turn } from '../model/turn.ts'
 import { isQuarantined } from './quarantine.ts'
@@ -85,6 +84,7 @@ function isLastMember({ view, now }: Time): boolean {
   if (now < (view.get('begun', 'own')?.epochMs ?? now) + aloneMs) return false
   const { site } = openHead(view)
   for (const [peer] of view.entries('ledgerMembers')) {
+    if (view.get('arrivals', peer)?.state === 'excluded') continue
     if (peer !== site && view.get('departed', peer)?.kind !== 'retired') return false
   }
   return true
@@ -121,7 +121,8 @@ export function whyNoWorkWith(turn: Turn, peer: SiteName): string | undefined {
   if (isQuarantined(turn)) return 'this site is in quarantine; run gridnode billing ledger recover'
   if (peer === self.site) return undefined
   if (view.get('departed', peer)?.kind === 'retired') return `${self.site} has retired ${peer}`
-  if (needsApproval(view, peer)) return `the administrator of ${self.site} has not approved ${peer}`
+  if ((view.get('arrivals', peer)?.state ?? 'new') !== 'new')
+    return `the administrator of ${self.site} has not approved ${peer}`
   if (isWritingSnapshot(turn)) return `${self.site} is writing a snapshot of its ledger`
   if (isRecovering(view, peer)) return "the peer has not yet confirmed this site's new ledger epoch"
   if (awaitsOurClose(view, peer)) return 'the peer is starting a new ledger epoch'

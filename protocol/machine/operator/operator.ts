@@ -3,12 +3,12 @@
 // refunds and top-ups accumulate.
 
 import { unreachable } from '../../base/assert.ts'
-import { propose, vote } from '../federation/governance/motions.ts'
 import type { EventOf } from '../model/events.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import { answer, count, type Turn } from '../model/turn.ts'
 import { decline, issueCredit, requestCredit } from './credit-notes.ts'
 import { eraseGuest } from './erase-guest.ts'
+import { propose, vote } from './governance/motions.ts'
 import * as holds from './holds.ts'
 import * as pairs from './pairs.ts'
 import { refund, topup } from './refunds.ts'

@@ -20,7 +20,7 @@ import { noMemberText } from '../../links/directory.ts'
 import { whyNoPublicStatements, type NotReady } from '../../links/readiness.ts'
 import type { PolicyChange, RelationRequest } from '../../model/relation-records.ts'
 import type { Turn } from '../../model/turn.ts'
-import { conflict, notFound, type OperatorResult } from '../../operator/responses.ts'
+import { conflict, notFound, type OperatorResult } from '../responses.ts'
 import { publishing, whyUnacceptable } from './ballots.ts'
 import { leadingMotion, openBallots, voteFor } from './voting.ts'
 

@@ -12,7 +12,7 @@ import { isWritingSnapshot, whyNoPublicStatements } from '../../links/readiness.
 import type { Arrival } from '../../model/relation-records.ts'
 import { provenNow } from '../../model/time-doubt.ts'
 import type { Turn } from '../../model/turn.ts'
-import { closeAccount } from '../../operator/pairs.ts'
+import { closeAccount } from '../pairs.ts'
 
 /** How long a member in good standing is reported as new. */
 const newMs = 7 * 24 * hourMs
