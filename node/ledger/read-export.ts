@@ -36,8 +36,8 @@ export interface ReadExport {
   readonly taken: number
 }
 
-/** Fills the empty `view` with the ledger of `self`. @throws Problem `untrue`, `system` */
-export function readExport(view: Draft<CoreTables>, self: SiteName, directory: string): ReadExport {
+/** Parses an export, and verifies no signature. @throws Problem `untrue`, `system` */
+export function parseExport(directory: string) {
   const invalid = (what: string): Problem => new Problem('untrue', `${directory}: ${what}`)
   const note = parseNote(readText(join(directory, 'checkpoint')), headBounds)
   const checkpoint = note.ok ? parseCheckpoint(note.value.text) : note
@@ -48,6 +48,12 @@ export function readExport(view: Draft<CoreTables>, self: SiteName, directory: s
   if (!sameBytes(root(entries.frontier), rootHash)) {
     throw invalid('its entries do not match its checkpoint; run gridnode audit verify on it')
   }
+  return { site, origin, size, note, entries, invalid }
+}
+
+/** Fills the empty `view` with the ledger of `self`. @throws Problem `untrue`, `system` */
+export function readExport(view: Draft<CoreTables>, self: SiteName, directory: string): ReadExport {
+  const { site, origin, size, note, entries, invalid } = parseExport(directory)
   const taken = withDecisions(view, directory, () =>
     site === self
       ? importOwn(view, self, entries.parsed, invalid)

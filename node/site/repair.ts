@@ -12,6 +12,8 @@ import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/ba
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Signer } from '../../protocol/base/note.ts'
 import { draft, type Draft } from '../../protocol/base/tables.ts'
+import type { Observer } from '../../protocol/machine/federation/governance/standing.ts'
+import { importStatements } from '../../protocol/machine/federation/import-statements.ts'
 import {
   endWork,
   logRenewal,
@@ -23,7 +25,7 @@ import { describeLedgerRefusal, type LedgerRefusal } from '../../protocol/rules/
 import { rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { ledgerHead, openHead } from '../../protocol/rules/ledger/tables.ts'
 import { configFileName, readConfig, type Config } from '../config/config.ts'
-import { readExport, type ReadExport } from '../ledger/read-export.ts'
+import { parseExport, readExport, type ReadExport } from '../ledger/read-export.ts'
 import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/high-water-mark.ts'
 import type { Store } from '../store/level.ts'
 import { Problem } from '../system/failure.ts'
@@ -45,7 +47,7 @@ interface RepairOptions {
 }
 
 interface RecoverOptions extends RepairOptions {
-  /** An exported ledger of this site or a peer, for use when the database is lost. */
+  /** An exported ledger of this site or a peer. It replaces a lost database, or completes an old one. */
   readonly from?: string
 }
 
@@ -66,13 +68,6 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
   return withStoppedSite(options, async ({ directory, config, root }, held) => {
     const database = join(directory, held.database)
     const exists = existsSync(database) && readdirSync(database).length > 0
-    if (options.from !== undefined && exists) {
-      throw new Problem(
-        'exists',
-        `a database exists in ${database}; if it is no longer usable, move it away first. ` +
-          'Nothing was changed',
-      )
-    }
     if (options.from === undefined && !exists) {
       throw new Problem(
         'config',
@@ -81,12 +76,19 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
       )
     }
     // The export is read first, so that a failure leaves no database behind.
-    const read = options.from === undefined ? undefined : exported(config, options.from)
+    const { from } = options
+    const read = from === undefined || exists ? undefined : exported(config, from)
     const store = await held.openStore({ acceptLostCommits: true })
     try {
       const view = read?.view ?? draft<CoreTables>(await store.loadAll())
-      const found = read?.read
-      return await startEpoch({ directory, config, root, store, view }, found)
+      return await startEpoch({ directory, config, root, store, view }, (now) =>
+        from !== undefined && exists
+          ? importMissing(
+              { view, now, self: { site: config.site.name, credit: config.credit } },
+              { from, database },
+            )
+          : read?.read,
+      )
     } finally {
       await store.close()
     }
@@ -145,7 +147,32 @@ function exported(
   return { view, read: readExport(view, config.site.name, resolve(from)) }
 }
 
-async function startEpoch(opened: Opened, from: ReadExport | undefined): Promise<Recovered> {
+function importMissing(
+  observer: Observer,
+  { from, database }: { readonly from: string; readonly database: string },
+): ReadExport {
+  const { site, size, entries, invalid } = parseExport(resolve(from))
+  const imported = importStatements(observer, entries.parsed)
+  if (!imported.ok) {
+    const { peer, cause } = imported.refusal
+    throw invalid(
+      `cannot import the statements with ${peer}: ${describeLedgerRefusal(cause)}; run the ` +
+        'daemon until the other members have responded, then try again. The ledger was not changed',
+    )
+  }
+  if (imported.value > 0) return { site, entries: size, taken: imported.value }
+  throw new Problem(
+    'exists',
+    `the database in ${database} lacks no statement of this export; if it is no longer usable, ` +
+      'move it away first. The ledger was not changed',
+  )
+}
+
+/** `complete` runs in the new epoch, because only statements of past epochs can be restored. */
+async function startEpoch(
+  opened: Opened,
+  complete: (now: number) => ReadExport | undefined,
+): Promise<Recovered> {
   const { directory, config, root, store, view } = opened
   requireMember(opened)
   const before = openHead(view)
@@ -164,6 +191,7 @@ async function startEpoch(opened: Opened, from: ReadExport | undefined): Promise
   unwrap(logRenewal(view, genesis.note))
   for (const note of late) unwrap(logRenewal(view, note))
   const ended = endWork(view, { now, keepResultsMs: config.staging.keepResultsSeconds * 1_000 })
+  const from = complete(now)
   storeRingNote(ring.directory, genesis.note)
   await store.commit(view.writes())
   const head = openHead(view)

@@ -147,6 +147,7 @@ export const ledger: Command = {
     examples: [
       ['gridnode billing ledger recover', 'recover after db/ was restored from a backup'],
       ['gridnode billing ledger recover --from /backup/a-ledger', 'recover after db/ was lost'],
+      ['gridnode billing ledger recover --from b-ledger', 'add entries that b cannot resend'],
     ],
     notes: advancedNotes,
   },

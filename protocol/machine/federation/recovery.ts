@@ -3,6 +3,7 @@
 
 import { trancheIdOf, type SiteName } from '../../base/ids.ts'
 import type { Outcome } from '../../base/outcome.ts'
+import { creditNoteOf } from '../../rules/ledger/billing-references.ts'
 import {
   directionOf,
   isOwnStatement,
@@ -42,6 +43,7 @@ const retryMs = 3_000
 /** Maximum number of tariffs per site that are imported from the ledgers of peers. */
 const tariffsImportedMax = 1_024
 
+type Restorer = Parameters<typeof countingTransfers>[0]
 type OnLogged = (logged: Logged<PairStatement>) => void
 
 /** Handles a peer's statements and its counter, which shows whether the two ledgers agree. */
@@ -163,7 +165,9 @@ export function onHistory(
   if (!refusal) return
   count(turn, `history_refused_${refusal.reason}`)
   const why = describeLedgerRefusal(refusal)
-  const detail = `cannot restore this site's statements from its copy: ${why}`
+  const detail =
+    `cannot restore this site's statements from its copy: ${why}; if it has pruned its ledger, ` +
+    'use its export: gridnode billing ledger recover --from DIR'
   view.put('troubles', from, { detail, epochMs: turn.now })
 }
 
@@ -183,23 +187,30 @@ function isNeeded({ view, self }: Turn, note: string): boolean {
 }
 
 /** [RECOVER-2] Restores statements in order. Returns the refusal that stopped it, if any. */
-function restoreStatements(
-  turn: Turn,
+export function restoreStatements(
+  turn: Restorer,
   peer: SiteName,
-  { issued, issued_end, received }: MessageOf<'history'>,
+  {
+    issued,
+    issued_end,
+    received,
+    received_end,
+  }: Pick<MessageOf<'history'>, 'issued' | 'issued_end' | 'received' | 'received_end'>,
 ): LedgerRefusal | undefined {
   let [own, theirs] = [0, 0]
   for (;;) {
     let why: LedgerRefusal | undefined
     const mine = issued[own]
-    if (mine !== undefined) {
+    const hasMore = theirs < received.length || received_end === 0
+    if (mine === undefined && issued_end === 0) return undefined
+    if (mine !== undefined && !(hasMore && creditsOpenHold(turn, mine))) {
       const taken = restore(turn, peer, mine)
       if (taken.ok) {
         own++
         continue
       }
       why = taken.refusal
-    } else if (issued_end === 0) return undefined
+    }
     const next = received[theirs]
     if (next === undefined) return why
     const taken = restore(turn, peer, next)
@@ -208,7 +219,17 @@ function restoreStatements(
   }
 }
 
-function restore(turn: Turn, peer: SiteName, note: string): Outcome<Received, LedgerRefusal> {
+/** The audit requires that a credit note follows its charge, although the ledger rules do not. */
+function creditsOpenHold({ view }: Restorer, note: string): boolean {
+  const parsed = parseStatement(note)
+  const statement = parsed.ok ? parsed.value.statement : undefined
+  if (statement?.kind !== 'settle' || statement.side !== 'forgive') return false
+  const credited = creditNoteOf(statement)
+  const hold = credited && view.get('ledgerHolds', credited.hold)
+  return hold !== undefined && isOpenHold(hold)
+}
+
+function restore(turn: Restorer, peer: SiteName, note: string): Outcome<Received, LedgerRefusal> {
   return countingTransfers(turn, (view) => restoreStatement(view, turn.self.site, peer, note))
 }
 

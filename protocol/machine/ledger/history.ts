@@ -33,8 +33,13 @@ export function* historyFor(
   const page = keys.slice(0, limits.statementsPerMessage)
   const publics: string[] = []
   for (const key of page) {
-    const note = yield* noteAt(key)
-    if (note !== undefined && note !== 'pruned') publics.push(note)
+    const logged = yield* noteAt(key)
+    // New contracts refer to a tariff long after its entry was pruned.
+    const note =
+      logged === 'pruned'
+        ? view.get('tariffNotes', view.get('ledgerPublics', key)?.sid ?? '')
+        : logged
+    if (note !== undefined) publics.push(note)
   }
   return {
     kind: 'history',

@@ -17,8 +17,13 @@ import { closeAccount } from '../pairs.ts'
 /** How long a member in good standing is reported as new. */
 const newMs = 7 * 24 * hourMs
 
+/** The part of a turn that a stopped site has too. */
+export type Observer = Pick<Turn, 'view' | 'now'> & {
+  readonly self: Pick<Turn['self'], 'site' | 'credit'>
+}
+
 /** Records a member that this site has just learned of. */
-export function noteArrival(turn: Turn, site: SiteName): void {
+export function noteArrival(turn: Observer, site: SiteName): void {
   const { view, now } = turn
   if (isExpelled(view, site)) view.put('departed', site, { kind: 'retired', sinceEpochMs: now })
   else {
@@ -29,7 +34,7 @@ export function noteArrival(turn: Turn, site: SiteName): void {
   }
 }
 
-function stateOf({ view, self }: Turn, site: SiteName): Arrival['state'] {
+function stateOf({ view, self }: Observer, site: SiteName): Arrival['state'] {
   const sponsor = view.get('ledgerAdmissions', site)?.sponsor ?? site
   const expulsion = councilOf(view)?.motion.expelled.find((one) => one.site === sponsor)
   if (sponsor !== self.site && !expulsion?.kept.includes(site)) {
