@@ -47,7 +47,7 @@ interface RepairOptions {
 }
 
 interface RecoverOptions extends RepairOptions {
-  /** An exported ledger of this site or a peer. It replaces a lost database, or completes an old one. */
+  /** An export of this site or a peer, which replaces a lost database or completes an old one. */
   readonly from?: string
 }
 

@@ -8,7 +8,7 @@ import { lawOf, shrink } from './shrink.ts'
 
 const t = suite('simulator runs over many seeds')
 
-t('a run over a range of seeds reports each seed and the totals', () => {
+t('a run over a range of seeds reports each seed and the totals', async () => {
   const lines: string[] = []
   const wanted = {
     first: 1,
@@ -21,14 +21,17 @@ t('a run over a range of seeds reports each seed and the totals', () => {
       without: ['grantEveryMs'],
     },
   }
-  const counts = campaign(wanted, (line) => lines.push(line))
+  const counts = await campaign(wanted, (line) => lines.push(line))
   assert.equal([counts.seeds, counts.jobs, counts.failed.length], [2, 2, 0])
   assert.match(lines[1]!, /^seed 2 calm: 2 sites, 1 jobs, 0 crashes, \d+ commits/)
   assert.match(summed(counts, wanted).join('\n'), /2 seeds: 2 jobs.*\n0 failed/)
 })
 
-t('no further seed is started after the time limit', () => {
-  const counts = campaign({ first: 1, last: 9, secondsMax: 0, overrides: {} }, () => undefined)
+t('no further seed is started after the time limit', async () => {
+  const counts = await campaign(
+    { first: 1, last: 9, secondsMax: 0, overrides: {} },
+    () => undefined,
+  )
   assert.equal(counts.seeds, 0)
 })
 

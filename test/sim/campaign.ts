@@ -1,6 +1,7 @@
 // Runs many seeds in sequence, and prints the outcome of each and the totals. A random campaign
 // prints its seeds first, so that it can be reproduced.
 
+import { runDecade } from './decade/run.ts'
 import { commandFor, profileOf, type Overrides } from './profile.ts'
 import { run } from './run.ts'
 
@@ -22,15 +23,15 @@ export interface Counts {
   messages: number
   virtualHours: number
   seconds: number
-  /** Sums over the runs with rentals or interruptible jobs. */
+  /** Sums over the runs with rentals or interruptible jobs, and over decades. */
   outcomes: Record<string, number>
 }
 
 /** Prints a line for each seed, and the error of each seed that fails. */
-export function campaign(
+export async function campaign(
   { first, last, secondsMax, overrides, trace }: Campaign,
   say: (line: string) => void,
-): Counts {
+): Promise<Counts> {
   const started = performance.now()
   const seconds = (): number => (performance.now() - started) / 1_000
   const counts: Counts = {
@@ -49,8 +50,12 @@ export function campaign(
     const before = performance.now()
     counts.seeds++
     try {
-      const profile = profileOf(seed, overrides)
-      const { world, hash, virtualMs, outcomes } = run(profile, trace ? { trace } : {})
+      const options = trace ? { trace } : {}
+      const { world, hash, virtualMs, outcomes } =
+        overrides.kind === 'decade'
+          ? await runDecade(seed, options)
+          : run(profileOf(seed, overrides), options)
+      const { profile } = world
       const { commits, crashes, messages } = world.counts()
       counts.jobs += world.jobs.size
       counts.crashes += crashes

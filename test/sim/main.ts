@@ -69,8 +69,12 @@ function number(text: string, least = 0, most = seedMax): number {
 
 function overridesSaid(): Overrides {
   const { kind, liar, sites, jobs, tasks, length, without } = values
-  if (kind !== undefined && !kindNames.includes(kind)) {
-    throw new Error(`expected --kind to be one of ${kindNames.join(', ')}, got '${kind}'`)
+  const kinds = [...kindNames, 'decade']
+  if (kind === 'decade' && (liar ?? sites ?? jobs ?? tasks ?? length ?? without ?? values.shrink)) {
+    throw new Error('--kind decade takes only --seed, --seeds, --minutes and --trace')
+  }
+  if (kind !== undefined && !kinds.includes(kind)) {
+    throw new Error(`expected --kind to be one of ${kinds.join(', ')}, got '${kind}'`)
   }
   if (liar !== undefined && !lieNames.some((name) => name === liar)) {
     throw new Error(`expected --liar to be one of ${lieNames.join(', ')}, got '${liar}'`)
@@ -186,7 +190,7 @@ if (values.image === true) {
     ...(values.trace === true && { trace: say }),
   }
   if (secondsMax !== undefined) say(`seeds from ${first} on, for ${secondsMax} s`)
-  const counts = campaign(wanted, say)
+  const counts = await campaign(wanted, say)
   for (const line of summed(counts, wanted)) say(line)
   process.exitCode = counts.failed.length > 0 ? 1 : 0
 }

@@ -21,11 +21,13 @@ import { createWorld, startEpochMs } from './world.ts'
 const t = suite('simulated rentals')
 
 /** Runs the seeds, and returns the sums of their outcomes. */
-function outcomesOf(kind: string, seeds: readonly number[]): Record<string, number> {
+async function outcomesOf(kind: string, seeds: readonly number[]): Promise<Record<string, number>> {
   const sums: Record<string, number> = {}
   for (const seed of seeds) {
     const lines: string[] = []
-    const counts = campaign({ first: seed, last: seed, overrides: { kind } }, (l) => lines.push(l))
+    const counts = await campaign({ first: seed, last: seed, overrides: { kind } }, (l) =>
+      lines.push(l),
+    )
     assert.equal(counts.failed, [], lines.join('\n'))
     for (const [name, n] of Object.entries(counts.outcomes)) sums[name] = (sums[name] ?? 0) + n
   }
@@ -36,16 +38,20 @@ function assertAll(outcomes: Record<string, number>, names: readonly string[]): 
   for (const name of names) assert.ok(outcomes[name]! > 0, `${name}: ${JSON.stringify(outcomes)}`)
 }
 
-t('[RENT-8] [RENT-10] without faults, confirmed rentals start on time', () => {
-  assertAll(outcomesOf('calm-rentals', [2, 3, 5]), ['confirmed', 'coallocated', 'fellThrough'])
+t('[RENT-8] [RENT-10] without faults, confirmed rentals start on time', async () => {
+  assertAll(await outcomesOf('calm-rentals', [2, 3, 5]), [
+    'confirmed',
+    'coallocated',
+    'fellThrough',
+  ])
 })
 
-t('[RENT-2] [RENT-9] [RENT-12] rentals maintain the invariants under faults', () => {
-  assertAll(outcomesOf('rentals', [3, 4, 5, 8]), ['confirmed', 'coallocated', 'fellThrough'])
+t('[RENT-2] [RENT-9] [RENT-12] rentals maintain the invariants under faults', async () => {
+  assertAll(await outcomesOf('rentals', [3, 4, 5, 8]), ['confirmed', 'coallocated', 'fellThrough'])
 })
 
-t('[SPARE-2] [SPARE-3] interruptible jobs maintain the invariants under faults', () => {
-  assertAll(outcomesOf('interruptible', [3, 7, 12]), ['interruptible', 'preempted'])
+t('[SPARE-2] [SPARE-3] interruptible jobs maintain the invariants under faults', async () => {
+  assertAll(await outcomesOf('interruptible', [3, 7, 12]), ['interruptible', 'preempted'])
 })
 
 const leaseSeconds = 40

@@ -103,7 +103,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
   return { world, hash: world.hash(), virtualMs: world.time.now() - startEpochMs, outcomes }
 }
 
-function explained(world: World, error: unknown): Error {
+export function explained(world: World, error: unknown): Error {
   const { profile } = world
   const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
   const message =
@@ -197,6 +197,7 @@ const everlasting = new Set([
   'reconcile',
   'day',
   'key',
+  'retain',
 ])
 
 /** Returns the reasons why the federation is not idle, one sentence each. */
@@ -212,7 +213,7 @@ export function whatIsOpen(world: World): string[] {
   return open
 }
 
-function openAt(world: World, machine: Machine): string[] {
+export function openAt(world: World, machine: Machine): string[] {
   const { site } = machine.identity
   const tables = machine.process?.loop.tables
   if (!tables || !machine.process?.loop.idle()) return [`${site} does not run idly`]

@@ -9,6 +9,8 @@ export interface VirtualTime {
   after(milliseconds: number, fn: () => void): () => void
   /** Runs everything that is due until the given time, and advances the clock to it. */
   runUntil(epochMs: number): void
+  /** Advances the clock without running anything. Callbacks that fall due run late, in order. */
+  skip(milliseconds: number): void
 }
 
 interface Due {
@@ -67,14 +69,17 @@ export function virtualTime(startEpochMs: number): VirtualTime {
         due.fn = undefined
       }
     },
+    skip(milliseconds) {
+      now += milliseconds
+    },
     runUntil(epochMs) {
       while (heap.length > 0 && heap[0]!.at <= epochMs) {
         const due = pop()
-        sameInstant = due.at === now ? sameInstant + 1 : 0
+        sameInstant = due.at <= now ? sameInstant + 1 : 0
         if (sameInstant > sameInstantMax) {
           throw new Error('time stands still: a loop without progress')
         }
-        now = due.at
+        now = Math.max(now, due.at)
         due.fn?.()
       }
       now = Math.max(now, epochMs)

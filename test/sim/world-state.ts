@@ -53,8 +53,8 @@ export interface World {
   /** `alter` has the constraints that are submitted with the job. */
   submit(machine: Machine, signed: SignedJob, alter?: JobRequest): void
   cancel(machine: Machine, job: JobId): void
-  /** Founds the federation, and enrolls the other sites one at a time. */
-  enrol(): void
+  /** Founds the federation, and enrolls the first `count` sites, or all, one at a time. */
+  enrol(count?: number): void
   log(text: string): void
   /** The whole transcript if tracing is enabled, and otherwise its end. */
   readonly lines: string[]

@@ -39,6 +39,7 @@ export interface WorldOptions {
   readonly trace?: (line: string) => void
   /** Keeps the whole transcript. */
   readonly keep?: boolean
+  readonly surroundings?: Pick<Surroundings, 'partners' | 'creditByDefault' | 'writing'>
 }
 
 const askAgainMs = 5_000
@@ -77,6 +78,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
   }
 
   const surroundings: Surroundings = {
+    ...options.surroundings,
     time,
     network,
     profile,
@@ -206,7 +208,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
         answered: () => undefined,
       })
     },
-    enrol: () => enrol(world),
+    enrol: (count) => enrol(world, count),
   }
   return world
 }
@@ -228,9 +230,9 @@ function change(machine: Machine, random: Random): void {
   }
 }
 
-function enrol(world: World): void {
+function enrol(world: World, count?: number): void {
   const { machines, profile } = world
-  const [founder, ...others] = machines
+  const [founder, ...others] = machines.slice(0, count)
   if (!founder) return
   const nonce = sha256Hex(`seed ${profile.seed}`).slice(0, 32)
   const founded = found(founder.identity, nonce, startEpochMs)
@@ -252,17 +254,21 @@ function enrol(world: World): void {
   next(0)
 }
 
-function admit(
+export function admit(
   world: World,
-  { newcomer, sponsor }: { newcomer: Machine; sponsor: Machine },
+  {
+    newcomer,
+    sponsor,
+    epochMs = startEpochMs,
+  }: { newcomer: Machine; sponsor: Machine; epochMs?: number },
   then: () => void,
 ): void {
   const { federation } = sponsor
   if (!federation) throw new Error('the sponsor is a member')
   const secret = sha256Hex(`secret ${newcomer.identity.site}`).slice(0, 32)
-  const genesis = genesisOf(newcomer.identity, federation, startEpochMs)
+  const genesis = genesisOf(newcomer.identity, federation, epochMs)
   const { addresses } = newcomer.identity
-  const expiresEpochMs = startEpochMs + 86_400_000
+  const expiresEpochMs = epochMs + 86_400_000
   const encoded = encodeJoinRequest({ secret, genesis, addresses: [...addresses] })
   const request = (): void =>
     world.ask(sponsor, {

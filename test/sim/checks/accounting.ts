@@ -8,6 +8,7 @@ import type { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { crossCheck, lookupsFor } from '../../../protocol/rules/audit/pairs.ts'
 import { openReplay, type LogSummary } from '../../../protocol/rules/audit/replay.ts'
+import { ballotOf, decisionsOf } from '../../../protocol/rules/ledger/decisions.ts'
 import { checkNow } from '../../../protocol/rules/ledger/entry.ts'
 import { remaining } from '../actors/liars.ts'
 import { outcomeOf } from '../site/batch-scheduler.ts'
@@ -74,14 +75,14 @@ export function leavesOf({ disk, mirror }: Machine): string[] {
 }
 
 /** Law 2: no task of a tranche was started twice. */
-function checkStarts({ scheduler, identity }: Machine): void {
+export function checkStarts({ scheduler, identity }: Machine): void {
   for (const [key, starts] of scheduler.starts) {
     requireThat(starts === 1, 'law 2', () => `${identity.site} started ${key} ${starts} times`)
   }
 }
 
 /** Laws 1 and 2: the home's record of each task matches what happened. */
-function checkStory(world: World, home: Machine, id: string): void {
+export function checkStory(world: World, home: Machine, id: string): void {
   const view = wholeView(home)
   const job = view.get('jobs', id)
   // A restored disk may have lost a job. Every job that it retained must have ended.
@@ -180,7 +181,9 @@ function checkCalm(world: World): void {
 /** The log on disk, replayed from its leaves. */
 function replayed(machine: Machine): LogSummary {
   const { disk, identity } = machine
-  const replay = openReplay(identity.site, checkNow)
+  const replay = openReplay(identity.site, checkNow, {
+    decisions: decisionsOf(wholeView(machine)).map(ballotOf),
+  })
   for (const note of leavesOf(machine)) {
     const findings = replay.leaf(Buffer.from(note))
     requireThat(

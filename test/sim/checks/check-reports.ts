@@ -9,14 +9,13 @@ import { type Draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import type { Machine } from '../site/machine.ts'
-import { startEpochMs } from '../world.ts'
 import { leavesOf } from './accounting.ts'
 import { requireThat } from './oracle.ts'
 import { wholeView } from './whole-view.ts'
 
 export function checkReports(machine: Machine, others: readonly SiteName[]): void {
   const us = machine.identity.site
-  const notes = leavesOf(machine)
+  const notes = leavesOf(machine).map((note) => parseStatement(note))
   const counted = new Map<string, bigint>()
   const view = wholeView(machine)
   for (const [, { month, home, site, amount }] of view.entries('usageMonths')) {
@@ -24,7 +23,7 @@ export function checkReports(machine: Machine, others: readonly SiteName[]): voi
     counted.set(key, (counted.get(key) ?? 0n) + amount)
   }
   checkJobs(machine, view)
-  const months = new Set([monthOf(startEpochMs)])
+  const months = new Set([monthOf(machine.world.time.now())])
   for (const key of counted.keys()) months.add(key.slice(0, 7))
   for (const month of months) {
     const first = new Date(`${month}-01`)
@@ -77,12 +76,11 @@ function checkJobs({ identity: { site: us }, disk }: Machine, view: Draft<CoreTa
 }
 
 function invoiceOf(
-  notes: readonly string[],
+  notes: readonly ReturnType<typeof parseStatement>[],
   asked: { readonly us: SiteName; readonly them: SiteName; readonly period: Period },
 ): Invoice {
   const [history, writer] = [openHistory(asked.us), openInvoice(asked)]
-  for (const [index, note] of notes.entries()) {
-    const parsed = parseStatement(note)
+  for (const [index, parsed] of notes.entries()) {
     if (!parsed.ok) continue
     const { sid, statement } = parsed.value
     for (const event of history.take({ index, sid, statement })) writer.take(event)

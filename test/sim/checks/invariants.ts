@@ -219,12 +219,23 @@ function checkExposure(
 /** I3 and I4: both sites of a pair have the same statements, so their sums are equal. */
 export function checkMirror(left: Log, right: Log): void {
   if (left.machine.restores > 0 || right.machine.restores > 0) return
+  // Statements to and from a departed site may never arrive, but only the last of a sequence.
+  const isCutOff = left.machine.isGone || right.machine.isGone
+  const lastOf = ({ leaves }: Log, from: string, to: string): number =>
+    Number(
+      leaves.findLast(({ body }) => body['from'] === from && body['to'] === to)?.body['n'] ?? 0,
+    )
+  const received = new Map<unknown, number>([
+    [left.site, lastOf(right, left.site, right.site)],
+    [right.site, lastOf(left, right.site, left.site)],
+  ])
   const between = ({ leaves }: Log): string[] =>
     leaves
       .filter(
         ({ body: { from, to } }) =>
           (from === left.site && to === right.site) || (from === right.site && to === left.site),
       )
+      .filter(({ body }) => !isCutOff || Number(body['n']) <= received.get(body['from'])!)
       .map(({ sid }) => sid)
       .toSorted()
   const [one, two] = [between(left), between(right)]

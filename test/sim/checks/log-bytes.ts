@@ -30,7 +30,7 @@ function sha256(...parts: readonly (string | Uint8Array)[]): Buffer {
   return hash.digest()
 }
 
-function leafOf(note: string): Leaf {
+export function leafOf(note: string): Leaf {
   const text = note.slice(0, note.indexOf('\n\n') + 1)
   const [first = '', json = ''] = text.split('\n')
   const body = JSON.parse(json) as Json

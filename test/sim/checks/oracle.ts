@@ -122,8 +122,9 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
         () => `${site}, account ${key}: ${field} is ${books[field]}, its holds make ${sum[field]}`,
       )
     }
-    // A departed site has a limit of 0, regardless of its debt.
-    if (world?.machine(books.debtor)?.isGone !== true) checkLimit(site, view, books)
+    // A departed or expelled site has a limit of 0, regardless of its debt.
+    const debtor = world?.machine(books.debtor)
+    if (!debtor?.isGone && !debtor?.isExpelled) checkLimit(site, view, books)
   }
 }
 

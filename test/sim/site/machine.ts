@@ -3,8 +3,10 @@
 // before an effect's result.
 
 import type { Loop, LoopEvent } from '../../../node/loop/loop.ts'
+import type { ClockRecord, SiteClock } from '../../../node/time/site-clock.ts'
 import type { Overview } from '../../../node/views/jobs/overview.ts'
 import type { FederationId, JobId, SiteName, TrancheId } from '../../../protocol/base/ids.ts'
+import type { Write } from '../../../protocol/base/tables.ts'
 import { microcredits, zeroMicrocredits, type Microcredits } from '../../../protocol/base/units.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
@@ -42,6 +44,8 @@ export interface Surroundings {
   sent(machine: Machine, to: SiteName, message: Message): void
   /** Called when a message reaches its addressee, which makes its content externally visible. */
   received(encoded: string): void
+  /** Called before a batch is written. */
+  writing?(machine: Machine, writes: readonly Write[]): void
   committed(machine: Machine): void
   crashed(machine: Machine, why: string): void
   log(machine: Machine, what: string): void
@@ -58,10 +62,13 @@ export interface Machine {
   readonly jobOfTranche: Map<TrancheId, JobId>
   readonly random: Random
   skewMs: number
+  /** Enables the production site clock. `record` is stored beside the database. */
+  systemClock?: { errorMs: number; bootEpochMs: number; record: ClockRecord | undefined }
   /** Whether the operator has drained the site. */
   draining: boolean
   /** Whether the site has left the federation and stopped permanently. */
   isGone: boolean
+  isExpelled?: true
   /** Stored beside the database: the snapshot files by size, and the dropped entries. */
   readonly snapshots: Map<number, string>
   readonly mirror: Map<string, string>
@@ -94,6 +101,7 @@ export interface Machine {
 
 export interface Process {
   readonly loop: Loop
+  readonly clock: SiteClock | undefined
   readonly overview: Overview
   readonly endpoint: Endpoint
   alive: boolean
@@ -207,6 +215,11 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
     queues: world.profile.queues,
     ...(world.profile.linkedToAll !== undefined && { linkedToAll: world.profile.linkedToAll }),
   }
+}
+
+/** Returns the time that the site's daemon reads. */
+export function timeAt({ process, world, skewMs }: Machine): number {
+  return process?.clock?.now() ?? world.time.now() + skewMs
 }
 
 /** A possible crash point. Returns true if the process has died. */

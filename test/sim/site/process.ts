@@ -7,6 +7,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { parseNote } from '../../../protocol/base/note.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { judgeGossip } from '../../../protocol/machine/federation/gossip.ts'
+import { isCutOff } from '../../../protocol/machine/ledger/credit-limits.ts'
 import { historyFor } from '../../../protocol/machine/ledger/history.ts'
 import { isNear } from '../../../protocol/machine/links/reach.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
@@ -20,7 +21,7 @@ import type { Endpoint } from '../network.ts'
 import { summaryOf } from '../transcript.ts'
 import { performKept } from './archive.ts'
 import { askBidder, performWork, readCalendar, testRequest } from './effects.ts'
-import { crash, pass, selfOf, type Machine, type Process } from './machine.ts'
+import { crash, longOutage, pass, selfOf, timeAt, type Machine, type Process } from './machine.ts'
 import { locateMachines } from './peers.ts'
 import { raiseMark, repairIfNeeded } from './restoring.ts'
 import {
@@ -32,6 +33,7 @@ import {
   receiptsShown,
   replayed,
 } from './show-head.ts'
+import { siteClockOf } from './system-clock.ts'
 import { startWatch } from './watch.ts'
 
 /** The operator may have replaced a damaged disk with a backup. */
@@ -51,7 +53,14 @@ export function startMachine(machine: Machine): void {
   const tables = disk.load()
   const overview = openOverview(tables, identity.site)
   let bug: Error | undefined
+  const clock = siteClockOf(machine, tables, (change) => {
+    world.log(machine, `its time is ${change}`)
+    if (change !== 'set_back') return process.loop.push({ kind: 'woken' })
+    crash(machine, longOutage)
+    startMachine(machine)
+  })
   const process: Process = {
+    clock,
     alive: true,
     busy: new Set(),
     startedMs: time.now(),
@@ -59,7 +68,8 @@ export function startMachine(machine: Machine): void {
     overview,
     loop: createLoop(self, tables, {
       writing: (writes) => overview.writing(writes),
-      now: () => time.now() + machine.skewMs,
+      now: () => timeAt(machine),
+      doubt: () => clock?.doubt(),
       after: (milliseconds, fn) =>
         time.after(milliseconds, () => {
           if (process.alive) fn()
@@ -68,6 +78,7 @@ export function startMachine(machine: Machine): void {
         if (!process.alive || pass(machine, process, 'commit')) return
         checkWrites(machine, writes)
         checkAdoptionWrites(machine, writes)
+        world.writing?.(machine, writes)
         disk.commit(writes, (failure) => {
           if (!process.alive) return
           world.committed(machine)
@@ -104,6 +115,12 @@ export function startMachine(machine: Machine): void {
     ...(isTakenOver && { isForcedTakeover: true }),
   })
   if (process.alive) network.attach(process.endpoint)
+  const review = (): void => {
+    if (!clock || !process.alive) return
+    clock.review()
+    time.after(1_000, review)
+  }
+  review()
 }
 
 function nameOf(effect: Effect): string {
@@ -116,7 +133,9 @@ function endpointOf(machine: Machine, self: Self, process: () => Process): Endpo
   }
   return {
     name: machine.identity.site,
-    knows: (name) => process().loop.tables.get('members')?.has(name) === true,
+    knows: (name) =>
+      process().loop.tables.get('members')?.has(name) === true &&
+      !isCutOff(draft<CoreTables>(process().loop.tables), name as SiteName),
     keeps: (name) =>
       isNear({ view: draft<CoreTables>(process().loop.tables), self }, name as SiteName),
     notReached(peer) {
@@ -136,7 +155,7 @@ function endpointOf(machine: Machine, self: Self, process: () => Process): Endpo
       push({ kind: 'messageReceived', from: from as SiteName, encoded })
     },
     heard(from, { topic, note }) {
-      const nowEpochMs = machine.world.time.now() + machine.skewMs
+      const nowEpochMs = timeAt(machine)
       const view = draft<CoreTables>(process().loop.tables)
       const heard = { topic, from: from as SiteName, note, nowEpochMs }
       const judged = judgeGossip(view, self, heard)
@@ -271,7 +290,7 @@ function performLog(machine: Machine, process: Process, effect: LogWork): void {
     case 'replayPayer': {
       const payer = world.machine(effect.home)
       if (!payer) return undefined
-      const result = replayed(reader(payer), effect)
+      const result = replayed(reader(payer), effect, (site) => machine.disk.has('grantors', site))
       return process.loop.push({ kind: 'payerReplayed', hold: effect.hold, ...result })
     }
   }

@@ -6,16 +6,24 @@ import { toHex } from '../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root as rootOf } from '../../../protocol/base/merkle.ts'
 import { unpack } from '../../../protocol/base/record.ts'
 import { draft } from '../../../protocol/base/tables.ts'
+import { importStatements } from '../../../protocol/machine/federation/import-statements.ts'
 import { endWork, logRenewal, sealEpoch } from '../../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { rootSigner, statementSigner } from '../../../protocol/rules/ledger/statement.ts'
+import { signingTime } from '../../../protocol/machine/model/time-doubt.ts'
+import {
+  parseStatement,
+  rootSigner,
+  statementSigner,
+  witnessSignerName,
+} from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey, openHead, type Direction } from '../../../protocol/rules/ledger/tables.ts'
 import type { Profile } from '../profile.ts'
 import { seededRandom, type Random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 import type { DiskCopy } from './disk.ts'
 import { keyFor, must } from './identity.ts'
-import { crash, type Machine } from './machine.ts'
+import { crash, selfOf, timeAt, type Machine } from './machine.ts'
+import { siteClockOf } from './system-clock.ts'
 
 /** A head is recorded outside the database before it is published. */
 export function raiseMark(machine: Machine): void {
@@ -54,11 +62,13 @@ export function repairIfNeeded(machine: Machine): void {
   machine.restored = 'no'
 }
 
-/** Runs `gridnode billing ledger recover` on a stopped machine. */
-export function recoverMachine(machine: Machine): void {
+/** Runs `gridnode billing ledger recover` on a stopped machine, with the entries of `--from`. */
+export function recoverMachine(machine: Machine, exported: readonly string[] = []): void {
   const { disk, world } = machine
-  const now = world.time.now() + machine.skewMs
-  const view = draft<CoreTables>(disk.load())
+  const tables = disk.load()
+  const clock = siteClockOf(machine, tables, () => undefined)
+  const now = clock?.now() ?? timeAt(machine)
+  const view = draft<CoreTables>(tables)
   const { identity } = machine
   for (const note of machine.renewals) must(logRenewal(view, note))
   const epoch = openHead(view).epoch + 1
@@ -70,17 +80,27 @@ export function recoverMachine(machine: Machine): void {
     network: identity.keys.network,
   }
   const root = rootSigner(identity.site, identity.root)
-  const { note } = must(sealEpoch(view, root, { keys, at: now }))
+  const { note } = must(
+    sealEpoch(view, root, { keys, at: signingTime({ now, doubt: clock?.doubt() }) }),
+  )
   machine.renewals.push(note)
   must(logRenewal(view, note))
   const keepResultsMs = world.profile.keepResultsSeconds * 1_000
   const ended = endWork(view, { now, keepResultsMs })
+  must(
+    importStatements(
+      { view, now, self: selfOf(machine, machine.federation!) },
+      exported.map((entry) => must(parseStatement(entry))),
+    ),
+  )
+  world.writing?.(machine, view.writes())
   disk.install(view.writes())
   const statement = statementSigner(identity.site, epoch, made('statement'))
   machine.identity = {
     ...identity,
     keys,
     log: made('log'),
+    witness: { name: witnessSignerName(identity.site, epoch), key: made('witness') },
     signer: { site: identity.site, epoch, statement },
   }
   raiseMark(machine)

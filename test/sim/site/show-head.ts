@@ -108,8 +108,9 @@ export function receiptsShown(
 export function replayed(
   read: Read,
   { home, size, root: expected, epoch, closedBy }: Extract<Effect, { kind: 'replayPayer' }>,
+  mayGrant: (site: SiteName) => boolean = () => false,
 ): { readonly holds: boolean; readonly detail: string } {
-  const replay = openReplay(home, () => true)
+  const replay = openReplay(home, () => true, { mayGrant })
   for (let index = 0; index < size; index++) {
     const note = read('ledgerEntries', entryKey(index)) as string | undefined
     if (note === undefined) return { holds: false, detail: `${home} has dropped its first entries` }

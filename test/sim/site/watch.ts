@@ -5,7 +5,7 @@ import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { platformAt } from '../actors/platforms.ts'
 import { dataCapacity } from '../actors/sources.ts'
-import type { Machine, Process } from './machine.ts'
+import { timeAt, type Machine, type Process } from './machine.ts'
 
 const busyMs = 1_000
 const idleMs = 6_000
@@ -48,7 +48,7 @@ export function startWatch(machine: Machine, process: Process): () => void {
     if (scheduler.reachable && !(nothingNew && last?.reachable === true)) {
       lastChange = scheduler.changes
       pushChanged()
-      const capacity = scheduler.capacity(world.time.now() + machine.skewMs)
+      const capacity = scheduler.capacity(timeAt(machine))
       pushCapacity({
         ...capacity,
         ...(world.profile.sources && { data: dataCapacity }),
