@@ -12,7 +12,6 @@ import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/ba
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Signer } from '../../protocol/base/note.ts'
 import { draft, type Draft } from '../../protocol/base/tables.ts'
-import type { Observer } from '../../protocol/machine/federation/governance/standing.ts'
 import { importStatements } from '../../protocol/machine/federation/import-statements.ts'
 import {
   endWork,
@@ -21,6 +20,7 @@ import {
   sealRotation,
 } from '../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
+import type { Observer } from '../../protocol/machine/operator/governance/standing.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
 import { rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { ledgerHead, openHead } from '../../protocol/rules/ledger/tables.ts'

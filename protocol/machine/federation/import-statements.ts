@@ -18,7 +18,7 @@ import {
 import { everybody, type ParsedStatement } from '../../rules/ledger/statement.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
-import { noteArrival, type Observer } from './governance/standing.ts'
+import { noteArrival, type Observer } from '../operator/governance/standing.ts'
 import { restoreStatements } from './recovery.ts'
 
 /**

@@ -1,7 +1,7 @@
 // Changes the policy of a ten-year run: by the founder alone, by a majority of the governors, or by
 // a recovery if too few of them remain.
 
-import { openBallots } from '../../../protocol/machine/federation/governance/voting.ts'
+import { openBallots } from '../../../protocol/machine/operator/governance/voting.ts'
 import { isRecovery } from '../../../protocol/rules/ledger/motion.ts'
 import type { Machine } from '../site/machine.ts'
 import { policyDifferences } from './checks.ts'
