@@ -191,7 +191,7 @@ function issue(
     | ({ readonly kind: 'policy' } & FederationPolicy)
     | ({ readonly kind: 'grant' } & GrantFields),
 ): void {
-  const { view, self, now } = turn
+  const { view, self } = turn
   const notReady = whyNoPublicStatements(turn)
   if (notReady) return refused(turn, request, notReady.reason, notReadyMessages[notReady.reason])
   const issued = issueStatement(view, self.signer, {

@@ -168,7 +168,7 @@ function isFull({ view }: Turn, accused: SiteName): boolean {
 
 /** [LEDGER-14] Issues the statement that freezes the credit, both locally and for an auditor. */
 function issueEvidence(turn: Turn, key: string): void {
-  const { view, self, now } = turn
+  const { view, self } = turn
   const stored = view.get('evidence', key)
   // A site never accuses itself, and issues nothing while in quarantine.
   if (!stored || stored.sid !== '' || stored.accused === self.site || isQuarantined(turn)) return

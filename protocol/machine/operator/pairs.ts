@@ -222,7 +222,7 @@ export function settleAllocations(
 
 /** Signs a ruling for the two disputing sites. It adds no entry to this site's ledger. */
 export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): OperatorResult {
-  const { view, self, now } = turn
+  const { view, self } = turn
   if (isQuarantined(turn))
     return conflict('this site is in quarantine; run gridnode billing ledger recover')
   const known = view.get('rulings', hold)
