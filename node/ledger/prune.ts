@@ -68,7 +68,7 @@ export async function examinePrune(
         String(options.below),
     )
   }
-  const snapshot = await snapshotAbove(store, snapshots, below)
+  const { snapshot, takenEpochMs } = await snapshotAbove(store, snapshots, below)
   const mirrors = mirrorPaths(options.mirrors)
   const pruned = (await store.get('pruned', 'own')) as PrunedRecord | undefined
   const sites = new Set<SiteName>()
@@ -83,7 +83,9 @@ export async function examinePrune(
       const parsed = parseStatement(Buffer.from(entry).toString('utf8'))
       if (!parsed.ok) continue
       const { statement } = parsed.value
-      newestEpochMs = Math.max(newestEpochMs, statement.at)
+      // A date in the future is wrong, and the entry is at least as old as the snapshot.
+      const epochMs = [statement.at, takenEpochMs].find((one) => one <= options.nowEpochMs)
+      newestEpochMs = Math.max(newestEpochMs, epochMs ?? options.nowEpochMs)
       const logged = { site: head.site, index: first + at, statement }
       const peer = unreconciledPeer(logged, (pair) => reconciled.get(pair))
       if (peer !== undefined) sites.add(peer)
@@ -104,11 +106,13 @@ async function snapshotAbove(
   store: Reading,
   snapshots: SnapshotFiles,
   below: number,
-): Promise<number> {
+): Promise<{ readonly snapshot: number; readonly takenEpochMs: number }> {
   for (const size of snapshots.sizes().filter((one) => one >= below)) {
     const issued = (await store.get('snapshots', snapshotKey(size))) as IssuedSnapshot | undefined
     const path = snapshots.pathOf(size)
-    if (issued && path && (await stateOfFile(path)) === issued.state) return size
+    if (issued && path && (await stateOfFile(path)) === issued.state) {
+      return { snapshot: size, takenEpochMs: issued.epochMs }
+    }
   }
   throw problem(
     `there is no snapshot at or above entry ${below}; create one with: gridnode billing ledger snapshot`,

@@ -46,11 +46,11 @@ interface World {
 }
 
 /** Creates a log of about 600 entries with a snapshot at its end, and two mirrors of it. */
-async function world(ctx: Context): Promise<World> {
+async function world(ctx: Context, peerEpochMs = start): Promise<World> {
   const [own, peer] = federation('own.example', 'peer.example') as [TestSite, TestSite]
   for (let limit = 1; limit <= 300; limit++) {
     tell(own, peer, { kind: 'credit', to: peer.name, at: start, limit: credits(limit) })
-    tell(peer, own, { kind: 'credit', to: own.name, at: start, limit: credits(limit) })
+    tell(peer, own, { kind: 'credit', to: own.name, at: peerEpochMs, limit: credits(limit) })
   }
   const folder = ctx.tmp()
   const snapshots = openSnapshotFiles(join(folder, 'snapshots'))
@@ -101,6 +101,13 @@ t(
     assert.equal(prunable, { below: 256, snapshot: snapshots.sizes()[0]!, sites: [peer.name] })
   },
 )
+
+t("a partner's dates in the future do not extend the retention period", async (ctx) => {
+  const { own, snapshots, wish } = await world(ctx, start + 20_000 * day)
+  assert.equal((await examinePrune(readingStore(own), snapshots, wish)).below, 256)
+  const early = { ...wish, nowEpochMs: start + 9 * day }
+  await assert.rejects(examinePrune(readingStore(own), snapshots, early), /is 9 days old/)
+})
 
 t(
   'pruning is refused within the retention period, or without a snapshot and two intact mirrors',
