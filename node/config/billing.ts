@@ -3,6 +3,7 @@
 import * as v from 'valibot'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
+import { monthStart, parseMonth } from '../../protocol/base/months.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseMapRule, type MapRule } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { BillingRules, CreditValue } from '../../protocol/rules/jobs/users/billing-rules.ts'
@@ -40,6 +41,14 @@ export const billingSchema = v.object({
     textLines(),
     [],
   ),
+  number_suffix_from: key(
+    "First month whose invoice numbers end in the federation's ID, for sites that trade in " +
+      'several federations. Choose a month that has not been invoiced, such as "2027-03".',
+    fields.textAs('a month such as "2027-03", or "never"', (text) =>
+      text === 'never' ? text : parseMonth(text),
+    ),
+    'never',
+  ),
   usage_format: key(
     'Format of the files written by ledger.usage_records: "ur" (OGF Usage Record 2.0) or ' +
       '"apel" (EMI Compute Accounting Record, as read by APEL).',
@@ -76,6 +85,9 @@ export function buildBilling(read: v.InferOutput<typeof billingSchema>): Billing
     paymentTermSeconds: read.payment_term,
     addresses: Object.fromEntries(read.addresses),
     note: read.note,
+    ...(read.number_suffix_from !== 'never' && {
+      suffixFromEpochMs: monthStart(read.number_suffix_from),
+    }),
     usageFormat: read.usage_format,
     schedulerAccounts: read.scheduler_accounts,
   }

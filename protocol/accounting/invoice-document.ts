@@ -19,8 +19,10 @@ interface Party {
 }
 
 export interface InvoiceHead {
-  /** Derived only from the period, the two sites and the federation, so both sites compute it. */
+  /** Both sites compute it, and no upgrade may change it: a reprint would be paid again. */
   readonly number: string
+  /** The first digits of the federation's ID. */
+  readonly federation: string
   /** The last day of the period, such as `2026-03-31`. */
   readonly date: string
   readonly dueDate: string
@@ -77,12 +79,14 @@ export function invoiceHead(
   const pair = sha256Hex(encode([us, them].toSorted(compareBytes)))
     .slice(0, 8)
     .toUpperCase()
-  const { creditValue: value, paymentTermSeconds } = terms
+  const { creditValue: value, paymentTermSeconds, suffixFromEpochMs = Infinity } = terms
+  const federation = invoice.federation.slice(0, 6).toUpperCase()
   return {
     number:
       [...dates.map((date) => date.replaceAll('-', '')), pair].join('-') +
       (invoice.account === 'allocations' ? '-A' : '') +
-      `-${invoice.federation.slice(0, 6).toUpperCase()}`,
+      (fromEpochMs >= suffixFromEpochMs ? `-${federation}` : ''),
+    federation,
     date: dayText(untilEpochMs - 1),
     dueDate: dayText(dueDateOfCharge(untilEpochMs - 1, paymentTermSeconds)),
     isProvisional: nowEpochMs < untilEpochMs,
@@ -127,6 +131,7 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
         : credits,
     ],
     ...(credited.length > 0 ? [['Credited', credited.join('\n')] as const] : []),
+    ['Ledger', `federation ${head.federation}`],
     ...(head.note.length > 0 ? [['Note', head.note.join('\n')] as const] : []),
   ]
 }

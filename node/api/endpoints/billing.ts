@@ -23,8 +23,9 @@ export const billingEndpoints = [
     { socket: 'user', browser: 'login', remote: 'read' },
     noParams,
     async ({ self }) => {
-      const { creditValue, paymentTermSeconds, addresses, note } = self.billing ?? defaultTerms
-      return ok({ creditValue, paymentTermSeconds, addresses, note })
+      const { creditValue, paymentTermSeconds, addresses, note, suffixFromEpochMs } =
+        self.billing ?? defaultTerms
+      return ok({ creditValue, paymentTermSeconds, addresses, note, suffixFromEpochMs })
     },
   ),
 

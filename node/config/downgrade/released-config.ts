@@ -28,6 +28,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['accounts.own_sites', 'config_limits'],
   ['accounts.reassign_after', 'config_limits'],
   ['accounts.reserved', 'config_limits'],
+  ['billing.number_suffix_from', 'settings'],
   ['credit.require_approval', 'config_limits'],
   ['data.export_software', 'settings'],
   ['data.no_export', 'config_limits'],

@@ -224,11 +224,13 @@ t(
     const [atA, atB] = [await nodeOf(ctx, a), await nodeOf(ctx, b)]
     const invoice = (site: string, directory: string, format: string) =>
       run(ctx, ['invoice', site, '-p', '2025-06', '-f', format, '--dir', directory])
-    type Doc = { invoice: { number: string } }
+    type Doc = { invoice: { number: string; federation: string } }
     const { invoice: head } = parsed<Doc>(await invoice(a.name, atB, 'json'))
-    assert.match(head.number, /^202506-[0-9A-F]{8}-[0-9A-F]{6}$/)
+    assert.match(head.number, /^202506-[0-9A-F]{8}$/)
+    assert.match(head.federation, /^[0-9A-F]{6}$/)
     assert.equal(head as unknown, {
       number: head.number,
+      federation: head.federation,
       date: '2025-06-30',
       dueDate: '2025-07-14',
       isProvisional: false,

@@ -203,12 +203,15 @@ t('one wrong clock does not move a charge, and a late acceptance keeps its date'
   }
 })
 
-t('the same sites have different invoice numbers in two federations', () => {
+t('invoice numbers differ between federations, but earlier ones do not change', () => {
   const invoice = invoiceOf(world(), { fromEpochMs: start, untilEpochMs: start + dayMs })
-  const numbers = [invoice, { ...invoice, federation: hashOf('other') }].map(
-    (one) => invoiceHead(one, defaultTerms, 0)!.number,
-  )
-  assert.equal(new Set(numbers).size, 2)
+  const numbers = (suffixFromEpochMs?: number): string[] =>
+    [invoice, { ...invoice, federation: hashOf('other') }].map(
+      (one) => invoiceHead(one, { ...defaultTerms, suffixFromEpochMs }, 0)!.number,
+    )
+  assert.equal(new Set(numbers(start)).size, 2)
+  assert.equal(numbers(start + 1), numbers())
+  assert.match(numbers()[0]!, /^\d{8}-\d{8}-[0-9A-F]{8}$/)
 })
 
 t('an invoice with too many items has one line for each day and direction', () => {

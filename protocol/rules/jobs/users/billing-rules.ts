@@ -22,6 +22,8 @@ export interface InvoiceTerms {
   /** Lines of the postal address, by site name. */
   readonly addresses: Readonly<Record<string, readonly string[]>>
   readonly note: readonly string[]
+  /** The numbers of periods that start at this time or later end in the federation's ID. */
+  readonly suffixFromEpochMs?: number | undefined
 }
 
 export interface BillingRules extends InvoiceTerms {
