@@ -5,8 +5,8 @@
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { refuse, type Outcome } from '../../base/outcome.ts'
-import { zeroMicrocredits, type Microcredits, dayMs } from '../../base/units.ts'
-import { contractLifeMs } from '../../rules/ledger/holds.ts'
+import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import { offerLagMs } from '../../rules/ledger/billing-time.ts'
 import {
   directionOf,
   issueStatement,
@@ -83,7 +83,7 @@ export function issueUnchecked(
 function dateOf(turn: Turn, input: Unstamped<PairInput>): number {
   const at = signingTime(turn)
   if (input.kind !== 'contract' || input.side !== 'offer') return at
-  return Math.max(at, directionOf(turn.view, input.to, turn.self.site).at - contractLifeMs + dayMs)
+  return Math.max(at, directionOf(turn.view, input.to, turn.self.site).at - offerLagMs)
 }
 
 /** [DELIVER-4] Returns whether the backlog for this peer is too large to start new work with it. */

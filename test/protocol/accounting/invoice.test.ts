@@ -192,6 +192,8 @@ t('one wrong clock does not move a charge, and a late acceptance keeps its date'
     ['the host is ahead', 0, 0, 400, 1, 1],
     ['the host steps back', 0, 0, 0, 3, 3],
     ['both sequences are ahead', 0, 371, 400, 371, 0],
+    ['the host has bought from a home that was ahead', 0, 400, 371, 400, 0],
+    ['the home was ahead, and the job is long', 0, 40, 20, 40, 20],
   ] as const) {
     const at = (days: number): number => start + days * dayMs
     const hold = {
