@@ -285,6 +285,8 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const { view, self, now } = turn
   const job = view.get('jobs', auction.job)
   if (auction.gossiped || auction.isRevision || job?.state.kind !== 'open') return false
+  // [CLOCK-3] The bids would be ignored, but reserve cores and raise the hosts' prices.
+  if (turn.doubt?.isProvisional) return false
   const document = documentOf(turn, job.id)
   // Every member reads a gossiped call, which may name the user and the project.
   if (!isExportAllowed(turn, document, '*')) return false

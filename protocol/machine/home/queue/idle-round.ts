@@ -74,6 +74,10 @@ export function whyIdle(
   const isLast = wantsPlan(turn, job)
   const isBid = Object.values(auction.entries).some(({ kind }) => kind === 'bid')
   if (isLast && isBid) return { note: noPlanNote(turn, job, auction.entries), wait: { reason } }
+  if (turn.doubt?.isProvisional && !isBid) {
+    const note = "only local jobs run until this site's time is confirmed; see 'gridnode health'"
+    return { note, wait: { reason: reason === 'resources' ? reason : 'site_unavailable' } }
+  }
   const obstacle = isBid ? undefined : obstacleOf(turn, job)
   if (obstacle) return obstacleWait(obstacle)
   if (counts.size === 0) {

@@ -95,6 +95,21 @@ t('[CLOCK-3] a provisional time signs, expires and deletes nothing', () => {
   run(world, home, host)
 })
 
+t('[CLOCK-3] a site with a provisional time calls for no bids, and its jobs say why', () => {
+  const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
+  world.nowMs += stepMs
+  home.doubt = { gapMs: stepMs, untilEpochMs: world.nowMs, isProvisional: true }
+  pair.restart(world, home)
+  pair.meet(world, home, host)
+  // The offers of a site with the right time appear to have expired.
+  home.tables.get('offers')?.delete(host.name)
+  submit(world, home)
+  const gossiped = Array.from(pair.view(home).entries('auctions'), ([, one]) => one.gossiped)
+  assert.equal(gossiped, [false])
+  const notes = Array.from(pair.view(home).entries('jobs'), ([, { note }]) => note)
+  assert.match(notes.join(), 'time is confirmed')
+})
+
 t('[CLOCK-6] a step forward does not purge the jobs that have just finished', () => {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
   const stateOf = run(world, home, host)
