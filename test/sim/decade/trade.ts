@@ -167,7 +167,7 @@ export function spendAllocation(federation: Federation): void {
     name,
     amount: microcredits(50_000_000n),
     starts,
-    until: starts + 365 * dayMs,
+    until: starts + 90 * dayMs,
   }
   insist(federation, authority, { kind: 'grantRequested', grant })
   const grantAt = (one: Machine) =>
