@@ -4,7 +4,7 @@
 // Invariants: every entry is checked by the rules of the live ledger. The root hash of the entries
 // must match the signed checkpoint, so no file of the export was truncated, replaced or modified.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { sameBytes } from '../../protocol/base/crypto.ts'
@@ -25,6 +25,7 @@ import {
   type ParsedStatement,
 } from '../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../protocol/rules/ledger/tables.ts'
+import { prunedName } from '../store/ledger-export.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import { withDecisions } from './import-decisions.ts'
 
@@ -97,7 +98,10 @@ function readEntries(
     try {
       bytes = readFileSync(path)
     } catch (cause) {
-      throw new Problem('system', `cannot read ${path}: ${messageOf(cause)}`, cause)
+      const hint = existsSync(join(directory, prunedName))
+        ? '; this export is pruned, so use one of the mirrors that were given to prune'
+        : ''
+      throw new Problem('system', `cannot read ${path}: ${messageOf(cause)}${hint}`, cause)
     }
     const bundle = decodeBundle(bytes, width)
     if (!bundle.ok) throw invalid(`${path}: ${bundle.refusal.detail}`)

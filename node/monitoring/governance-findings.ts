@@ -13,7 +13,7 @@ import { councilOf, openHead } from '../../protocol/rules/ledger/tables.ts'
 import { sorted, viewOf } from '../loop/tables.ts'
 import type { DriverFinding as Found } from '../scheduler/driver.ts'
 import type { Logger } from '../system/logger.ts'
-import { governanceView, newMembersOf } from '../views/site/governance-view.ts'
+import { governanceView } from '../views/site/governance-view.ts'
 import type { HealthFacts } from './health-facts.ts'
 
 type Facts = Pick<HealthFacts, 'tables' | 'self'>
@@ -81,14 +81,27 @@ export const governanceChecks = {
   },
 }
 
-function checkMembers(tables: Tables, isApproved: boolean): Found | undefined {
-  const members = newMembersOf(tables).filter(({ state }) => (state === 'new') === isApproved)
+/** A member that the governors have excluded needs no action, so an expelled site causes no warning. */
+function checkMembers(tables: Tables, isDecided: boolean): Found | undefined {
+  const { decision, newMembers } = governanceView(tables)
+  const excluded = new Set(decision?.excluded)
+  const members = newMembers.filter(
+    ({ site, state }) => (state === 'new' || excluded.has(site)) === isDecided,
+  )
   const [newest] = members
   if (!newest) return undefined
-  const names = listText(members.map(({ site, sponsor }) => `${site} (admitted by ${sponsor})`))
+  const names = listText(
+    members.map(({ site, sponsor, state }) => {
+      const why = state === 'excluded' ? '; excluded with it' : ''
+      return `${site} (admitted by ${sponsor}${why})`
+    }),
+  )
   return {
-    text: `new members${isApproved ? '' : ' get no credit or work until approved'}: ${names}`,
-    todo: `${command} approve ${newest.site}, or retire it`,
+    text: `new members${isDecided ? '' : ' get no credit or work until approved'}: ${names}`,
+    todo:
+      newest.state === 'excluded'
+        ? `${command} retire ${newest.site}`
+        : `${command} approve ${newest.site}, or retire it`,
     count: members.length,
     sinceEpochMs: newest.sinceEpochMs,
   }

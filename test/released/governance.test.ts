@@ -85,7 +85,7 @@ t(
 
     const a2 = await add('a2', a)
     await shows(c, 'sites federation', /a2.example +a.example +excluded/)
-    await reports(c, 'unapproved_members', /a2.example/)
+    await reports(c, 'new_members', /a2.example/)
     assert.match(c.log(), /a new member has joined.*a2.example/)
     for (const site of [a, a2]) {
       assert.match((await attempt(site, 'audit c.example --json')).err, 'peer_down')

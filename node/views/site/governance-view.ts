@@ -38,7 +38,7 @@ export function governanceView(tables: Tables): GovernanceView {
 }
 
 /** Returns the newest member first. */
-export function newMembersOf(tables: Tables): GovernanceView['newMembers'] {
+function newMembersOf(tables: Tables): GovernanceView['newMembers'] {
   const view = viewOf(tables)
   return sorted(tables, 'arrivals')
     .filter(([site]) => !isRetired(view, site as SiteName))

@@ -12,10 +12,11 @@ import { openHead, type HoldRecord } from '../../rules/ledger/tables.ts'
 import { abandonHost } from '../home/reports.ts'
 import { owedByAuthority } from '../host/allocation-limits.ts'
 import { abandon, endUnusedHold } from '../host/claims.ts'
-import { noteSource } from '../ledger/credit-limits.ts'
+import { isCutOff, isRetired, noteSource } from '../ledger/credit-limits.ts'
 import { issue, issueUnchecked } from '../ledger/delivery.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isNear, reach, wasMissed } from '../links/reach.ts'
+import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import type { PaymentRecord } from '../model/trust-records.ts'
@@ -36,6 +37,13 @@ const paymentsMax = 10_000
 export function unknownSite(turn: Turn, site: SiteName): OperatorResult | undefined {
   if (site !== turn.self.site && isMember(turn.view, site)) return undefined
   return notFound(`${site} is not another member; run 'gridnode sites peers'`)
+}
+
+/** [CLOSE-2] A site that cannot connect never reports its counter, so those of the others suffice. */
+function issuePayment(turn: Turn, input: Parameters<typeof issue>[1]): ReturnType<typeof issue> {
+  const isReady =
+    isCutOff(turn.view, input.to) && !whyNoPublicStatements(turn) && !isWritingSnapshot(turn)
+  return (isReady ? issueUnchecked : issue)(turn, input)
 }
 
 function paymentKey(site: SiteName, reference: string): string {
@@ -98,7 +106,7 @@ export function settle(turn: Turn, request: RequestOf<'settle'>): OperatorResult
   const [from, to] = payer === 'us' ? [turn.self.site, site] : [site, turn.self.site]
   const over = overpaid(turn, from, to, amount)
   if (over) return over
-  const issued = issue(turn, {
+  const issued = issuePayment(turn, {
     kind: 'settle',
     to: site,
     side: 'offer',
@@ -111,10 +119,13 @@ export function settle(turn: Turn, request: RequestOf<'settle'>): OperatorResult
     storePayment(turn, paymentKey(site, reference), { kind: 'offer', sid, amount, payer })
   }
   const who = payer === 'us' ? 'this site has' : `${site} has`
+  const undo = isRetired(turn.view, site)
+    ? `, which it can only after: gridnode sites federation retire ${site} --undo`
+    : ''
   return resultFromLedger(
     issued,
     site,
-    `recorded that ${who} paid ${formatCredits(amount)}; this takes effect when ${site} agrees`,
+    `recorded that ${who} paid ${formatCredits(amount)}; this takes effect when ${site} agrees${undo}`,
   )
 }
 
@@ -142,7 +153,12 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
   }
   const over = overpaid(turn, only.debtor, only.creditor, only.amount)
   if (over) return over
-  const issued = issue(turn, { kind: 'settle', to: only.from, side: 'agree', settle: only.sid })
+  const issued = issuePayment(turn, {
+    kind: 'settle',
+    to: only.from,
+    side: 'agree',
+    settle: only.sid,
+  })
   const payer = only.debtor === self.site ? 'us' : 'them'
   if (issued.ok) {
     const { sid } = issued.value
@@ -172,7 +188,7 @@ export function forgive(
         'must be above 0 and at most that',
     )
   }
-  const issued = issue(turn, {
+  const issued = issuePayment(turn, {
     kind: 'settle',
     to: site,
     side: 'forgive',
@@ -204,7 +220,7 @@ export function settleAllocations(
         'an amount above 0 and at most that',
     )
   }
-  const issued = issue(turn, {
+  const issued = issuePayment(turn, {
     kind: 'settle',
     to: site,
     side: 'forgive',

@@ -34,7 +34,8 @@ export function resultFromLedger(
   switch (refusal.reason) {
     case 'not_heard':
       return conflict(
-        `no contact with ${to} since the daemon started; try again when it is connected`,
+        `no contact with ${to} since the daemon started; try again when it is connected, or ` +
+          'in a minute if it is retired',
       )
     case 'writing_snapshot':
       return conflict('the ledger is paused while a snapshot is written; try again later')

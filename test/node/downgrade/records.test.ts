@@ -183,6 +183,24 @@ async function findings(ctx: Context, site: pair.Site, nowEpochMs: number): Prom
   return (await listOf(items)).map((item) => item.join(': '))
 }
 
+t('a decision, an unapproved member and a grant of a new authority block', async (ctx) => {
+  const { world, home, host } = scene()
+  const roles = { governors: [host.name], authorities: [host.name] }
+  const asked = { verb: 'propose', change: roles, recover: true } as const
+  pair.dispatch(world, host, { kind: 'operatorRequested', request: 'r', asked })
+  assert.equal(await findings(ctx, host, world.nowMs), ['governance: policy 1'])
+  const amount = microcredits(5n)
+  const grant = { grantee: home.name, name: 'sky', amount, starts: 0, until: times.nowEpochMs }
+  pair.dispatch(world, host, { kind: 'grantRequested', request: 'g', grant })
+  const value = { state: 'unapproved', sinceEpochMs: 1 }
+  pair.commit(host, [{ table: 'arrivals', key: home.name, value }])
+  assert.equal(await findings(ctx, host, world.nowMs), [
+    `authorities: ${host.name}`,
+    'governance: policy 1',
+    `governance: ${home.name}`,
+  ])
+})
+
 t('an announced downtime or a silent host blocks until the wait ends', async (ctx) => {
   const { world, home, host, submit } = scene()
   const blocked = [`downtime: ${submit()} at ${host.name}`]

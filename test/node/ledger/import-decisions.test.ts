@@ -1,6 +1,6 @@
 // Tests that an export carries the decisions on which its grants depend.
 
-import { rmSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readExport } from '../../../node/ledger/read-export.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
@@ -54,4 +54,7 @@ t('a site recovers its policy, grants and expulsions from its export', async (ct
   assert.ok(restored.get('ledgerGrants', sid) && isRetired(restored, a.name))
   rmSync(join(directory, 'decisions'))
   assert.throws(() => readExport(draft(new Map()), b.name, directory), /not authorized/)
+  rmSync(join(directory, 'tile/entries'), { recursive: true })
+  writeFileSync(join(directory, 'pruned'), '256\n')
+  assert.throws(() => readExport(draft(new Map()), b.name, directory), /one of the mirrors/)
 })

@@ -467,3 +467,17 @@ t(
     ])
   },
 )
+
+t('an excluded member causes a warning only until the governors have decided on it', () => {
+  const at = scene()
+  const { world, home, host } = at
+  const site = 'child.example'
+  home.tables.get('ledgerAdmissions')!.set(site, { site, sponsor: host.name })
+  home.tables.set('arrivals', new Map([[site, { state: 'excluded', sinceEpochMs: 1 }]]))
+  const found = () => healthOf(factsOf(at)).findings.map(({ severity, todo }) => [severity, todo])
+  const retire = `gridnode sites federation retire ${site}`
+  assert.equal(found(), [['warning', retire]])
+  const asked = { verb: 'propose', change: { expel: host.name }, recover: false } as const
+  dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
+  assert.equal(found(), [['info', retire]])
+})

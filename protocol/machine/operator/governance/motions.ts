@@ -3,7 +3,13 @@
 import { compareBytes, type SiteName } from '../../../base/ids.ts'
 import { ok } from '../../../base/outcome.ts'
 import { plural } from '../../../base/units.ts'
-import { decisionsOf, electorateOf, honorsGrant } from '../../../rules/ledger/decisions.ts'
+import {
+  decisionsOf,
+  electorateOf,
+  excludedBy,
+  honorsGrant,
+} from '../../../rules/ledger/decisions.ts'
+import { erasOf } from '../../../rules/ledger/keys.ts'
 import {
   governorsOf,
   isRecovery,
@@ -44,17 +50,22 @@ export function propose(turn: Turn, { change, recover }: RequestOf<'propose'>): 
   if (recover && governors.length === 0) return conflict('--recover requires --governor SITE')
   const drafted = draftMotion(view, change, recover)
   const last = councilOf(view)
+  const isUnchanged = last !== undefined && contentOf(last.motion) === contentOf(drafted)
+  const hasCurrentKeys = (motion: Motion): boolean =>
+    drafted.governors.every(({ key }) => motion.governors.some((one) => one.key === key))
+  // A motion for the unchanged policy revokes replaced keys, and rejects the open motions.
+  const isRejection = !expel && openBallots(view).some(({ motion }) => !isRecovery(motion))
   const isRepeated =
-    last !== undefined &&
-    contentOf(last.motion) === contentOf(drafted) &&
+    isUnchanged &&
     (recover
       ? isRecovery(last.motion) && view.count('dissenters') === 0
-      : drafted.governors.every(({ key }) => last.motion.governors.some((one) => one.key === key)))
+      : hasCurrentKeys(last.motion) && !isRejection)
   if (isRepeated) return progressOf(turn, last.motion)
   const same = openBallots(view).find(
     ({ motion }) =>
       motion.after === drafted.after &&
       contentOf(motion) === contentOf(drafted) &&
+      (recover || !isUnchanged || hasCurrentKeys(motion)) &&
       whyUnfounded(view, motion) === undefined,
   )
   return castVote(turn, same?.motion ?? drafted)
@@ -115,6 +126,10 @@ function progressOf({ view }: Turn, motion: Motion): OperatorResult {
       ? `needs ${plural(missing, 'more vote')} from ${absent.join(', ')}: ${command}`
       : 'has enough votes, and is adopted as soon as the governors have exchanged them'
   const left = isRecovery(motion) ? [`a recovery applies only at sites that run: ${command}`] : []
+  const rival = openBallots(view).find((one) => one.id !== id && one.motion.after === motion.after)
+  if (ballot && rival) {
+    left.push(`it competes with motion ${shortId(rival.id)}; run 'gridnode sites federation'`)
+  }
   return ok({ sids: [], note: id, detail: `motion ${shortId(id)} ${state}`, left })
 }
 
@@ -127,7 +142,7 @@ function contentOf(motion: Motion): string {
   ])
 }
 
-/** Keeps a proposer from reserving future grants or admissions in the generated lists. */
+/** Checks the generated parts of a motion, in which a proposer could hide a change. */
 function whyUnfounded(view: View, motion: Motion): string | undefined {
   const known = { ...motion, former: formerAuthorities(view, motion.authorities) }
   const grantor = motion.former.find(({ site, e, n }) => !honorsGrant(known, { from: site, e, n }))
@@ -135,7 +150,31 @@ function whyUnfounded(view: View, motion: Motion): string | undefined {
   const unknown = motion.expelled
     .flatMap(({ kept }) => kept)
     .find((one) => !view.get('members', one))
-  return unknown && `the motion exempts ${unknown}, which this site does not know as a member`
+  if (unknown) return `the motion exempts ${unknown}, which this site does not know as a member`
+  const roles = [...governorsOf(motion), ...motion.witnesses, ...motion.authorities]
+  const excluded = excludedBy(view, motion).find((site) => roles.includes(site))
+  if (excluded) {
+    return (
+      `the motion gives ${excluded} a role, but excludes it with its sponsor; remove it from ` +
+      'the policy, or approve it before you propose the expulsion'
+    )
+  }
+  return motion.after === '' ? undefined : whyRegressive(view, motion)
+}
+
+/** Keeps a motion from silently cancelling honored grants or restoring the vote of a revoked key. */
+function whyRegressive(view: View, motion: Motion): string | undefined {
+  const { former = [], governors = [] } = councilOf(view)?.motion ?? {}
+  const dropped = former.find(({ site, e, n }) => !honorsGrant(motion, { from: site, e, n }))
+  if (dropped) return `the motion cancels allocations that ${dropped.site} has granted`
+  const stale = motion.governors.find(({ site, key }) => {
+    const member = view.get('ledgerMembers', site)
+    const newestFirst: string[] = member ? erasOf(member).map(({ keys }) => keys.statement) : []
+    const oldest = governors.find((one) => one.site === site)?.key ?? ''
+    const end = newestFirst.indexOf(oldest) + 1 || newestFirst.length
+    return !newestFirst.slice(0, end).includes(key)
+  })
+  return stale && `the motion names a revoked or unknown key of ${stale.site}`
 }
 
 function draftMotion(view: View, change: PolicyChange, recover: boolean): Motion {

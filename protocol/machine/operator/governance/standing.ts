@@ -4,7 +4,7 @@
 import type { SiteName } from '../../../base/ids.ts'
 import { hourMs } from '../../../base/units.ts'
 import { excludedBy } from '../../../rules/ledger/decisions.ts'
-import type { Motion } from '../../../rules/ledger/motion.ts'
+import { isRecovery, type Motion } from '../../../rules/ledger/motion.ts'
 import { councilOf } from '../../../rules/ledger/tables.ts'
 import { isCutOff, isDistrusted, isExpelled, noteSource } from '../../ledger/credit-limits.ts'
 import { grantCredit } from '../../ledger/delivery.ts'
@@ -39,9 +39,19 @@ function stateOf({ view, self }: Observer, site: SiteName): Arrival['state'] {
   const expulsion = councilOf(view)?.motion.expelled.find((one) => one.site === sponsor)
   if (sponsor !== self.site && !expulsion?.kept.includes(site)) {
     if (expulsion || isCutOff(view, sponsor)) return 'excluded'
-    if (isDistrusted(view, sponsor)) return 'unapproved'
+    if (isDistrusted(view, sponsor) || awaitsExclusion(view, { sponsor, site })) return 'unapproved'
   }
   return self.credit.requireApproval ? 'unapproved' : 'new'
+}
+
+/** The sponsor sees the motion to expel it, and could otherwise gain names until the last vote. */
+function awaitsExclusion(
+  view: Turn['view'],
+  { sponsor, site }: { readonly sponsor: SiteName; readonly site: SiteName },
+): boolean {
+  return Array.from(view.entries('ballots'))
+    .flatMap(([, { motion }]) => (isRecovery(motion) ? [] : motion.expelled))
+    .some((one) => one.site === sponsor && !one.kept.includes(site))
 }
 
 export function expireArrivals(turn: Turn): void {

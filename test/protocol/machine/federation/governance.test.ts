@@ -276,3 +276,61 @@ t('with require_approval, a new member runs nothing until it is approved, even f
   pass(world, 60_000)
   assert.ok(creditAt(b, site) > 0n && hostTranches(b).length > 0)
 })
+
+t('[STANDING-1] a site gains nothing by inviting another during the vote on its expulsion', () => {
+  const [world, a, b, c, d] = governed()
+  decide(world, [b], { expel: a.name })
+  const child = invite(world, a, 4)
+  assert.equal(creditAt(d, child), 0n)
+  decide(world, [c], { expel: a.name })
+  assert.ok(isCutOff(view(d), a.name) && isCutOff(view(d), child.name))
+})
+
+t('a motion for the unchanged policy withdraws a vote and rejects the open motions', () => {
+  const [world, a, b, c, d] = governed()
+  decide(world, [b], { expel: a.name })
+  decide(world, [b], { threshold: 2 })
+  assert.match(decide(world, [d], { expel: a.name }), 'needs 1 more vote')
+  decide(world, [c], { threshold: 2 })
+  assert.equal([view(d).count('ballots'), councilOf(view(d))?.motion.expelled], [0, []])
+})
+
+t(
+  'a governor cannot hide a key, cancelled grants or the exclusion of a governor in a motion',
+  () => {
+    const [world, a, b, c, d] = governed()
+    decide(world, [b, c], { authorities: names(d) })
+    assert.match(grant(world, d, c), /^done/)
+    decide(world, [b, c], { authorities: [] })
+    const { id, motion: last } = councilOf(view(c))!
+    const governors = last.governors.map((one) => ({ ...one, key: '0'.repeat(64) }))
+    const cases: [Partial<Motion>, string][] = [
+      [{ governors }, 'revoked or unknown key'],
+      [{ former: [] }, 'cancels allocations'],
+      [{ expelled: [{ site: a.name, kept: names(b, c) }] }, `gives ${d.name} a role`],
+    ]
+    for (const [round, [hidden, why]] of cases.entries()) {
+      const motion = { ...last, after: id, version: last.version + 1, ...hidden }
+      const vote = { motion: motionId(motion), site: b.name, round, step: 'support' } as const
+      const votes = [sealVote(vote, b.self.signer.statement).note]
+      tell(world, b, c, { kind: 'ballots', decided: [], open: { motion, votes } })
+      assert.match(request(world, c, { verb: 'vote', motion: vote.motion }), why)
+    }
+  },
+)
+
+t('[CLOSE-2] the debt of a retired site can be forgiven after a restart', () => {
+  const [world, a, b, c] = federation(3) as Four
+  const payment = { site: b.name, amount: microcredits(5n) }
+  request(world, a, { verb: 'settle', ...payment, payer: 'us', reference: 'advance' })
+  carry(world)
+  request(world, b, { verb: 'settle_agree', settle: '' })
+  carry(world)
+  request(world, a, { verb: 'retire', site: b.name, forgive: false })
+  restart(world, a)
+  const forgive = { verb: 'forgive_balance', ...payment, reference: 'loss' } as const
+  assert.match(request(world, a, forgive), 'in a minute if it is retired')
+  meet(world, a, c)
+  pass(world, untilHeardMs)
+  assert.match(request(world, a, forgive), /^issued: forgave/)
+})
