@@ -42,10 +42,23 @@ const originals = 4
 const skipMsMax = 14 * dayMs
 
 const requiredEvents = [
-  ...['joins', 'orderly departures', 'disappearances', 'expulsions', 'policy changes'],
-  ...['trades', 'local jobs', 'payments', 'allocations', 'credit notes'],
-  ...['outages of months', 'restores', 'imports from departed sites', 'prunings'],
-  ...['entries repaired from peers', 'entries repaired from backups', 'tree nodes recomputed'],
+  'joins',
+  'orderly departures',
+  'disappearances',
+  'expulsions',
+  'policy changes',
+  'trades',
+  'local jobs',
+  'payments',
+  'allocations',
+  'credit notes',
+  'outages of months',
+  'restores',
+  'imports from departed sites',
+  'prunings',
+  'entries repaired from peers',
+  'entries repaired from backups',
+  'tree nodes recomputed',
   ...clockSteps.map(stepName),
 ]
 
