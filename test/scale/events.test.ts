@@ -147,16 +147,19 @@ t(
   },
 )
 
-t('only startup, a reload and erasing a user read unrelated unfinished jobs', async () => {
-  const { submit, measure } = scene()
-  const reads: Map<string, number>[] = []
-  for (const jobs of [4 * few, 4 * added]) {
-    for (let left = jobs; left > 0; left--) {
-      submit({ user: 'bob', hold: 1 })
-      submit({ user: 'bob', cores: 1_000 })
+t(
+  'only startup, a reload, a clock step and erasing a user read unrelated unfinished jobs',
+  async () => {
+    const { submit, measure } = scene()
+    const reads: Map<string, number>[] = []
+    for (const jobs of [4 * few, 4 * added]) {
+      for (let left = jobs; left > 0; left--) {
+        submit({ user: 'bob', hold: 1 })
+        submit({ user: 'bob', cores: 1_000 })
+      }
+      reads.push(await measure())
     }
-    reads.push(await measure())
-  }
-  const scanning = grown(reads, 4 * added).map((line) => line.split(' at ')[0])
-  assert.equal([...new Set(scanning)], ['started', 'configured', 'userErased'])
-})
+    const scanning = grown(reads, 4 * added).map((line) => line.split(' at ')[0])
+    assert.equal([...new Set(scanning)], ['started', 'configured', 'clockAdvanced', 'userErased'])
+  },
+)

@@ -22,6 +22,7 @@ const allowed = {
     'countTokens',
     'countSpending',
   ],
+  'a large step of the clock': ['onClockAdvanced', 'resetFutureTimes', 'resetLeases'],
   'restoring a backup': ['endJobs', 'endWork', 'failTasks'],
   "an administrator's command": ['abandonHost', 'eraseUser'],
   'a dispute or evidence': ['acceptDueOf', 'closeContractsWithAccused'],

@@ -20,11 +20,11 @@ const digestBatchSize = 10_000
 
 /** Runs at the end of a step. */
 export function scheduleArchiving(turn: Turn): void {
-  if (turn.view.get('timers', 'ledger/own') !== undefined || isWritingSnapshot(turn)) return
+  if (turn.view.get('timers', 'ledger/own') !== undefined) return
   const isDue = (table: 'jobUsage' | 'documentsKept'): boolean =>
     turn.view.changes(table).length > 0 && hasExcess(turn, table)
-  if (hasFinishedRecords(turn) || isDue('jobUsage') || isDue('documentsKept'))
-    setTimer(turn, 'ledger/own', turn.now)
+  const hasWork = hasFinishedRecords(turn) || isDue('jobUsage') || isDue('documentsKept')
+  if (hasWork && !isWritingSnapshot(turn)) setTimer(turn, 'ledger/own', turn.now)
 }
 
 export function archiveLedger(turn: Turn): void {

@@ -95,7 +95,7 @@ export function requestCredit(
   })
   const earlier =
     charge.grant === ''
-      ? `grants it with: gridnode ledger forgive ${home} ${decimalCredits(amount)} --reference '${reference}'`
+      ? `grants it with: gridnode billing ledger forgive ${home} ${decimalCredits(amount)} --reference '${reference}'`
       : 'cannot grant it'
   return resultFromLedger(
     issued,

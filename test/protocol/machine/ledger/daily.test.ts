@@ -203,7 +203,12 @@ t('a peer that requests pruned ledger entries is notified that they were pruned'
   assert.ok(before.received.length > 0)
   for (const key of a.cold.keys()) if (key.startsWith('ledgerEntries/')) a.cold.delete(key)
   const after = told()
-  assert.equal([after.pruned, after.issued, after.received, after.publics], [1, [], [], []])
+  assert.equal([after.pruned, after.issued, after.received], [1, [], []])
+  // New contracts still refer to the tariff.
+  assert.equal(
+    after.publics,
+    before.publics.filter((note) => note.startsWith('gridnode/v1/tariff')),
+  )
   assert.equal([after.issued_end, after.received_end], [0, 0])
   assert.ok(world)
 })
