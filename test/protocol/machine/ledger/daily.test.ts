@@ -204,10 +204,10 @@ t('a peer that requests pruned ledger entries is notified that they were pruned'
   for (const key of a.cold.keys()) if (key.startsWith('ledgerEntries/')) a.cold.delete(key)
   const after = told()
   assert.equal([after.pruned, after.issued, after.received], [1, [], []])
-  // New contracts still refer to the tariff.
+  // New contracts still refer to the site's own tariff.
   assert.equal(
     after.publics,
-    before.publics.filter((note) => note.startsWith('gridnode/v1/tariff')),
+    before.publics.filter((note) => note.startsWith('gridnode/v1/tariff') && note.includes(a.name)),
   )
   assert.equal([after.issued_end, after.received_end], [0, 0])
   assert.ok(world)
