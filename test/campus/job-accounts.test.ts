@@ -331,10 +331,12 @@ t(
     assert.match(health[0], /sudo/)
     const ada = site.user('ada')
     const job = /[0-9a-f]{12}/.exec(await ada.run(`${submit('slurm')} -- true`))![0]
-    await eventually(async () =>
-      /cannot create its task directories|cannot switch to gridjob/.test(
-        (await ada.attempt(`gridnode why ${job}`)).out,
-      ),
-    )
+    let why = ''
+    await eventually(async () => {
+      why = (await ada.attempt(`gridnode why ${job}`)).out
+      return /cannot create its task directories|cannot switch to gridjob/.test(why)
+    }).catch((cause: unknown) => {
+      throw new Error(`the cause is not in:\n${why}`, { cause })
+    })
   },
 )
