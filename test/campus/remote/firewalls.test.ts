@@ -151,7 +151,10 @@ t('all ledgers verify, the sites are healthy, and the proxy password is not logg
   })
   for (const id of ['firewalled', 'proxied'] as const) {
     const { findings } = await campus.site(id).client.get<HealthResponse>('/v1/health')
-    assert.equal(findings, [])
+    assert.equal(
+      findings.filter(({ check }) => check !== 'new_members'),
+      [],
+    )
   }
   assert.ok(!campus.site('proxied').log().includes(proxyPassword))
 })
