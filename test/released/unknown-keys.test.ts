@@ -23,19 +23,23 @@ const t = suite('unknown fields sent by newer gridnode versions')
 
 const free = microcredits(0n)
 /** These are signed or hashed as a whole, so ignoring a key would change the hash. */
-const whole = ['documents.document', 'documents.document.inputs']
+const whole = /^documents\.document(\.inputs)?$|^ballots\.(decided\[\]|open)\.motion\b/
 
 t('are ignored in every record of every message', () => {
   const places = new Set(placesOf(messageShape, ''))
   const tried = new Set<string>()
-  for (const message of corpus().messages) {
+  for (const sample of corpus().messages) {
+    // No sample motion removes a member.
+    const message = sample
+      .replaceAll('"expelled":[]', '"expelled":[{"kept":[],"site":"x"}]')
+      .replaceAll('"former":[]', '"former":[{"e":1,"n":1,"site":"x"}]')
     const value = JSON.parse(message) as { kind: string }
     const known = assert.accepted(decodeMessage(message))
     for (const [place, more] of withMore(value, value.kind)) {
       if (tried.has(place)) continue
       tried.add(place)
       const read = decodeMessage(encode(more))
-      if (whole.includes(place)) assert.refused(read, 'malformed')
+      if (whole.test(place)) assert.refused(read, 'malformed')
       else assert.equal(read, { ok: true, value: known }, place)
     }
   }

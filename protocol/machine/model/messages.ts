@@ -14,6 +14,7 @@ import {
   integer,
   list,
   oneOf,
+  opened,
   openRecord,
   optional,
   shaped,
@@ -217,8 +218,8 @@ export const messageShape = union('kind', {
    * `wanted`, requests the receiver's decisions instead.
    */
   ballots: openRecord({
-    decided: list(ballotShape, { max: 512 }),
-    open: optional(ballotShape),
+    decided: list(opened(ballotShape), { max: 512 }),
+    open: optional(opened(ballotShape)),
     wanted: optional(integer({ min: 0, max: 1 })),
   }),
   /** Carries policies and allocations that the receiver may be missing. */
