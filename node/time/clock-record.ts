@@ -44,7 +44,7 @@ export async function writeClockRecord(directory: string, record: ClockRecord): 
 export function machineClocks(): Omit<ClockPorts, 'peerTimes' | 'save' | 'changed'> {
   return {
     systemMs: () => clock.systemNow(),
-    monotonicMs: () => clock.monotonicMs(),
+    monotonicMs: clock.monotonicMs.bind(clock),
     uptimeMs: () => uptime() * 1_000,
     boot: bootId(),
   }

@@ -61,6 +61,10 @@ t('both sites reconnect after a restart, with one clock two hours behind', async
   const [a, b] = federation.sites as [Site, Site]
   for (const site of [a, b]) await site.stop()
   writeFileSync(clockFile, clockBehind(2 * 3_600_000))
+  // The site ignores the step unless it is confirmed.
+  await b.start()
+  await b.client.post('/v1/clock/confirm', {})
+  await b.stop()
   for (const site of [a, b]) await site.start()
   await eventually(
     async () => (await rowOf(a, b.name)).state === 'up' && (await rowOf(b, a.name)).state === 'up',
