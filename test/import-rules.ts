@@ -31,7 +31,7 @@ export const orders: Readonly<Record<string, string>> = {
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → tranche-store | largest | routes → driver → capacity | job-account',
   cli:
-    'build | main → command-table → admin-commands | completion | man → command-syntax → help → ' +
+    'build | main → command-table → completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
     'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
