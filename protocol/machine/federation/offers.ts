@@ -195,6 +195,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     memory_mib_free: Math.max(0, memoryLeft(turn)),
     cores_idle: Math.max(capacity.coresFree, ...queues.map(({ coresFree }) => coresFree)),
     cores_other: capacity.coresTotal - leftByOthers(turn).cores,
+    ...(capacity.gates === 'all' && { copies: 1 }),
     tasks_queued: capacity.tasksQueued,
     tasks_running: capacity.tasksRunning,
     ...guestCapacity(turn, capacity),

@@ -167,6 +167,8 @@ export type Effect =
   /** Fetch a tranche's inputs from its home and create its task directories. */
   | { readonly kind: 'stageTranche'; readonly tranche: TrancheId }
   | { readonly kind: 'submitTranche'; readonly tranche: TrancheId }
+  /** [COPY-3] Let the task of a copy start. It is repeated while the task waits at its gate. */
+  | { readonly kind: 'openGate'; readonly tranche: TrancheId }
   /** Cancel the given tasks, or all tasks if `tasks` is absent. */
   | { readonly kind: 'cancelTranche'; readonly tranche: TrancheId; readonly tasks?: Ranges }
   /**

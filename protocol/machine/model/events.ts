@@ -50,6 +50,8 @@ export interface ObservedTask {
     | {
         readonly kind: 'queued'
         readonly held?: true
+        /** [COPY-2] The task has its cores, and waits for `openGate`. */
+        readonly isAtGate?: true
         /** The scheduler's pending reason. It is reported only with `isDelayed` [RUN-16]. */
         readonly words?: string
         readonly isDelayed?: true

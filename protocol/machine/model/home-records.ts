@@ -21,6 +21,7 @@ import type { LossReason, LostWork } from '../../rules/market/lost-work.ts'
 import type { BidPrices } from '../../rules/market/price-limits.ts'
 import type { FailedAt, Place } from './failure-records.ts'
 import type { NativeJob } from './native-records.ts'
+import type { CopyMark, Race } from './race-records.ts'
 
 export interface Job {
   readonly id: JobId
@@ -88,6 +89,8 @@ export interface Job {
   readonly rental?: RentalState
   /** [NATIVE-1] Present if its owner has submitted the job to the home's scheduler. */
   readonly native?: NativeJob
+  /** [RACE-1] Its queued tasks that have had copies. */
+  readonly races?: readonly Race[]
   /** The preemptions of all its tasks together; absent if there are none. */
   readonly preempted?: Preempted
   /** [PEERS-2] The addresses of a rental's machines, and who reported them; '' if unknown. */
@@ -288,6 +291,9 @@ export interface HomeTranche {
   readonly asOwner?: AsOwner
   /** Present if the job is a rental. */
   readonly machine?: Machine
+  readonly copy?: CopyMark
+  /** [RACE-4] The tasks that run elsewhere instead, and are never paid here. */
+  readonly ceded?: Ranges
   /** Absent in old records. */
   readonly start?: ExpectedStart
   readonly cap: Microcredits

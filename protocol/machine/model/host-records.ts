@@ -103,6 +103,8 @@ export interface HostTranche {
   readonly firstTaskNumber?: number
   /** [OWNER-1] Only for a job of this site. */
   readonly asOwner?: AsOwner
+  /** [COPY-1] Present for a copy, whose only task starts once its gate is open. */
+  readonly gate?: 'closed' | 'open'
   readonly phase: HostPhase
   readonly directive: 'none' | 'go' | 'stop' | 'lapsed'
   readonly leaseUntilEpochMs: number

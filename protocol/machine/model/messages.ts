@@ -85,6 +85,8 @@ export const ackShape = openRecord({
   dropped: optional(ranges),
   /** [ADOPT-7] The reason code for `dropped` or `lapsed`. */
   loss: optional(text({ bytesMax: 64 })),
+  /** [COPY-3] With `go`, 1: the copy has the right to run. */
+  start: optional(integer({ min: 0, max: 1 })),
 })
 
 /**
@@ -210,6 +212,8 @@ export const messageShape = union('kind', {
     first_task_number: optional(integer({ min: 1, max: jobNumberMax })),
     /** [FAIL-9] Nodes at which tasks of the job have failed. */
     avoid_nodes: optional(list(nodeShape, { max: avoidedNodesMax })),
+    /** [COPY-1] 1: the only task is queued elsewhere too, and must not start without `start`. */
+    copy: optional(integer({ min: 0, max: 1 })),
   }),
   /** Requests the documents of a tranche. */
   documents_wanted: openRecord({ tranche: trancheId() }),

@@ -229,6 +229,8 @@ export interface CapacityRecord {
   readonly hasCalendar?: true
   /** [BID-15] The driver performs `testRequest`. */
   readonly testsRequests?: true
+  /** [COPY-1] The driver has gates: for all homes, or only for this site's jobs. */
+  readonly gates?: 'all' | 'own'
   /** Messages for the operator that explain why less capacity than configured is available. */
   readonly reasons?: readonly string[]
 }

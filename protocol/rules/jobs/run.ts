@@ -28,6 +28,9 @@ import { unreturnedShape } from './unreturned.ts'
 /** [STAGE-12] The exit code of a task that did not start, because an input was missing. */
 export const inputsMissingCode = 125
 
+/** [COPY-2] A copy releases its cores if it has no right to run after this time. */
+export const gateSeconds = 60
+
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
 const reportFields = {
@@ -78,6 +81,8 @@ export const sentReportShape = openRecord({
   upload: optional(uploadReportShape),
   /** [RUN-17] When the scheduler expects to start a queued task. */
   expected_ms: optional(count),
+  /** [COPY-2] 1: the queued task of a copy has its cores, and waits for the right to run. */
+  at_gate: optional(integer({ min: 0, max: 1 })),
   metrics: optional(extraMetricsShape),
   /** [FAIL-9] The node of the task, if the host can exclude it from later submissions. */
   node: optional(nodeShape),
