@@ -26,6 +26,8 @@ export interface SiteProfile {
   readonly sellsSpare?: boolean
   /** The daemon plans bookings as for the embedded executor: around tasks, and without margins. */
   readonly isEmbedded?: boolean
+  /** [COPY-1] Whose copies the driver accepts. A released site has no gates. */
+  readonly gates?: 'all' | 'own' | undefined
   /** The scheduler starts no task for this long. */
   readonly maintenanceMs?: number
   /** Present at all sites of a run with defects. */
@@ -135,7 +137,7 @@ export interface Overrides {
   readonly tasks?: number
   /** Virtual minutes until the faults end. */
   readonly length?: number
-  /** The names of the faults to omit, and `late`, `skew` or `links`. */
+  /** The names of the faults to omit, and `late`, `skew`, `gates` or `links`. */
   readonly without?: readonly string[]
 }
 
@@ -169,6 +171,7 @@ export function leavable({
     ...bidder,
     ...(late ? ['late'] : []),
     ...(isSkewed ? ['skew'] : []),
+    ...(sites.some(({ gates }) => gates) ? ['gates'] : []),
   ]
 }
 
@@ -209,6 +212,7 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     sites: Array.from({ length: overrides.sites ?? sites }, (_, at) => ({
       ...siteProfile(seed, at),
       ...(without.includes('skew') && { skewMs: 0 }),
+      ...(without.includes('gates') && { gates: undefined }),
     })),
     jobs: overrides.jobs ?? jobs,
     tasksMax: overrides.tasks ?? tasksMax,
@@ -475,5 +479,6 @@ function siteProfile(seed: number, at: number): SiteProfile {
     creditLimit: microcredits(random.pick([0n, 200_000n, 2_000_000n, plenty, plenty])),
     skewMs: random.between(-90_000, 90_000),
     attributes: [{ name: 'gpu', value: random.pick(['none', 'a100']) }],
+    gates: random.bernoulli(750) ? 'all' : random.pick(['own', undefined] as const),
   }
 }

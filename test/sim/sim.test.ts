@@ -167,7 +167,7 @@ t('the same seed produces a byte-identical transcript', () => {
 
 /** Returns a federation of three enrolled sites without faults. */
 function calmWorld(change: Partial<Profile> = {}): World {
-  const drawn = profileOf(3, { kind: 'calm', sites: 3 })
+  const drawn = profileOf(3, { kind: 'calm', sites: 3, without: ['gates'] })
   const sites = drawn.sites.map((site) => ({
     ...site,
     size: { cores: 4, memoryMib: 8_192, walltimeSecondsMax: 3_600 },

@@ -58,6 +58,7 @@ export function openNewSites(
     queueAheadPermille: settings.market.queueAheadPermille,
     policy: jobDefaults.policy,
     isLong: true,
+    hasGates: true,
     sent(kind) {
       if (kind === 'announce' || kind === 'announcements') calls++
     },

@@ -1,5 +1,5 @@
-// Simulates a site's batch scheduler: cores, memory, first come first served, and walltime. It
-// survives crashes of the daemon. A task's outcome depends only on the seed and the task's name.
+// Simulates a site's batch scheduler: cores, memory, GPUs, first come first served, and walltime.
+// It survives crashes of the daemon. A task's outcome depends only on the seed and the task's name.
 // Invariants: it counts every start of every task of every tag permanently, so that a second start
 // is detected; it ignores a command older than the last one for its tag, and delivers no signal
 // twice.
@@ -23,11 +23,13 @@ import {
   type Defect,
   type Owned,
 } from './defects.ts'
+import { gateMs, simulatedGates, type Gates } from './gates.ts'
 import { fitsBeside, type Claim } from './reservations.ts'
 
 export interface Size {
   readonly cores: number
   readonly memoryMib: number
+  readonly gpus?: number
   readonly walltimeSecondsMax: number
 }
 
@@ -36,7 +38,10 @@ export interface Submission {
   readonly tasks: readonly number[]
   readonly cores: number
   readonly memoryMib: number
+  readonly gpus?: number
   readonly walltimeSeconds: number
+  /** [COPY-1] The only task is a copy. */
+  readonly hasGate?: boolean
   /** Queues behind the site's own tasks. */
   readonly guest: boolean
   /** [RENT-7] The start of a rental, by the scheduler's clock. */
@@ -75,6 +80,7 @@ export interface BatchScheduler {
   /** Returns '' on success, and otherwise the reason for the failure. */
   control?(tag: TrancheId, order: ControlCommand): string
   forget(tag: TrancheId): void
+  readonly gates: Pick<Gates, 'open' | 'waits'>
   observe(): ObservedTask[]
   capacity(nowEpochMs: number): CapacityRecord
   /** [RENT-16] The cluster is one node. */
@@ -96,9 +102,6 @@ export interface BatchScheduler {
 }
 
 const noExtras = {
-  abilities: [],
-  gpusTotal: 0,
-  gpusFree: 0,
   licences: [],
   queues: [],
   attributes: [],
@@ -113,6 +116,7 @@ interface Task {
   status: Status
   callOff?: () => void
   started?: Started
+  node?: string | undefined
   /** Set for a machine of a rental whose node is down, so that it never starts [RENT-11]. */
   isStuck?: true
   /** While suspended: the task's remaining run time, and its outcome. */
@@ -168,7 +172,10 @@ export function batchScheduler(options: {
   const submitted = new Set<TrancheId>()
   const refusals = new Map<TrancheId, boolean>()
   const orders = new Map<TrancheId, number>()
-  let [coresFree, memoryFree, running] = [size.cores, size.memoryMib, 0]
+  const gates = simulatedGates(time)
+  /** The tasks that run or wait at their gates, and when they got their cores. */
+  const allocated = new Map<Task, number>()
+  let [coresFree, memoryFree, gpusFree] = [size.cores, size.memoryMib, size.gpus ?? 0]
 
   const end = (task: Task, how: Ended['how'], exitCode: number, words?: string): void => {
     const { status, submission } = task
@@ -176,10 +183,10 @@ export function batchScheduler(options: {
     const endedEpochMs = clock()
     const startedEpochMs = status.kind === 'running' ? status.startedEpochMs : endedEpochMs
     task.callOff?.()
-    if (status.kind === 'running') {
+    if (allocated.delete(task)) {
       coresFree += submission.cores
       memoryFree += submission.memoryMib
-      running--
+      gpusFree += submission.gpus ?? 0
     } else {
       waiting.splice(waiting.indexOf(task), 1)
     }
@@ -211,9 +218,9 @@ export function batchScheduler(options: {
     for (const task of waiting.slice()) {
       const { submission, status } = task
       if (status.kind === 'queued' && status.held) continue
-      const { cores, memoryMib, startsEpochMs } = submission
+      const { cores, memoryMib, gpus = 0, startsEpochMs } = submission
       if (startsEpochMs !== undefined && (task.isStuck || clock() < startsEpochMs)) continue
-      if (cores > coresFree || memoryMib > memoryFree) continue
+      if (cores > coresFree || memoryMib > memoryFree || gpus > gpusFree) continue
       const isInWay =
         startsEpochMs === undefined &&
         reservations.size > 0 &&
@@ -222,12 +229,13 @@ export function batchScheduler(options: {
       const node = nodes ? nodeFor(nodes, submission) : undefined
       if (nodes && node === undefined) continue
       waiting.splice(waiting.indexOf(task), 1)
-      start(task, node)
+      allocate(task, node)
     }
   }
 
   const nodeFor = (count: number, { excludedNodes: excluded }: Submission): string | undefined => {
-    const used = (node: string): number => runningTasks().filter((one) => one.node === node).length
+    const used = (node: string): number =>
+      [...allocated.keys()].filter((one) => one.node === node).length
     return freeNode(count, { coresEach: size.cores / count, used, excluded })
   }
 
@@ -237,9 +245,9 @@ export function batchScheduler(options: {
   /** Returns the reservations, and the other running tasks until their walltime. */
   const claims = (): Claim[] => [
     ...reservations.values(),
-    ...runningTasks()
-      .filter(({ submission }) => submission.startsEpochMs === undefined)
-      .map(({ submission, startedEpochMs }) => claimOf(submission, startedEpochMs - offsetMs, 1)),
+    ...[...allocated]
+      .filter(([{ submission }]) => submission.startsEpochMs === undefined)
+      .map(([{ submission }, sinceMs]) => claimOf(submission, sinceMs, 1)),
   ]
 
   const reserve = (submission: Submission, startsEpochMs: number): boolean => {
@@ -283,13 +291,26 @@ export function batchScheduler(options: {
     for (let freed = 1; needed > 0 && freed > 0; needed -= freed) freed = preempt()
   }
 
-  const start = (task: Task, node: string | undefined): void => {
+  const allocate = (task: Task, node: string | undefined): void => {
     const { submission } = task
-    const key = `${submission.tag}/${task.task}`
-    starts.set(key, (starts.get(key) ?? 0) + 1)
     coresFree -= submission.cores
     memoryFree -= submission.memoryMib
-    running++
+    gpusFree -= submission.gpus ?? 0
+    allocated.set(task, time.now())
+    task.node = node
+    if (!gates.isClosed(submission)) return start(task)
+    task.status = { kind: 'queued', isAtGate: true }
+    options.log(`task ${submission.tag}/${task.task} is at its gate`)
+    task.callOff = gates.wait(submission, {
+      passed: () => start(task),
+      expired: () => end(task, 'stopped', -1),
+    })
+  }
+
+  const start = (task: Task): void => {
+    const { submission, node } = task
+    const key = `${submission.tag}/${task.task}`
+    starts.set(key, (starts.get(key) ?? 0) + 1)
     task.callOff?.()
     task.status = { kind: 'running', startedEpochMs: clock(), ...(node && { node }) }
     const run = { node, starts: starts.size, task: task.task }
@@ -362,6 +383,8 @@ export function batchScheduler(options: {
     if (verb === 'cancel' || verb === 'requeue') end(task, 'cancelled', 143)
     else if (verb === 'suspend') suspend(task)
     else if (verb === 'resume') resume(task)
+    // As in Slurm, a job hold has no effect on a task that has its cores.
+    else if (allocated.has(task)) return
     else if (verb === 'hold' && status.kind === 'queued') task.status = { ...status, held: true }
     else if (verb === 'release' && status.kind === 'queued') task.status = { kind: 'queued' }
   }
@@ -371,6 +394,7 @@ export function batchScheduler(options: {
     starts,
     submitted,
     history,
+    gates,
     reservations,
     preempt: () => void preempt(),
     calendar() {
@@ -388,7 +412,7 @@ export function batchScheduler(options: {
       return { ...size, uses }
     },
     loseRunning() {
-      const lost = [...tags.values()].flat().filter(({ status }) => status.kind === 'running')
+      const lost = [...tags.values()].flat().filter((task) => allocated.has(task))
       for (const task of lost) end(task, 'lost', -1)
     },
     submit(submission) {
@@ -460,22 +484,35 @@ export function batchScheduler(options: {
       memoryMibTotal: size.memoryMib,
       memoryMibFree: memoryFree,
       tasksQueued: waiting.length,
-      tasksRunning: running,
+      tasksRunning: allocated.size,
       coresPerTaskMax: size.cores,
       memoryMibPerTaskMax: size.memoryMib,
       walltimeSecondsMax: size.walltimeSecondsMax,
       spoolBytesFree: 10 ** 12,
       reachable: true,
-      ...(nodes && { more: { ...noExtras, nodesTotal: nodes } }),
+      ...((nodes ?? size.gpus) && {
+        more: {
+          ...noExtras,
+          abilities: size.gpus ? ['gpus'] : [],
+          nodesTotal: nodes ?? 1,
+          gpusTotal: size.gpus ?? 0,
+          gpusFree,
+        },
+      }),
     }),
-    idle: () => running === 0 && waiting.length === 0,
+    idle: () => allocated.size === 0 && waiting.length === 0,
   }
+}
+
+/** Returns how long a task may occupy its cores. */
+export function limitMs({ walltimeSeconds, hasGate }: Submission): number {
+  return walltimeSeconds * 1_000 + (hasGate ? gateMs : 0)
 }
 
 function claimOf(submission: Submission, fromMs: number, tasks: number): Claim {
   return {
     fromMs,
-    untilMs: fromMs + submission.walltimeSeconds * 1_000,
+    untilMs: fromMs + limitMs(submission),
     cores: submission.cores * tasks,
     memoryMib: submission.memoryMib * tasks,
   }

@@ -33,6 +33,7 @@ type Work = Extract<
     kind:
       | 'stageTranche'
       | 'submitTranche'
+      | 'openGate'
       | 'cancelTranche'
       | 'controlTranche'
       | 'collectTask'
@@ -55,6 +56,8 @@ export function performWork(machine: Machine, process: Process, effect: Work): v
       return stage(machine, process, { id: effect.tranche, over })
     case 'submitTranche':
       return submit(machine, process, { id: effect.tranche, over })
+    case 'openGate':
+      return openGate(machine, process, { id: effect.tranche, over })
     case 'cancelTranche':
       return cancel(machine, process, { ...effect, over })
     case 'controlTranche':
@@ -281,6 +284,8 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
       walltimeSeconds: contract.walltimeSeconds,
       guest: tranche.home !== machine.identity.site,
       job: document,
+      ...(document.gpus !== undefined && { gpus: document.gpus }),
+      ...(tranche.gate && { hasGate: true }),
       excludedNodes: excludedNodes(reader, tranche),
       ...(contract.startEpochMs !== undefined && { startsEpochMs: contract.startEpochMs }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
@@ -299,6 +304,15 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
           : { kind: 'trancheSubmitted', tranche: id, localId: `local ${id.slice(0, 4)}` },
       )
     })
+  })
+}
+
+/** The task polls a file, so this needs no scheduler. */
+function openGate(machine: Machine, process: Process, { id, over }: Named): void {
+  machine.world.time.after(machine.random.int(1_000), () => {
+    over()
+    machine.scheduler.gates.open(id)
+    process.look()
   })
 }
 

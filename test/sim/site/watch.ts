@@ -24,7 +24,8 @@ export function startWatch(machine: Machine, process: Process): () => void {
     for (const one of scheduler.observe()) {
       const key = `${one.tranche}/${one.task}`
       const { status } = one
-      const state = status.kind === 'queued' && status.held ? 'held' : status.kind
+      const state =
+        status.kind === 'queued' ? `queued ${status.held} ${status.isAtGate}` : status.kind
       if (seen.get(key) === state) continue
       seen.set(key, state)
       changed.push(one)
@@ -53,6 +54,7 @@ export function startWatch(machine: Machine, process: Process): () => void {
         ...capacity,
         ...(world.profile.sources && { data: dataCapacity }),
         ...(machine.profile.isEmbedded === false && { hasCalendar: true, testsRequests: true }),
+        ...(machine.profile.gates && { gates: machine.profile.gates }),
         ...(platform && { platform }),
       })
     } else if (!scheduler.reachable && last?.reachable) pushCapacity({ ...last, reachable: false })

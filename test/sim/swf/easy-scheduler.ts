@@ -8,7 +8,13 @@ import { startable } from '../../../node/scheduler/embedded/backfill.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
-import type { BatchScheduler, Size, Submission } from '../site/batch-scheduler.ts'
+import {
+  limitMs,
+  type BatchScheduler,
+  type Size,
+  type Submission,
+} from '../site/batch-scheduler.ts'
+import { simulatedGates } from '../site/gates.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
 export interface EasyOptions {
@@ -22,7 +28,7 @@ export interface EasyOptions {
   readonly isReserved?: (submission: Submission) => boolean
 }
 
-type How = 'exited' | 'walltime' | 'cancelled'
+type How = 'exited' | 'walltime' | 'cancelled' | 'stopped'
 
 interface Task {
   readonly submission: Submission
@@ -38,7 +44,9 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
   const { time, size } = options
   const tags = new Map<TrancheId, Task[]>()
   const queue: Task[] = []
-  const running = new Set<Task>()
+  /** The tasks that run or wait at their gates, and when their time limits end. */
+  const running = new Map<Task, number>()
+  const gates = simulatedGates(time)
   const starts = new Map<string, number>()
   const submitted = new Set<TrancheId>()
   let [coresFree, memoryFree, changes] = [size.cores, size.memoryMib, 0]
@@ -52,9 +60,9 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     if (running.delete(task)) {
       coresFree += submission.cores
       memoryFree += submission.memoryMib
-      options.ended(submission, endedEpochMs, task.task, how)
+      if (status.kind === 'running') options.ended(submission, endedEpochMs, task.task, how)
     } else queue.splice(queue.indexOf(task), 1)
-    const exitCode = how === 'exited' ? 0 : 143
+    const exitCode = how === 'exited' ? 0 : how === 'stopped' ? -1 : 143
     task.status = { kind: 'ended', how, exitCode, startedEpochMs, endedEpochMs }
     changes++
   }
@@ -75,35 +83,47 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     const count = startable({
       free: { cores: coresFree, memoryBytes: memoryFree },
       running: () =>
-        [...running].map(({ submission, status }) => ({
+        [...running].map(([{ submission }, endsEpochMs]) => ({
           cores: submission.cores,
           memoryBytes: submission.memoryMib,
-          endsEpochMs:
-            (status.kind === 'running' ? status.startedEpochMs : time.now()) +
-            submission.walltimeSeconds * 1_000,
+          endsEpochMs,
         })),
-      queue: eligible.map(({ submission: { cores, memoryMib, walltimeSeconds } }) => ({
-        cores,
-        memoryBytes: memoryMib,
+      queue: eligible.map(({ submission }) => ({
+        cores: submission.cores,
+        memoryBytes: submission.memoryMib,
         count: 1,
-        walltimeMs: walltimeSeconds * 1_000,
+        walltimeMs: limitMs(submission),
       })),
       nowEpochMs: time.now(),
     })
-    for (const task of eligible.filter((_, at) => count[at] === 1)) start(task)
+    for (const task of eligible.filter((_, at) => count[at] === 1)) allocate(task)
+  }
+
+  const allocate = (task: Task): void => {
+    const { submission } = task
+    queue.splice(queue.indexOf(task), 1)
+    running.set(task, time.now() + limitMs(submission))
+    coresFree -= submission.cores
+    memoryFree -= submission.memoryMib
+    if (coresFree < 0) throw new Error(`${submission.tag} starts on cores that are in use`)
+    if (!gates.isClosed(submission)) return start(task)
+    task.status = { kind: 'queued', isAtGate: true }
+    task.callOff = gates.wait(submission, {
+      passed: () => start(task),
+      expired() {
+        end(task, 'stopped')
+        startMore()
+      },
+    })
   }
 
   const start = (task: Task): void => {
     const { submission } = task
-    const { tag, cores, memoryMib, walltimeSeconds } = submission
+    const { tag, walltimeSeconds } = submission
     const key = `${tag}/${task.task}`
     if (starts.has(key)) throw new Error(`law 2: ${key} is started a second time`)
     starts.set(key, 1)
-    queue.splice(queue.indexOf(task), 1)
-    running.add(task)
-    coresFree -= cores
-    memoryFree -= memoryMib
-    if (coresFree < 0) throw new Error(`${key} starts on cores that are in use`)
+    changes++
     task.status = { kind: 'running', startedEpochMs: time.now() }
     options.started(submission, time.now(), task.task)
     const [runMs, walltimeMs] = [options.runMs(submission), walltimeSeconds * 1_000]
@@ -117,6 +137,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     reachable: true,
     starts,
     submitted,
+    gates,
     get changes() {
       return changes
     },
@@ -150,7 +171,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
       if (verb === 'cancel' || verb === 'requeue') cancel(tag, some)
       else if (verb === 'hold' || verb === 'release') {
         for (const task of tasksOf(tag, some)) {
-          if (task.status.kind !== 'queued') continue
+          if (task.status.kind !== 'queued' || running.has(task)) continue
           const { held: _, ...queued } = task.status
           task.status = { ...queued, ...(verb === 'hold' && { held: true }) }
         }

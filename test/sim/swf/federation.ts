@@ -37,6 +37,8 @@ export interface FederationOptions {
   readonly strategies?: readonly Strategy[]
   /** The settings of every site, instead of the simulator's defaults. */
   readonly settings?: Settings
+  /** Whether the sites accept copies. */
+  readonly hasGates?: boolean
   /** The policy of every job. Default: `soonest`. */
   readonly policy?: JobDocument['policy']
   /** Called for every message between sites, and once for a note that is gossiped. */
@@ -210,6 +212,7 @@ function profileFor(workloads: readonly Site[], options: FederationOptions): Pro
     speedPermille,
     creditLimit: anyPrice,
     skewMs: 0,
+    ...(options.hasGates && { gates: 'all' }),
     attributes: [],
   }))
   return {
