@@ -34,8 +34,8 @@ export function extractWithScenarios(commit: string, root: string): void {
   execFileSync('git', ['-C', checkout, 'archive', '--output', archive, commit])
   execFileSync('tar', ['-xf', archive, '-C', root])
   symlinkSync(join(checkout, 'node_modules'), join(root, 'node_modules'))
-  for (const directory of ['test/sim/center', 'test/sim/swf']) {
-    rmSync(join(root, directory), { recursive: true, force: true })
-    cpSync(join(checkout, directory), join(root, directory), { recursive: true })
+  for (const path of ['test/sim/center', 'test/sim/swf', 'test/sim/site/gates.ts']) {
+    rmSync(join(root, path), { recursive: true, force: true })
+    cpSync(join(checkout, path), join(root, path), { recursive: true })
   }
 }

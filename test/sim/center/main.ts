@@ -1,5 +1,5 @@
-// `npm run scenarios`: runs all scheduling scenarios, or the named ones. `queue` stands for all but
-// `center`. It prints each result beside its goal or its peer, and asserts nothing.
+// `npm run scenarios`: runs all scheduling scenarios, or the named ones. `queue`, `native` and
+// `native-limit` are groups. It prints each result beside its goal or its peer, and asserts nothing.
 //
 //   --before COMMIT   also run the same scenarios against the sources of that commit
 //   --size N          the size of each scenario, in its own unit
@@ -11,19 +11,19 @@ import { benchContext } from '../../bench/context.ts'
 import { printRows } from '../../bench/results.ts'
 import { checkout, extractWithScenarios, measureIn } from './compare.ts'
 import { figureOf, valueText } from './measure.ts'
-import { queueScenarios, scenarios } from './scenarios.ts'
+import { groups, scenarios } from './scenarios.ts'
 
 const text = { type: 'string' } as const
 const { values, positionals } = parseArgs({
   options: { before: text, size: text, cpu: text, seed: text },
   allowPositionals: true,
 })
-const names = (positionals.length > 0 ? positionals : ['center', 'queue']).flatMap((name) =>
-  name === 'queue' ? queueScenarios : [name],
+const names = (positionals.length > 0 ? positionals : ['center', ...groups.keys()]).flatMap(
+  (name) => groups.get(name) ?? [name],
 )
 const unknown = names.filter((name) => !Object.hasOwn(scenarios, name))
 if (unknown.length > 0) {
-  const available = ['queue', ...Object.keys(scenarios)].join(', ')
+  const available = [...groups.keys(), ...Object.keys(scenarios)].join(', ')
   fail(`unknown scenario ${unknown.join(', ')}; available: ${available}`)
 }
 const overrides = {

@@ -3,6 +3,7 @@
 import { arrayBehindStream, costOfWaiting, jobBehindBacklog, orderAfterRestart } from './backlog.ts'
 import { runCenter } from './center.ts'
 import type { Measure } from './measure.ts'
+import { nativeRuns } from './native-load.ts'
 import type { RunOptions } from './new-sites.ts'
 import { silenceDuringTask } from './silence.ts'
 import { tailBehindLongJob, taskBehindReservation } from './stuck.ts'
@@ -18,8 +19,9 @@ const backlog = { size: 10_000, unit: 'jobs', cpuSecondsMax: 120 }
 const small = { size: 8, unit: 'slots', cpuSecondsMax: 30 }
 const longTask = { size: 24, unit: 'hours', cpuSecondsMax: 60 }
 
-export const scenarios: Readonly<Record<string, Scenario>> = {
-  center: { size: 12, unit: 'hours', cpuSecondsMax: 180, run: (one) => runCenter(one).measures },
+type Scenarios = Readonly<Record<string, Scenario>>
+
+const queue: Scenarios = {
   order: { ...backlog, cpuSecondsMax: 240, run: orderAfterRestart },
   'behind-backlog': { ...backlog, run: jobBehindBacklog },
   'behind-stream': { ...small, run: arrayBehindStream },
@@ -33,5 +35,21 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   traces: { size: 3, unit: 'days', cpuSecondsMax: 120, run: replayTraces },
 }
 
+const native: Scenarios = Object.fromEntries(
+  nativeRuns.map(({ name, run }) => [name, { size: 5, unit: 'days', cpuSecondsMax: 300, run }]),
+)
+
+export const scenarios: Scenarios = {
+  center: { size: 12, unit: 'hours', cpuSecondsMax: 180, run: (one) => runCenter(one).measures },
+  ...queue,
+  ...native,
+}
+
 /** The scenarios that `queue` stands for. */
-export const queueScenarios = Object.keys(scenarios).filter((name) => name !== 'center')
+export const queueScenarios = Object.keys(queue)
+
+export const groups: ReadonlyMap<string, readonly string[]> = new Map([
+  ['queue', queueScenarios],
+  ['native', Object.keys(native).filter((name) => !name.endsWith('-limit'))],
+  ['native-limit', Object.keys(native).filter((name) => name.endsWith('-limit'))],
+])

@@ -9,13 +9,16 @@ import { startAll, startedMeasure, waitsMinutes } from './center.ts'
 import type { Measure } from './measure.ts'
 import { hourMs, openNewSites, type RunOptions } from './new-sites.ts'
 
-const names = ['KTH-SP2-1996-2.1', 'CTC-SP2-1996-3.1', 'NASA-iPSC-1993-3.1']
-const fromSeconds = [9_758_250, 22_723_200, 4_060_800]
+export const tracePaths = ['KTH-SP2-1996-2.1', 'CTC-SP2-1996-3.1', 'NASA-iPSC-1993-3.1'].map(
+  (name) => join(import.meta.dirname, '../../fixtures/traces', `${name}-cln.swf.gz`),
+)
+export const peakSeconds = [9_758_250, 22_723_200, 4_060_800]
 
-const set = {
-  // `--quick` has no credit limits, and nobody settles an invoice during the replay.
-  'credit.default_limit': '"100000000 cr"',
-  // At their defaults, these periodic messages would take most of the CPU time.
+/** The models have no credit limits, and nobody settles an invoice during a replay. */
+export const ampleCredit = { 'credit.default_limit': '"100000000 cr"' }
+
+/** At their defaults, these periodic messages would take most of the CPU time. */
+export const fewerMessages = {
   'market.offer_heartbeat': '"10m"',
   'market.offer_validity': '"40m"',
   'market.interim': '"1d"',
@@ -24,11 +27,9 @@ const set = {
 /** `size` is the number of days. */
 export function replayTraces(options: RunOptions): Measure[] {
   const hours = options.size * 24
-  const paths = names.map((name) =>
-    join(import.meta.dirname, '../../fixtures/traces', `${name}-cln.swf.gz`),
-  )
-  const workloads = readWorkloads({ paths, hours, fromSeconds, ranks: [] }, () => undefined)
-  const sites = openNewSites(workloads, options, set)
+  const window = { paths: tracePaths, hours, fromSeconds: peakSeconds, ranks: [] }
+  const workloads = readWorkloads(window, () => undefined)
+  const sites = openNewSites(workloads, options, { ...ampleCredit, ...fewerMessages })
   const { queueAheadPermille } = sites.settings.market
   const quick = runMarket(workloads, { queueAheadPermille })
   const jobs = workloads.flatMap((one) => one.jobs)

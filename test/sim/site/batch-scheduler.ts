@@ -11,6 +11,7 @@ import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { ControlCommand } from '../../../protocol/machine/model/control-records.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
+import type { RequestShape } from '../../../protocol/machine/model/request-records.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import type { CalendarNode } from '../../../protocol/rules/market/calendar.ts'
 import { seededRandom } from '../random.ts'
@@ -23,7 +24,7 @@ import {
   type Defect,
   type Owned,
 } from './defects.ts'
-import { gateMs, simulatedGates, type Gates } from './gates.ts'
+import { limitMs, simulatedGates, type Gates } from './gates.ts'
 import { fitsBeside, type Claim } from './reservations.ts'
 
 export interface Size {
@@ -31,6 +32,8 @@ export interface Size {
   readonly memoryMib: number
   readonly gpus?: number
   readonly walltimeSecondsMax: number
+  /** No task overtakes one that waits for cores or memory. */
+  readonly isStrict?: true
 }
 
 export interface Submission {
@@ -83,6 +86,8 @@ export interface BatchScheduler {
   readonly gates: Pick<Gates, 'open' | 'waits'>
   observe(): ObservedTask[]
   capacity(nowEpochMs: number): CapacityRecord
+  /** Estimates how long a new task would wait. */
+  waitSeconds?(request: RequestShape): number
   /** [RENT-16] The cluster is one node. */
   calendar?(): CalendarNode
   /** The number of starts of each task, keyed by `tag/task`. */
@@ -220,7 +225,9 @@ export function batchScheduler(options: {
       if (status.kind === 'queued' && status.held) continue
       const { cores, memoryMib, gpus = 0, startsEpochMs } = submission
       if (startsEpochMs !== undefined && (task.isStuck || clock() < startsEpochMs)) continue
-      if (cores > coresFree || memoryMib > memoryFree || gpus > gpusFree) continue
+      const isTooLarge = cores > coresFree || memoryMib > memoryFree
+      if (isTooLarge && size.isStrict) break
+      if (isTooLarge || gpus > gpusFree) continue
       const isInWay =
         startsEpochMs === undefined &&
         reservations.size > 0 &&
@@ -502,11 +509,6 @@ export function batchScheduler(options: {
     }),
     idle: () => allocated.size === 0 && waiting.length === 0,
   }
-}
-
-/** Returns how long a task may occupy its cores. */
-export function limitMs({ walltimeSeconds, hasGate }: Submission): number {
-  return walltimeSeconds * 1_000 + (hasGate ? gateMs : 0)
 }
 
 function claimOf(submission: Submission, fromMs: number, tasks: number): Claim {

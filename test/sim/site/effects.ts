@@ -123,10 +123,13 @@ export function readCalendar(machine: Machine, process: Process): void {
 export function testRequest(
   machine: Machine,
   process: Process,
-  { test }: EffectOf<'testRequest'>,
+  { test, shape }: EffectOf<'testRequest'>,
 ): void {
   const { time } = machine.world
-  const verdict = { kind: machine.scheduler.reachable ? 'accepted' : 'unknown' } as const
+  const waitSeconds = machine.scheduler.waitSeconds?.(shape)
+  const verdict = machine.scheduler.reachable
+    ? ({ kind: 'accepted', ...(waitSeconds !== undefined && { waitSeconds }) } as const)
+    : ({ kind: 'unknown' } as const)
   time.after(time.now() % 8 === 0 ? 2_000 : 20, () =>
     result(machine, process, { kind: 'requestTested', test, verdict, commands: 1 }),
   )

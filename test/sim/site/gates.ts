@@ -18,6 +18,7 @@ export interface GateWait {
 interface Gated {
   readonly tag: TrancheId
   readonly cores: number
+  readonly walltimeSeconds: number
   readonly hasGate?: boolean
 }
 
@@ -27,6 +28,11 @@ export interface Gates {
   /** Returns a function that cancels the wait, unless it has ended. */
   wait(submission: Gated, on: { passed: () => void; expired: () => void }): () => void
   readonly open: (tag: TrancheId) => void
+}
+
+/** Returns how long a task may occupy its cores. */
+export function limitMs({ walltimeSeconds, hasGate }: Gated): number {
+  return walltimeSeconds * 1_000 + (hasGate ? gateMs : 0)
 }
 
 export function simulatedGates(time: VirtualTime): Gates {

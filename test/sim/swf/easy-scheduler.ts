@@ -1,6 +1,7 @@
 // The batch scheduler of a simulated site that replays a workload: first come first served, guests
 // last, with EASY backfill through the embedded executor's function. A task runs as long as its job
-// did in the log, and the scheduler records each start and end.
+// did in the log, and the scheduler records each start and end. Native jobs bypass the daemon,
+// which sees them only in the capacity and in estimates.
 //
 // Invariant: no more cores are in use than exist, and no task of a tag is started twice.
 
@@ -8,13 +9,8 @@ import { startable } from '../../../node/scheduler/embedded/backfill.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
-import {
-  limitMs,
-  type BatchScheduler,
-  type Size,
-  type Submission,
-} from '../site/batch-scheduler.ts'
-import { simulatedGates } from '../site/gates.ts'
+import type { BatchScheduler, Size, Submission } from '../site/batch-scheduler.ts'
+import { limitMs, simulatedGates } from '../site/gates.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
 export interface EasyOptions {
@@ -26,6 +22,24 @@ export interface EasyOptions {
   readonly ended: (submission: Submission, nowMs: number, task: number, how: How) => void
   /** Whether a maintenance reservation keeps these tasks pending, although cores are free. */
   readonly isReserved?: (submission: Submission) => boolean
+  /** Default: `last`, behind all of the site's own jobs. */
+  readonly guests?: GuestOrder
+  /** [BID-15] Whether the daemon may test requests. */
+  readonly testsRequests?: boolean
+}
+
+export type GuestOrder = 'last' | 'in order'
+
+/** The daemon's commands, other than polls. `holds` includes releases. */
+export type Commands = Record<'submissions' | 'cancellations' | 'holds' | 'tests', number>
+
+export interface EasyScheduler extends BatchScheduler {
+  readonly commands: Readonly<Commands>
+  /** `run` is called at the start, and returns the run time. The result cancels a pending job. */
+  submitNative(
+    job: Pick<Submission, 'cores' | 'walltimeSeconds' | 'guest'>,
+    run: () => number,
+  ): () => void
 }
 
 type How = 'exited' | 'walltime' | 'cancelled' | 'stopped'
@@ -34,13 +48,16 @@ interface Task {
   readonly submission: Submission
   readonly task: number
   readonly isReserved: boolean
+  readonly runNative?: () => number
   status: ObservedTask['status']
   callOff?: () => void
 }
 
 const reservedReason = 'ReqNodeNotAvail, Reserved for maintenance'
+/** The default of `scheduler.capacity_interval`. */
+const capacityIntervalMs = 30_000
 
-export function easyScheduler(options: EasyOptions): BatchScheduler {
+export function easyScheduler(options: EasyOptions): EasyScheduler {
   const { time, size } = options
   const tags = new Map<TrancheId, Task[]>()
   const queue: Task[] = []
@@ -50,6 +67,19 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
   const starts = new Map<string, number>()
   const submitted = new Set<TrancheId>()
   let [coresFree, memoryFree, changes] = [size.cores, size.memoryMib, 0]
+  const commands: Commands = { submissions: 0, cancellations: 0, holds: 0, tests: 0 }
+  let natives = 0
+
+  /** The daemon notices its own tasks at once, and native jobs at its next periodic poll. */
+  const noteChange = ({ runNative }: Task): void => {
+    if (!runNative) changes++
+    else time.after(capacityIntervalMs - (time.now() % capacityIntervalMs), () => changes++)
+  }
+
+  const placeFor = (isGuest: boolean): number => {
+    if (isGuest || options.guests === 'in order') return queue.length
+    return queue.findLastIndex(({ submission }) => !submission.guest) + 1
+  }
 
   const end = (task: Task, how: How): void => {
     const { status, submission } = task
@@ -60,11 +90,13 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     if (running.delete(task)) {
       coresFree += submission.cores
       memoryFree += submission.memoryMib
-      if (status.kind === 'running') options.ended(submission, endedEpochMs, task.task, how)
+      if (status.kind === 'running' && !task.runNative) {
+        options.ended(submission, endedEpochMs, task.task, how)
+      }
     } else queue.splice(queue.indexOf(task), 1)
     const exitCode = how === 'exited' ? 0 : how === 'stopped' ? -1 : 143
     task.status = { kind: 'ended', how, exitCode, startedEpochMs, endedEpochMs }
-    changes++
+    noteChange(task)
   }
 
   const tasksOf = (tag: TrancheId, some?: Ranges): Task[] =>
@@ -73,13 +105,13 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
   const cancel = (tag: TrancheId, some?: Ranges): void => {
     const open = tasksOf(tag, some).filter(({ status }) => status.kind !== 'ended')
     for (const task of open) end(task, 'cancelled')
-    if (open.length > 0) startMore()
+    if (open.length === 0) return
+    commands.cancellations++
+    startMore()
   }
 
   const startMore = (): void => {
-    const eligible = queue.filter(
-      ({ status, isReserved }) => !isReserved && !(status.kind === 'queued' && status.held),
-    )
+    const eligible = queue.filter(isEligible)
     const count = startable({
       free: { cores: coresFree, memoryBytes: memoryFree },
       running: () =>
@@ -108,6 +140,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     if (coresFree < 0) throw new Error(`${submission.tag} starts on cores that are in use`)
     if (!gates.isClosed(submission)) return start(task)
     task.status = { kind: 'queued', isAtGate: true }
+    changes++
     task.callOff = gates.wait(submission, {
       passed: () => start(task),
       expired() {
@@ -123,10 +156,11 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     const key = `${tag}/${task.task}`
     if (starts.has(key)) throw new Error(`law 2: ${key} is started a second time`)
     starts.set(key, 1)
-    changes++
+    noteChange(task)
     task.status = { kind: 'running', startedEpochMs: time.now() }
-    options.started(submission, time.now(), task.task)
-    const [runMs, walltimeMs] = [options.runMs(submission), walltimeSeconds * 1_000]
+    if (!task.runNative) options.started(submission, time.now(), task.task)
+    const runMs = task.runNative?.() ?? options.runMs(submission)
+    const walltimeMs = walltimeSeconds * 1_000
     task.callOff = time.after(Math.min(runMs, walltimeMs), () => {
       end(task, runMs > walltimeMs ? 'walltime' : 'exited')
       startMore()
@@ -138,6 +172,41 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     starts,
     submitted,
     gates,
+    commands,
+    submitNative(job, runNative) {
+      const tag = `native ${++natives}` as TrancheId
+      const submission = { ...job, tag, tasks: [0], memoryMib: job.cores * 1_024 }
+      const task: Task = {
+        submission,
+        task: 0,
+        isReserved: false,
+        runNative,
+        status: { kind: 'queued' },
+      }
+      queue.splice(placeFor(job.guest), 0, task)
+      noteChange(task)
+      startMore()
+      return () => {
+        if (task.status.kind !== 'queued') return
+        end(task, 'cancelled')
+        startMore()
+      }
+    },
+    // The time until enough walltimes have ended, plus the work that is queued ahead, spread over
+    // all cores. Like `sbatch --test-only`, it foresees neither early ends nor backfill.
+    waitSeconds({ cores, isGuest }) {
+      commands.tests++
+      let [free, waitMs] = [coresFree, 0]
+      for (const [{ submission }, endsEpochMs] of [...running].toSorted((a, b) => a[1] - b[1])) {
+        if (free >= cores) break
+        free += submission.cores
+        waitMs = endsEpochMs - time.now()
+      }
+      for (const { submission } of queue.slice(0, placeFor(isGuest)).filter(isEligible)) {
+        waitMs += (limitMs(submission) * submission.cores) / size.cores
+      }
+      return Math.ceil(waitMs / 1_000)
+    },
     get changes() {
       return changes
     },
@@ -159,8 +228,8 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
         status: { kind: 'queued', ...(isReserved && { words: reservedReason }) },
       }))
       tags.set(tag, tasks)
-      const behind = submission.guest ? -1 : queue.findIndex((one) => one.submission.guest)
-      queue.splice(behind < 0 ? queue.length : behind, 0, ...tasks)
+      queue.splice(placeFor(submission.guest), 0, ...tasks)
+      commands.submissions++
       changes++
       startMore()
       return 'submitted'
@@ -170,6 +239,7 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
       const some = parseRanges(tasks, { last: 1_000_000_000 }) ?? []
       if (verb === 'cancel' || verb === 'requeue') cancel(tag, some)
       else if (verb === 'hold' || verb === 'release') {
+        commands.holds++
         for (const task of tasksOf(tag, some)) {
           if (task.status.kind !== 'queued' || running.has(task)) continue
           const { held: _, ...queued } = task.status
@@ -202,7 +272,12 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
       walltimeSecondsMax: size.walltimeSecondsMax,
       spoolBytesFree: 10 ** 12,
       reachable: true,
+      ...(options.testsRequests && { testsRequests: true }),
     }),
     idle: () => running.size === 0 && queue.length === 0,
   }
+}
+
+function isEligible({ status, isReserved }: Task): boolean {
+  return !isReserved && !(status.kind === 'queued' && status.held)
 }

@@ -25,7 +25,7 @@ import { startMachine } from '../site/process.ts'
 import { virtualTime, type VirtualTime } from '../virtual-time.ts'
 import type { Ran } from './central.ts'
 import { anyPrice, budgetOf } from './constraints.ts'
-import { easyScheduler, type EasyOptions } from './easy-scheduler.ts'
+import { easyScheduler, type EasyOptions, type EasyScheduler } from './easy-scheduler.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
 export interface FederationOptions {
@@ -60,7 +60,10 @@ export interface FederationRun {
   readonly credits: readonly { readonly earned: number; readonly spent: number }[]
 }
 
-export type Site = Pick<Workload, 'processors' | 'speedPermille'> & Pick<EasyOptions, 'isReserved'>
+export type Site = Pick<Workload, 'processors' | 'speedPermille'> &
+  Pick<EasyOptions, 'isReserved' | 'guests' | 'testsRequests'>
+
+type EasyMachine = Machine & { readonly scheduler: EasyScheduler }
 
 /** A start of a task by a site's scheduler. */
 export interface Started extends Required<Pick<Ran, 'job' | 'startMs' | 'at'>> {
@@ -70,7 +73,7 @@ export interface Started extends Required<Pick<Ran, 'job' | 'startMs' | 'at'>> {
 export interface Federation extends Pick<FederationRun, 'ran' | 'traffic'> {
   readonly time: VirtualTime
   readonly network: Network
-  readonly machines: readonly Machine[]
+  readonly machines: readonly EasyMachine[]
   /** In order of time. `ran` has only the tasks that were not cancelled. */
   readonly started: readonly Started[]
   /** Submits the job when its time comes. A rejected submission throws. */
@@ -142,7 +145,7 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
     others,
     (from) => traffic[machines.findIndex(({ identity }) => identity.site === from)],
   )
-  const machines: Machine[] = []
+  const machines: EasyMachine[] = []
   const surroundings: Surroundings = {
     time,
     network,
@@ -165,8 +168,8 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
   }
   const jobs = new Map<JobId, TraceJob>()
   const [started, ran]: [Started[], Ran[]] = [[], []]
-  for (const [at, { speedPermille = 1_000, isReserved }] of workloads.entries()) {
-    machines.push(machineWith(surroundings, at, { jobs, started, ran, speedPermille, isReserved }))
+  for (const [at, site] of workloads.entries()) {
+    machines.push(machineWith(surroundings, at, { jobs, started, ran, site }))
   }
   const start = (machine: Machine): void => {
     startMachine(machine)
@@ -301,29 +304,27 @@ function machineWith(
     jobs,
     started,
     ran,
-    speedPermille,
-    isReserved,
+    site: { speedPermille = 1_000, ...site },
   }: {
     readonly jobs: ReadonlyMap<JobId, TraceJob>
     readonly started: Started[]
     readonly ran: Ran[]
-    readonly speedPermille: number
-    readonly isReserved: Site['isReserved']
+    readonly site: Site
   },
-): Machine {
+): EasyMachine {
   const startsMs = new Map<string, number>()
   const jobOf = ({ tag }: Submission): TraceJob => {
     const job = jobs.get(machine.jobOfTranche.get(tag)!)
     if (!job) throw new Error(`${tag} runs a job that nobody submitted`)
     return job
   }
-  const machine: Machine = {
+  const machine: EasyMachine = {
     ...openMachine(surroundings, at),
     scheduler: easyScheduler({
+      ...site,
       time: surroundings.time,
       size: surroundings.profile.sites[at]!.size,
       runMs: (submission) => Math.ceil((jobOf(submission).runMs * 1_000) / speedPermille),
-      ...(isReserved && { isReserved }),
       started(submission, nowMs, task) {
         const startMs = nowMs - zeroEpochMs
         startsMs.set(`${submission.tag}/${task}`, startMs)
