@@ -78,6 +78,10 @@ const kinds = {
     remedy: 'let them start',
     isAcceptable: true,
   },
+  copies: {
+    text: 'These jobs were queued at several sites, and 0.3.0 could run them twice',
+    remedy: 'wait until they have ended, or cancel them',
+  },
   downtime: {
     text: "0.3.0 does not wait for a silent host or an announced downtime, and would restart these jobs' tasks",
     remedy: 'wait until the host is back',

@@ -83,6 +83,7 @@ async function* inspectJob(site: Site, job: Job, signed: JobDocument): AsyncIter
   if (job.native) features.push(`job ${job.native.id} of the scheduler`)
   if (asOwner) features.push('runs in place')
   if (features.length > 0) yield ['jobs', `${id} of ${job.user} (${features.join(', ')})`]
+  if (job.races?.some(({ stage }) => stage.kind !== 'queued')) yield ['copies', id]
   if (control?.recalled) yield ['in_progress', `recall of tasks of ${id}`]
   if (state.kind === 'open' && state.assignments?.length) yield ['assignments', id]
   const token = (await find(site.store, 'keys', signed.key))?.token
@@ -135,14 +136,20 @@ async function* inspectTranches(site: Site): AsyncIterable<Found> {
     const isLive = state.kind === 'live'
     if (tranche.adoption || (isLive && tranche.dropped?.length))
       yield ['outage', `${job} at ${host}`]
+    if (state.kind !== 'settled' && (tranche.copy ?? tranche.ceded))
+      yield ['copies', `${job} at ${host}`]
     if (!isLive) continue
     const isSilent = ((await find(store, 'pulsesHeard', host)) ?? 0) < nowEpochMs
     const untilEpochMs = Math.max(downUntilEpochMs, isSilent ? (state.waitsUntilEpochMs ?? 0) : 0)
     if (untilEpochMs > nowEpochMs) yield ['downtime', `${job} at ${host}`]
   }
-  for await (const [id, { contract, home, phase, dropped }] of resident(store, 'hostTranches')) {
+  for await (const [id, { contract, home, phase, dropped, gate }] of resident(
+    store,
+    'hostTranches',
+  )) {
     const known = await find(store, 'hostJobs', contract)
     if (!known || phase === 'claimed' || phase === 'settled') continue
+    if (gate) yield ['copies', `${known.job} of ${home}`]
     if (dropped?.length) yield ['outage', `${known.job} of ${home}`]
     // Their directories lack the inputs, whose absence 0.3.0 would return as deletions.
     if (jobsDirectory !== undefined && (await readSharedTree(jobsDirectory, id)))

@@ -11,6 +11,9 @@ export const counterGroups: readonly CounterGroup[] = [
     about: 'Jobs of this site',
     counters: {
       quotes_asked: 'quotes requested by users before submission',
+      copies_queued: 'copies of waiting tasks that were queued at further sites',
+      copies_started: 'copies that received the right to run',
+      copies_cancelled: 'copies that ended without the right to run',
       'recalls_…': 'recalls of queued tasks from their hosts',
       answer_unasked: 'bids that arrived late or match no auction of this site',
       answer_malformed: 'malformed bids',

@@ -93,6 +93,7 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
     case 'doubt':
       return onReviewDue(turn)
     case 'late':
+    case 'race':
     case 'rental':
       return void turn.toPlace.add(name as JobId)
     case 'stuck':

@@ -161,7 +161,7 @@ function endJobs(
   { now, keepResultsMs }: { now: number; keepResultsMs: number },
 ): number {
   let count = 0
-  for (const [id, job] of Array.from(view.entries('jobs'))) {
+  for (const [id, { races: _, ...job }] of Array.from(view.entries('jobs'))) {
     if (job.state.kind === 'ended') {
       view.put('jobs', id, { ...job, contracts: [], reserved: zeroMicrocredits })
       continue

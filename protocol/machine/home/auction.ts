@@ -4,6 +4,7 @@
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { type JobId, type SiteName } from '../../base/ids.ts'
+import { rangesSize } from '../../base/ranges.ts'
 import { configuredName } from '../../rules/jobs/users/project-name.ts'
 import { readBidResponse } from '../../rules/market/bid.ts'
 import { isFrozen } from '../ledger/evidence.ts'
@@ -15,6 +16,7 @@ import { auctionKey } from '../model/tables.ts'
 import { change, count, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import { auctionRequestFor } from './auction-request.ts'
 import { award, openContractWith, setEntry } from './award.ts'
+import { placeFirstCopies } from './copies/place-copies.ts'
 import { bidEntry, refusalEntry } from './prices/bid-entry.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'
 import { classOf } from './queue/classes.ts'
@@ -245,7 +247,7 @@ export function closeAuction(turn: Turn, id: string): void {
     return void turn.toPlace.add(job.id)
   }
   if (auction.isRevision) {
-    if (!closeRevision(turn, job, turn.view.get('auctions', key)!)) notifyLosers(turn, key)
+    if (!closeRevision(turn, job, key)) notifyLosers(turn, key)
     return
   }
   let awarded = job.state.kind === 'open' ? award(turn, key, job) : 0
@@ -255,6 +257,7 @@ export function closeAuction(turn: Turn, id: string): void {
     if (job.state.kind === 'open') awarded = award(turn, key, turn.view.get('jobs', job.id)!)
   }
   if (awarded === 0) notifyLosers(turn, key)
+  else if (rangesSize(job.waiting) === 1) placeFirstCopies(turn, job.id, key, job.waiting)
   const open = turn.view.get('auctions', key)!
   const idleRounds = awarded > 0 ? job.idleRounds : job.idleRounds + 1
   const unpaid = awarded > 0 ? undefined : whyUnpaid(turn, job)
@@ -315,7 +318,7 @@ export function notifyLosers(turn: Turn, key: string): void {
   if (!auction || auction.told || auction.closedEpochMs === 0) return
   change(turn, 'auctions', key, { told: true })
   for (const [site, entry] of Object.entries(auction.entries)) {
-    if (entry.kind === 'bid' && entry.awarded === 0)
+    if (entry.kind === 'bid' && entry.awarded === 0 && !entry.copies)
       notifyClosed(turn, site as SiteName, auction.id)
   }
 }

@@ -19,6 +19,7 @@ import { isFrozen } from '../ledger/evidence.ts'
 import type { AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
 import { change, count, type Turn } from '../model/turn.ts'
 import { inTimeFirst, withinConstraints } from './constraints.ts'
+import { queuesAtHome } from './copies/home-first.ts'
 import { completePlan, wantsPlan } from './job-plan.ts'
 import { lateBids, slowTransfer } from './locality/late-starters.ts'
 import { contractPrices } from './prices/contract-prices.ts'
@@ -65,17 +66,14 @@ export function award(turn: Turn, key: string, job: Job): number {
   const offered = new Map<string, Bid>()
   for (const [site, entry] of Object.entries(auction.entries)) {
     if (entry.kind !== 'bid' || entry.awarded > 0 || entry.expiresEpochMs <= turn.now) continue
-    const { note, transfer, taskCap, completionSeconds: seconds } = entry
+    if (entry.copies) continue
     const allowed = withinConstraints(turn, job.id, entry)
     offered.set(site, allowed.bid)
     const bid = wantsPlan(turn, job) ? allowed.bid : withinOrder(turn, job, allowed.bid)
     const leftOut = allowed.leftOut ?? (bid.slots + bid.queue_slots === 0 && backlogExclusion)
     if (leftOut) setEntry(turn, key, site as SiteName, { ...entry, leftOut })
     if (leftOut || isFrozen(turn.view, bid.host)) continue
-    const affordable = affordableTasks(turn, job.id, { host: bid.host, taskCap })
-    const offer = turn.view.get('offers', bid.host)?.offer
-    const rank = offer ? rankOf(turn, documentOf(turn, job.id), offer) : 0n
-    bids.push({ bid, transfer, note, rank, taskCap, completionSeconds: seconds, affordable })
+    bids.push(rankedBid(turn, job.id, { ...entry, bid }))
   }
   const able = withoutRefusers(turn, job, bids, ({ bid }) => bid.host)
   const document = documentOf(turn, job.id)
@@ -95,7 +93,12 @@ export function award(turn: Turn, key: string, job: Job): number {
       ? ranked
       : withoutLongQueues(ranked)
   const shares = plan ?? allot(usable, tasks, budgetLeft(turn, job), document.policy)
-  const allotments = new Map(shares.map((one) => [one.host, one.tasks]))
+  const winner = ranked.find(({ bid }) => bid.host === shares[0]?.host)
+  const allotments = new Map(
+    winner && queuesAtHome(turn, job, ranked, winner)
+      ? [[turn.self.site, 1]]
+      : shares.map((one) => [one.host, one.tasks]),
+  )
   let placed = 0
   ranked.forEach((entry, at) => {
     const { host } = entry.bid
@@ -124,6 +127,17 @@ export function award(turn: Turn, key: string, job: Job): number {
   return placed
 }
 
+export function rankedBid(
+  turn: Turn,
+  id: JobId,
+  { bid, transfer, note, taskCap, completionSeconds }: Omit<RankedBid, 'rank' | 'affordable'>,
+): RankedBid {
+  const affordable = affordableTasks(turn, id, { host: bid.host, taskCap })
+  const offer = turn.view.get('offers', bid.host)?.offer
+  const rank = offer ? rankOf(turn, documentOf(turn, id), offer) : 0n
+  return { bid, transfer, note, rank, taskCap, completionSeconds, affordable }
+}
+
 function affordableTasks(
   turn: Turn,
   id: JobId,
@@ -139,7 +153,7 @@ export function openContractWith(
   turn: Turn,
   id: JobId,
   { bid, transfer, note, taskCap }: RankedBid,
-  plan?: Pick<HomeContract, 'planned'>,
+  purpose?: Pick<HomeContract, 'planned' | 'hasOnlyCopies'>,
 ): HomeContract | undefined {
   const { view, self } = turn
   const job = view.get('jobs', id)!
@@ -190,7 +204,7 @@ export function openContractWith(
     ...(own && { ownPrice: own }),
     ...(prices && { prices }),
     ran: { tasks: 0, ms: 0 },
-    ...plan,
+    ...purpose,
     outstanding: 0,
     open: true,
     committed: 0,

@@ -41,7 +41,7 @@ export function noteUsage(turn: Turn, id: TrancheId, report: Report): void {
   const fresh = report.tasks.filter(({ task, state }) => {
     if (state !== 'ended' || seen.has(task) || rangesHave(before.ended, task)) return false
     seen.add(task)
-    return rangesHave(tranche.tasks, task)
+    return rangesHave(tranche.tasks, task) && !rangesHave(tranche.ceded ?? [], task)
   })
   if (fresh.length === 0) return
   const ended = fresh.map(({ task }) => [task, task] as const)

@@ -7,6 +7,7 @@ import { rangesSize } from '../../base/ranges.ts'
 import type { Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { purgeTime } from './archive/purge.ts'
+import { reviewRaces } from './copies/right-to-run.ts'
 import { enforceDeadlines } from './deadlines.ts'
 import { requestOwnResults } from './inherited-inputs.ts'
 import { whyNoPlan } from './job-plan.ts'
@@ -25,6 +26,7 @@ import { updateWaiting, wakeChildren } from './waiting.ts'
 
 export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
+    reviewRaces(turn, id)
     watchRental(turn, id)
     updateWaiting(turn, id)
     requestOwnResults(turn, id)

@@ -26,7 +26,7 @@ export function withoutRefusers<T>(
   return others.length > 0 || openContracts(turn, job).length > 0 ? others : all
 }
 
-function hasReturnedTasks({ now }: Turn, { refusedBy = [] }: Job, host: SiteName): boolean {
+export function hasReturnedTasks({ now }: Turn, { refusedBy = [] }: Job, host: SiteName): boolean {
   return refusedBy.some(({ site, epochMs }) => site === host && epochMs + excludedMs > now)
 }
 

@@ -2,10 +2,10 @@
 // handles lease expiry when the host stops responding.
 
 import { trancheIdOf, type JobId, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
-import { rangesHave, rangesValues, type Ranges } from '../../base/ranges.ts'
+import { rangesHave, rangesValues, type Ranges, subtractRanges } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import { asMultiNode, spansNodes } from '../../rules/jobs/metrics/task-metrics.ts'
-import { nothingRan, verdictOf, type TaskReport } from '../../rules/jobs/run.ts'
+import { nothingRan, verdictOf, type TaskReport, unstartedTask } from '../../rules/jobs/run.ts'
 import type { HomeTask, HomeTranche } from '../model/home-records.ts'
 import type { Ack, MessageOf, Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
@@ -13,6 +13,7 @@ import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts
 import { notifyLosers } from './auction.ts'
 import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
+import { noteCopyReport } from './copies/races.ts'
 import { noteSetupFailure } from './failures/outcomes.ts'
 import { notePreemption } from './interruptible/preemption.ts'
 import { leaseUntil } from './leases.ts'
@@ -27,6 +28,7 @@ import {
   isRecalled,
   placeAgain,
   withoutTree,
+  documentOf,
 } from './records.ts'
 import { noteReturnedTasks, placeRefused } from './refusals.ts'
 import { noteMachineReport } from './rentals/confirmation.ts'
@@ -34,7 +36,7 @@ import { awaitsResult, countRun, fetchResult, finish, freeIfLocalDone } from './
 import { noteRan } from './sharing.ts'
 import { cancelRecalls, endAdoption, onHostReturned, reviewAdoption } from './silence/adoption.ts'
 import { saveRuns } from './silence/lapsed-runs.ts'
-import { waitsUntil } from './silence/waiting-time.ts'
+import { waitsUntil, unfinishedTasks } from './silence/waiting-time.ts'
 import { placeAfterSourceFailure, reportsSourceFailure } from './source-failures.ts'
 import { isStalled, lastProgressAt } from './stall-timeout.ts'
 import { freeReservation, recallTasks, removeOpenTasks, renew } from './tranches.ts'
@@ -105,9 +107,10 @@ export function onDeclined(turn: Turn, from: SiteName, hold: Sid, reason: string
 function placeElsewhere(turn: Turn, tranche: HomeTranche, reason: string): void {
   recallTasks(turn, tranche, tranche.open, `${tranche.host} ${reason}`)
   const job = turn.view.get('jobs', tranche.job)
-  if (job) changeJob(turn, job.id, { idleRounds: job.idleRounds + 1 })
   const contract = turn.view.get('homeContracts', tranche.contract)
-  if (contract) {
+  // The task of a copy falls back on its original.
+  if (job && contract && !tranche.copy) {
+    changeJob(turn, job.id, { idleRounds: job.idleRounds + 1 })
     closeContract(turn, contract)
     awardNext(turn, contract, reason)
   }
@@ -193,8 +196,18 @@ export function abandonHost(turn: Turn, host: SiteName): number {
 /** The tasks of an award that the host never confirmed do not count as lost. */
 function markLapsed(turn: Turn, tranche: HomeTranche): void {
   cancelRecalls(turn, tranche)
+  if (tranche.copy?.isGranted && tranche.hold !== '') presumeStarted(turn, tranche)
   if (tranche.state.kind === 'live') saveRuns(turn, tranche)
   change(turn, 'homeTranches', tranche.id, { state: { kind: 'lapsed' } })
+}
+
+/** [COPY-5] A task that is not rerunnable must not start elsewhere if its copy may have started. */
+function presumeStarted(turn: Turn, tranche: HomeTranche): void {
+  if (documentOf(turn, tranche.job).rerun !== 0) return
+  for (const { job, task } of unfinishedTasks(turn, tranche)) {
+    const report = { ...unstartedTask, task, started_ms: tranche.movedEpochMs }
+    change(turn, 'homeTasks', taskKey(job, task), { report })
+  }
 }
 
 /** Requeues tasks that finished at the host but whose results never arrived. */
@@ -216,7 +229,7 @@ export function onVoid(turn: Turn, from: SiteName, hold: Sid, reason: string): v
     recallTasks(turn, tranche, left, `${from} returned the task: ${reason}`)
   else {
     removeOpenTasks(turn, tranche.id, left)
-    placeRefused(turn, tranche, left, reason)
+    placeRefused(turn, tranche, subtractRanges(left, tranche.ceded ?? []), reason)
   }
   requeueUnfetched(turn, tranche)
   turn.toPlace.add(tranche.job)
@@ -257,7 +270,10 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
   const isMultiNode = spansNodes(view.get('jobNotes', tranche.job)?.document.chunks)
   for (const sent of report.tasks) {
     const task = isMultiNode && sent.state === 'ended' ? asMultiNode(sent) : sent
-    onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
+    if (!rangesHave(tranche.ceded ?? [], task.task)) {
+      onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
+    } else if (task.state === 'ended') removeOpenTasks(turn, tranche.id, [[task.task, task.task]])
+    else if (tranche.copy && isNewest) noteCopyReport(turn, tranche, task)
   }
   changeJob(turn, tranche.job, {})
   freeIfLocalDone(turn, tranche.id)
@@ -282,6 +298,10 @@ function onTaskReport(
   const known = turn.view.get('homeTasks', key)
   if (!known || known.tranche !== tranche.id || isOver(known)) return
   if (known.state === 'returning' || known.state === 'waiting') return
+  if (tranche.copy && report.started_ms > 0) {
+    const { copy: _, ...started } = turn.view.get('homeTranches', tranche.id)!
+    turn.view.put('homeTranches', tranche.id, started)
+  }
   if (report.state !== 'ended') {
     const { halt, detail = '', expected_ms } = known.report ?? {}
     const isNews =

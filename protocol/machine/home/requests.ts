@@ -31,6 +31,7 @@ import { answer, change, type Turn } from '../model/turn.ts'
 import { alter } from './alter.ts'
 import { shownJob } from './archive/job-numbers.ts'
 import { purgeResults, whyRetained } from './archive/purge.ts'
+import { reviewRaces } from './copies/right-to-run.ts'
 import { cancelJob } from './jobs.ts'
 import { nativeTasksIn, queueCommand, whyNativeUnchanged } from './native/commands.ts'
 import { wakeJob } from './queue/classes.ts'
@@ -142,6 +143,8 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   const control = view.get('jobOrders', job.id)!
   const newest = [...control.heard, entry].slice(-requestHistoryMax)
   change(turn, 'jobOrders', job.id, { heard: newest })
+  // A hold must end a race even if it is released within the same step.
+  reviewRaces(turn, job.id)
   updateWaiting(turn, job.id)
   changeJob(turn, job.id, {})
   turn.toPlace.add(job.id)

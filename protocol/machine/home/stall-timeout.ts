@@ -34,6 +34,8 @@ export function isStalled(turn: Turn, tranche: HomeTranche): boolean {
   // Local tranches never count as stalled.
   const job = documentNow(turn.view, tranche.job)
   if (tranche.hold === '' || !job) return false
+  // The job does not depend on a copy, which may wait as long as its original.
+  if (tranche.copy && !tranche.copy.isGranted && !tranche.stop) return false
   // A host with a promised lease must receive `stop`, however late it reconnects.
   if (turn.now < promisedUntil(tranche)) return false
   const since = Math.max(tranche.movedEpochMs, tranche.stop ? 0 : (job.rental?.start_ms ?? 0))

@@ -153,6 +153,7 @@ export function onControlled(
   }
   change(turn, 'trancheOrders', id, { open })
   if (open.length === 0) setTimer(turn, `control/${id}`, undefined)
+  if (turn.view.get('jobs', tranche.job)?.races) turn.toPlace.add(tranche.job)
 }
 
 /**

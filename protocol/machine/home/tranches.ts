@@ -19,7 +19,7 @@ import {
   takeRanges,
   type Ranges,
 } from '../../base/ranges.ts'
-import { clampMicrocredits } from '../../base/units.ts'
+import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
 import { trancheTasksMax } from '../../rules/jobs/data/data-needs.ts'
 import { traitsOf } from '../../rules/jobs/platform/scheduler-traits.ts'
 import { addUsage, maxUsage, noUsage } from '../../rules/jobs/run.ts'
@@ -37,6 +37,7 @@ import type {
   SettledHow,
 } from '../model/home-records.ts'
 import type { Ack } from '../model/messages.ts'
+import type { CopyMark } from '../model/race-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, isUp, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import { leftInTime, scheduleStartCheck } from './deadlines.ts'
@@ -94,12 +95,10 @@ function nextTranche(
 }
 
 function commitTranche(turn: Turn, id: ContractId, requested: number): number {
-  const { view, self, now } = turn
+  const { view } = turn
   const contract = view.get('homeContracts', id)
   const job = contract && view.get('jobs', contract.job)
-  if (!contract || !job || outboxFull(turn, contract.host)) return 0
-  if (contract.sid !== '' && whyNoWorkWith(turn, contract.host) !== undefined) return 0
-  if (awaitsReportOf(turn, job, contract.host)) return 0
+  if (!contract || !job || !mayCommit(turn, job, contract)) return 0
   const limit = Math.min(
     affordable(turn, contract, job),
     leftInTime(turn, contract),
@@ -108,7 +107,50 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
   )
   const { size, checkpoint } = nextTranche(turn, job, Math.min(requested, limit))
   const { taken: tasks, rest } = takeRanges(job.waiting, size)
-  if (rangesSize(tasks) === 0) return 0
+  const tranche = tasks.length > 0 && openTranche(turn, job, contract, { tasks, checkpoint })
+  if (!tranche) return 0
+  for (const task of rangesValues(tasks)) commitTask(turn, tranche, task)
+  trackTranche(turn, tranche.id)
+  const reserved = clampMicrocredits(job.reserved + tranche.cap)
+  changeJob(turn, job.id, { waiting: rest, reserved })
+  scheduleStartCheck(turn, contract)
+  return rangesSize(tasks)
+}
+
+/** [COPY-1] Commits a task that stays queued elsewhere. The caller reserves its cost [RACE-5]. */
+export function commitCopy(
+  turn: Turn,
+  id: ContractId,
+  task: number,
+  copy: CopyMark,
+): TrancheId | undefined {
+  const contract = turn.view.get('homeContracts', id)!
+  const job = turn.view.get('jobs', contract.job)!
+  if (!mayCommit(turn, job, contract)) return undefined
+  const { checkpoint } = turn.view.get('homeTasks', taskKey(job.id, task))!
+  return openTranche(turn, job, contract, { tasks: [[task, task]], checkpoint, copy })?.id
+}
+
+function mayCommit(turn: Turn, job: Job, { host, sid }: HomeContract): boolean {
+  if (outboxFull(turn, host)) return false
+  return (sid === '' || whyNoWorkWith(turn, host) === undefined) && !awaitsReportOf(turn, job, host)
+}
+
+interface NewTranche {
+  readonly tasks: Ranges
+  readonly checkpoint: Checkpoint | undefined
+  readonly copy?: CopyMark
+}
+
+/** Issues the credit hold and sends the documents. Returns undefined if the ledger refuses. */
+function openTranche(
+  turn: Turn,
+  job: Job,
+  contract: HomeContract,
+  { tasks, checkpoint, copy }: NewTranche,
+): HomeTranche | undefined {
+  const { view, self, now } = turn
+  const { id } = contract
   const cap = clampMicrocredits(contract.taskCap * BigInt(rangesSize(tasks)))
   const turns = `${id} ${contract.committed} ${formatRanges(tasks)}`
   const { nonce, rental, walltime_seconds: walltime } = documentOf(turn, job.id)
@@ -132,7 +174,7 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     })
     if (!issued.ok) {
       count(turn, `hold_refused_${issued.refusal.reason}`)
-      return 0
+      return undefined
     }
     hold = issued.value.sid
     if (allocationOf(turn, job.id)) oweProof(turn, { sid: hold, host: contract.host })
@@ -154,7 +196,8 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
       machine: { stage: 'requested', leaseUntilEpochMs: rentalEnd + leaseAfterRentalMs },
     }),
     start: expectedStart(turn, job, contract, rangesSize(tasks)),
-    cap,
+    ...(copy && { copy, ceded: tasks }),
+    cap: copy ? zeroMicrocredits : cap,
     open: tasks,
     taken: emptyRanges,
     reported: nothingReported,
@@ -167,20 +210,15 @@ function commitTranche(turn: Turn, id: ContractId, requested: number): number {
     state: { kind: 'awarded' },
   }
   view.put('homeTranches', tranche.id, tranche)
-  noteHeld(turn, tranche, cap)
+  noteHeld(turn, tranche, tranche.cap)
   change(turn, 'homeContracts', id, {
     outstanding: contract.outstanding + rangesSize(tasks),
     committed: contract.committed + rangesSize(tasks),
     tranches: [...contract.tranches, tranche.id],
   })
-  for (const task of rangesValues(tasks)) commitTask(turn, tranche, task)
-  trackTranche(turn, tranche.id)
-  const reserved = clampMicrocredits(job.reserved + cap)
-  changeJob(turn, job.id, { waiting: rest, reserved })
   setTimer(turn, `lease/${tranche.id}`, now + self.market.awardWithinSeconds * 1000)
-  scheduleStartCheck(turn, contract)
   sendDocuments(turn, tranche.id)
-  return rangesSize(tasks)
+  return tranche
 }
 
 /**
@@ -206,7 +244,7 @@ export function prefersFewTranches(turn: Turn, { host, job }: HomeContract): boo
   )
 }
 
-function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
+export function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
   const key = taskKey(tranche.job, task)
   const known = turn.view.get('homeTasks', key)
   const fresh: HomeTask = {
@@ -252,6 +290,7 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
     ...(number && { number }),
     ...(firstTaskNumber && { first_task_number: firstTaskNumber }),
     ...(nodes.length > 0 && { avoid_nodes: nodes }),
+    ...(tranche.copy && { copy: 1 }),
   })
 }
 
@@ -289,11 +328,11 @@ export function renew(turn: Turn, tranche: HomeTranche): void {
   turn.toAck.add(tranche.id)
 }
 
-/** Removes tasks from a tranche and requeues them. */
+/** Removes tasks from a tranche and requeues those that it had the right to run. */
 export function recallTasks(turn: Turn, tranche: HomeTranche, tasks: Ranges, detail: string): void {
   if (rangesSize(tasks) === 0) return
   removeOpenTasks(turn, tranche.id, tasks)
-  placeAgain(turn, tranche.job, tasks, detail)
+  placeAgain(turn, tranche.job, subtractRanges(tasks, tranche.ceded ?? []), detail)
 }
 
 /** Marks tasks as no longer open at the host. */
@@ -383,5 +422,6 @@ function ackOf(turn: Turn, tranche: HomeTranche): Ack {
     taken: formatRanges(tranche.taken),
     ...(!lapsed && tranche.dropped && { dropped: formatRanges(tranche.dropped) }),
     ...(tranche.lossReason && { loss: tranche.lossReason }),
+    ...(tranche.copy?.isGranted && !tranche.dropped && { start: 1 }),
   }
 }

@@ -9,6 +9,7 @@ import type { HostTranche } from '../model/host-records.ts'
 import type { Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
 import { isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { isAtGate } from './copies/gates.ts'
 import { heartbeatMs, reportMsMax, reportOfTask, retryMsMin } from './records.ts'
 import { rentedTime } from './rentals/bookings.ts'
 
@@ -20,10 +21,10 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
   const tasks: TaskReport[] = []
   for (const task of rangesValues(tranche.tasks)) {
     const known = turn.view.get('hostTasks', taskKey(tranche.id, task))
-    if (!known || known.revision <= tranche.ackedRevision) continue
+    if (!known || (known.revision <= tranche.ackedRevision && !known.at_gate)) continue
     // A queued task is reported only if it has been held, released, delayed or given an estimate.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    const { unreturned, upload, metrics, expected_ms, node, setup_failed } = known
+    const { unreturned, upload, metrics, expected_ms, node, setup_failed, at_gate } = known
     tasks.push({
       ...reportOfTask(known),
       ...(unreturned && { unreturned }),
@@ -32,6 +33,7 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
       ...(node !== undefined && { node }),
       ...(setup_failed && { setup_failed }),
       ...(expected_ms && known.state === 'queued' && { expected_ms }),
+      ...(at_gate && known.state === 'queued' && { at_gate }),
     })
   }
   // [RENT-8] The home confirms a rental when the scheduler has every machine, and not before.
@@ -61,7 +63,7 @@ export function reportMarked(turn: Turn): void {
     const tranche = turn.view.get('hostTranches', id)
     if (!tranche || tranche.phase === 'settled') continue
     const resendMs =
-      tranche.directive === 'none'
+      tranche.directive === 'none' || isAtGate(turn, tranche)
         ? retryMsMin
         : Math.min(reportMsMax, heartbeatMs(turn, tranche.contract))
     setTimer(turn, `report/${id}`, turn.now + resendMs)

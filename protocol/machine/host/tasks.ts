@@ -40,19 +40,22 @@ function observe(turn: Turn, seen: ObservedTask): void {
   const {
     halt: was,
     expected_ms: expected,
+    at_gate: wasAtGate,
     ...task
   } = before === 'queued' ? { ...found, detail: '' } : found
   if (seen.status.kind === 'queued') {
     const isHeld = seen.status.held === true
     const detail = seen.status.isDelayed ? clip(seen.status.words ?? '', 500) : ''
     const expected_ms = seen.status.expectedEpochMs
-    const isSame = isHeld === (was === 'held') && detail === found.detail
+    const at_gate = seen.status.isAtGate && 1
+    const isSame = isHeld === (was === 'held') && detail === found.detail && at_gate === wasAtGate
     if (before === 'running' || (isSame && expected_ms === expected)) return
     const halt = isHeld && { halt: 'held' as const }
     view.put('hostTasks', key, {
       ...task,
       ...halt,
       ...(expected_ms && { expected_ms }),
+      ...(at_gate && { at_gate }),
       detail,
       revision,
     })

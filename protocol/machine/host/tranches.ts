@@ -30,6 +30,7 @@ import { accountOf, assignAccount, isOwners } from './accounts.ts'
 import { onAuctionClosed } from './bids.ts'
 import { claimIfDue, finishIfAccepted, requestRemoval } from './claims.ts'
 import { acceptTranche, openContract, rentalTerms, whyNotBooked } from './contracts.ts'
+import { isAtGate, openGate, whyNoGate } from './copies/gates.ts'
 import { whyDataDeclined } from './data-checks.ts'
 import { whyExcluded } from './excluded-jobs.ts'
 import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
@@ -109,6 +110,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(message.number && { number: message.number }),
     ...(message.first_task_number && { firstTaskNumber: message.first_task_number }),
     ...(asOwner && { asOwner }),
+    ...(message.copy === 1 && { gate: 'closed' }),
   })
   const received = view.get('hostTranches', tranche.id)!
   if (!isStored) {
@@ -122,7 +124,10 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     const detail = 'cannot stage inputs other than the signed ones: the job does not set inherits'
     return finishUnstarted(turn, received, detail)
   }
-  const ended = whyExcluded(turn, tranche) ?? whyDataDeclined(turn, contract, job.value, received)
+  const ended =
+    whyExcluded(turn, tranche) ??
+    whyNoGate(turn, received) ??
+    whyDataDeclined(turn, contract, job.value, received)
   if (ended === undefined) return proceed(turn, tranche.id)
   finishUnstarted(turn, received, ended)
 }
@@ -217,6 +222,7 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
   if (directive === 'lapsed' && tranche.directive !== 'lapsed') noteDiscarded(turn, updated, loss)
   view.put('hostTranches', tranche.id, updated)
   if (directive !== 'go' && tranche.directive !== directive) stopTranche(turn, updated)
+  if (directive === 'go' && ack.start === 1) openGate(turn, updated)
   proceed(turn, tranche.id)
   finishIfAccepted(turn, tranche.id, ack.directive === 'lapsed')
   scheduleAbandon(turn, tranche.id)
@@ -230,7 +236,7 @@ function stopReporting(turn: Turn, id: TrancheId): void {
   if (!tranche || tranche.phase === 'settled' || tranche.revision > tranche.ackedRevision) return
   const next = turn.now + heartbeatMs(turn, tranche.contract)
   const isLeased = tranche.directive === 'go' || tranche.directive === 'stop'
-  if (!awaitsConfirmation(turn, tranche)) {
+  if (!awaitsConfirmation(turn, tranche) && !isAtGate(turn, tranche)) {
     setTimer(turn, `report/${id}`, isLeased ? undefined : next)
   }
   const heartbeat = `pulse/${tranche.home}` as const

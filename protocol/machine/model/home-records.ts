@@ -185,6 +185,8 @@ export type AuctionEntry =
       readonly expiresEpochMs: number
       readonly rank: number
       readonly awarded: number
+      /** [RACE-3] The number of tasks that got a copy there; absent if none did. */
+      readonly copies?: number
       /** Set if a constraint of the job excludes the bid; `detail` is shown to users. */
       readonly leftOut?: { readonly reason: ExclusionReason; readonly detail: string }
     }
@@ -262,6 +264,8 @@ export interface HomeContract {
   readonly ran: { readonly tasks: number; readonly ms: number }
   /** Number of tasks that an all-or-nothing plan assigns to this host; absent without a plan. */
   readonly planned?: number
+  /** Set until one of its copies gets the right to run. */
+  readonly hasOnlyCopies?: true
   /** Number of unfinished tasks at the host. */
   readonly outstanding: number
   readonly open: boolean
@@ -292,7 +296,7 @@ export interface HomeTranche {
   /** Present if the job is a rental. */
   readonly machine?: Machine
   readonly copy?: CopyMark
-  /** [RACE-4] The tasks that run elsewhere instead, and are never paid here. */
+  /** [RACE-4] The tasks that another tranche has the right to run. They are never paid here. */
   readonly ceded?: Ranges
   /** Absent in old records. */
   readonly start?: ExpectedStart

@@ -16,8 +16,10 @@ export interface Placement {
 export interface Copy extends Placement {
   /** [COPY-2] It has cores, and waits for the right to run. */
   readonly isAtGate?: boolean
+  /** When its host last reported that. */
+  readonly reportedEpochMs?: number
   /** [RUN-17] The estimate of its scheduler. */
-  readonly expectedEpochMs?: number | undefined
+  readonly expectedEpochMs?: number
   /** [RUN-16] Why it is delayed. */
   readonly detail?: string
 }
@@ -28,7 +30,7 @@ export type RaceStage =
   /** A copy has cores, and the original is being held. */
   | { readonly kind: 'holding'; readonly untilEpochMs: number }
   /** The original is held. The winner has the right to run, and has not reported its start. */
-  | { readonly kind: 'granted'; readonly winner: TrancheId }
+  | { readonly kind: 'granted'; readonly winner: TrancheId; readonly untilEpochMs: number }
 
 export interface Race {
   readonly task: number
@@ -37,6 +39,8 @@ export interface Race {
   readonly stage: RaceStage
   /** The hosts of all its copies, including those that have ended. */
   readonly tried: readonly SiteName[]
+  /** The original was not held in time, so the task gets no further copy. */
+  readonly isClosed?: true
 }
 
 /** Marks the tranche of a copy until its task has started. */

@@ -38,6 +38,7 @@ const timerKinds = [
   'proof',
   'pulse',
   'quote',
+  'race',
   'receipts',
   'reconcile',
   'recover',

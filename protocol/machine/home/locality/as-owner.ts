@@ -32,5 +32,7 @@ export function asOwnerFor(
 
 function hasLeft({ view, self }: Turn, job: JobId): boolean {
   const { contracts = [] } = view.get('jobs', job) ?? {}
-  return contracts.some((id) => view.get('homeContracts', id)?.host !== self.site)
+  return contracts
+    .map((id) => view.get('homeContracts', id))
+    .some((contract) => contract?.host !== self.site && !contract?.hasOnlyCopies)
 }

@@ -8,6 +8,8 @@ import type { JobClass, QueuedTranche } from '../../model/queue-records.ts'
 import { change, isUp, type Turn } from '../../model/turn.ts'
 import { auctionRequestFor } from '../auction-request.ts'
 import { openAuction } from '../auction.ts'
+import { hasOtherLoad, isQueuedAt, lastRaces, mayTry, wantsCopies } from '../copies/eligibility.ts'
+import { reservedByCopies } from '../copies/races.ts'
 import { documentOf, runningAuction } from '../records.ts'
 import { noteStartKept } from '../reputation.ts'
 import { siteJudge } from '../shortlist.ts'
@@ -18,7 +20,7 @@ import { dispatcherOf, hasRefused } from './parking.ts'
 import { blockerAt, claimRound, dueAt, freeSlotsAt, type Host, type Pass } from './pass.ts'
 import type { Rank } from './priority.ts'
 import { recallableTasks, recallTasksAt } from './recalled-tasks.ts'
-import { isDistant } from './revision-bids.ts'
+import { mayChangeQueue } from './revision-bids.ts'
 
 /** The least expected wait that is worth a recall. */
 const gainMsMin = 60_000
@@ -27,7 +29,6 @@ const tailGainMsMin = 30_000
 const displaceAfterMs = 5_000
 /** Each check reads all queued tranches. */
 const checksPerPassMax = 16
-const distantPollMs = 600_000
 const reviseMsMax = 3_600_000
 
 /** The queued tasks of a job for which other sites may be called. */
@@ -97,40 +98,43 @@ export function revisableJobs(pass: Pass, classes: readonly JobClass[]): Revisab
   return [...found.values()]
 }
 
-/** [RECALL-1] Calls other sites if one has a free slot, or if the tasks are overdue or distant. */
+/**
+ * [RECALL-1] [RACE-3] Calls other sites if one has a free slot or could take a copy, or if the tasks are
+ * overdue.
+ */
 export function revise(pass: Pass, { job, first, tranches: all }: Revisable): void {
   const { turn } = pass
   const { view, now } = turn
   if (view.get('openRounds', job.id)) return
-  const isOverdue = all.some(({ dueEpochMs }) => now >= dueEpochMs + overdueMs)
-  const skipped = [...new Set(all.map(({ host }) => host))]
+  const races = lastRaces(turn, job)
+  const isTaken = ({ site }: Host): boolean =>
+    all.some(({ host }) => host === site) ||
+    (races.length > 0 && races.every((race) => isQueuedAt(race, site)))
   const hasSlot = (host: Host): boolean => {
     if (freeSlotsAt(host, first) === 0 || hasRefused(host.state, 'slot', first)) return false
     blockerAt(pass, host, first)
     return freeSlotsAt(host, first, host.claimedCores) > 0
   }
-  const others = [...pass.hosts.values()].filter(({ site }) => !skipped.includes(site))
+  const others = [...pass.hosts.values()].filter((host) => !isTaken(host))
   const free = others.filter(hasSlot)
   pass.cost += others.length
-  const mayRequeue = isOverdue || all.some((queued) => isDistant(turn, queued))
-  const firstPollMs = isOverdue ? 0 : distantPollMs
-  const pollEpochMs = Math.min(
-    ...all.map((one) => one.pollEpochMs ?? one.awardedEpochMs + firstPollMs),
-  )
-  if (free.length === 0 && !mayRequeue) return
+  const mayRequeue =
+    races.every(({ copies }) => copies.length === 0) &&
+    all.some((queued) => now >= queued.dueEpochMs + overdueMs && mayChangeQueue(turn, queued))
+  const unfilled = races.filter(({ task }) => wantsCopies(turn, job, task))
+  const takesCopy = (host: Host): boolean =>
+    unfilled.some((race) => mayTry(turn, race, host.site)) && !blockerAt(pass, host, first)
+  const called = others.filter((host) => mayRequeue || free.includes(host) || takesCopy(host))
+  const pollEpochMs = Math.min(...all.map((one) => one.pollEpochMs ?? 0))
+  if (called.length === 0) return
   if (free.length === 0 && now < pollEpochMs) return dueAt(pass, pollEpochMs)
-  for (const { tranche, awardedEpochMs } of all) {
-    const delayMs = Math.max(settlingMs, Math.min(reviseMsMax, (now - awardedEpochMs) / 8))
-    const next = now + Math.ceil(isOverdue ? delayMs : Math.max(distantPollMs, 2 * delayMs))
-    // A free slot that proves useless must not cause a round in every pass.
-    const reviseEpochMs = free.length > 0 ? now + Math.ceil(Math.max(settlingMs, delayMs / 8)) : now
-    change(turn, 'queuedTranches', tranche, { pollEpochMs: next, reviseEpochMs })
-    dueAt(pass, free.length > 0 ? reviseEpochMs : next)
-  }
+  scheduleRevisions(pass, all, { hasFreeSlot: free.length > 0 })
   const counts = all.map(({ tranche }) => rangesSize(recallableTasks(turn, tranche)))
   const tranches = all.filter((_, at) => counts[at]! > 0)
   if (tranches.length === 0 || !mayMove(turn, first)) return
   const { cores, memoryMib, walltimeSeconds, gpus } = first
+  const reserved = released(turn, tranches) + reservedByCopies(turn, races[0])
+  const sites = new Set(called.map(({ site }) => site))
   view.put('openRounds', job.id, {
     job: job.id,
     cores,
@@ -140,14 +144,30 @@ export function revise(pass: Pass, { job, first, tranches: all }: Revisable): vo
     tasks: counts.reduce((sum, count) => sum + count, 0),
     version: dispatcherOf(turn).version,
     preferred: free.map(({ site }) => site),
-    skipped,
+    skipped: [...pass.hosts.keys()].filter((site) => !sites.has(site)),
     limits: {},
-    revises: { tranches: tranches.map((one) => one.tranche), reserved: released(turn, tranches) },
+    revises: { tranches: tranches.map((one) => one.tranche), reserved },
   })
   const judge = siteJudge(turn, auctionRequestFor(turn, job))
-  const isWorthwhile = (mayRequeue ? others : free).some(({ stored }) => judge(stored)?.candidate)
+  const isWorthwhile = called.some(({ stored }) => judge(stored)?.candidate)
   if (isWorthwhile && openAuction(turn, job.id) > 0) claimRound(pass, job.id)
   else view.remove('openRounds', job.id)
+}
+
+function scheduleRevisions(
+  pass: Pass,
+  tranches: readonly QueuedTranche[],
+  { hasFreeSlot }: { readonly hasFreeSlot: boolean },
+): void {
+  const { now } = pass.turn
+  for (const { tranche, awardedEpochMs } of tranches) {
+    const delayMs = Math.max(settlingMs, Math.min(reviseMsMax, (now - awardedEpochMs) / 8))
+    const pollEpochMs = now + Math.ceil(delayMs)
+    // A free slot that proves useless must not cause a round in every pass.
+    const reviseEpochMs = hasFreeSlot ? now + Math.ceil(Math.max(settlingMs, delayMs / 8)) : now
+    change(pass.turn, 'queuedTranches', tranche, { pollEpochMs, reviseEpochMs })
+    dueAt(pass, hasFreeSlot ? reviseEpochMs : pollEpochMs)
+  }
 }
 
 /** Returns the amount that a recall releases at once: the holds in which no task has started. */
@@ -196,6 +216,8 @@ export function displaceLowerPriority(pass: Pass): void {
     const offer = pass.hosts.get(queued.host)?.offer
     // A drained host would not take the tasks back.
     if (!offer?.cores_per_task_max || !isUp(turn, queued.host)) continue
+    // [RACE-2] The scheduler's other jobs would take the places of the recalled tasks.
+    if (queued.host === self.site && hasOtherLoad(turn, self.site)) continue
     if ((work * 1_000) / offer.cores_total < tailGainMsMin) continue
     for (const other of ahead) {
       if (mayMove(turn, other)) recallTasksAt(turn, other.tranche, Infinity, 'priority')

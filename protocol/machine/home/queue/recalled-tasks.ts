@@ -19,6 +19,7 @@ import { emptyJobControl } from '../../model/control-records.ts'
 import type { HomeTranche, Job, RecallReason } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, count, type Turn } from '../../model/turn.ts'
+import { raceOf } from '../copies/races.ts'
 import { documentOf, isRecalled, tasksOf } from '../records.ts'
 import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
 
@@ -32,8 +33,10 @@ export function recallableTasks(turn: Turn, id: TrancheId): Ranges {
   const tranche = view.get('homeTranches', id)
   if (tranche?.state.kind !== 'live' || backloggedHost(turn, [{ tranche }])) return emptyRanges
   const control = view.get('jobOrders', tranche.job)
+  const job = view.get('jobs', tranche.job)!
   return rangesOf(
     [...rangesValues(tranche.open)].filter((task) => {
+      if ((raceOf(job, task)?.stage.kind ?? 'queued') !== 'queued') return false
       const known = view.get('homeTasks', taskKey(tranche.job, task))
       const isQueued = known?.tranche === id && known.state === 'queued' && !known.report?.halt
       const hasRecallsLeft = (known?.recalled?.times ?? 0) < limits.taskRecalls

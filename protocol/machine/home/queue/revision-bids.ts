@@ -1,15 +1,17 @@
 // Compares the bids of a round for queued tasks with the wait at their present hosts.
 
-import { compareBytes } from '../../../base/ids.ts'
-import { rangesValues } from '../../../base/ranges.ts'
+import { compareBytes, type SiteName } from '../../../base/ids.ts'
+import { rangesValues, rangesOf } from '../../../base/ranges.ts'
 import { formatDuration } from '../../../base/units.ts'
-import { clearGainSeconds, startSeconds } from '../../../rules/market/award.ts'
+import { startSeconds } from '../../../rules/market/award.ts'
 import type { Auction, Job } from '../../model/home-records.ts'
 import type { OpenRound, QueuedTranche } from '../../model/queue-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { withinConstraints } from '../constraints.ts'
-import { closeContract, documentOf, openContracts } from '../records.ts'
+import { acceptsCopies, lastRaces } from '../copies/eligibility.ts'
+import { placeCopies } from '../copies/place-copies.ts'
+import { closeContract, openContracts } from '../records.ts'
 import { noteReturnedTasks } from '../refusals.ts'
 import { paceOf } from '../sharing.ts'
 import { recallTasksAt } from './recalled-tasks.ts'
@@ -20,17 +22,20 @@ function expectedWaitMs({ now }: Turn, { dueEpochMs }: QueuedTranche): number {
   return Math.abs(dueEpochMs - now)
 }
 
-/** Returns whether another queue could be clearly shorter, and the job would pay for that. */
-export function isDistant(turn: Turn, { job, dueEpochMs }: QueuedTranche): boolean {
-  return (
-    dueEpochMs - turn.now > 2 * clearGainSeconds * 1_000 &&
-    documentOf(turn, job).policy !== 'cheapest'
-  )
+/** [RACE-2] A task leaves the queue of its home for another queue only if it cannot start there. */
+export function mayChangeQueue(turn: Turn, queued: QueuedTranche): boolean {
+  return queued.host !== turn.self.site || reportedObstacle(turn, queued) !== undefined
 }
 
-/** [RECALL-2] Recalls the tasks that have a clearly better bid, and returns whether there are any. */
-export function closeRevision(turn: Turn, job: Job, auction: Auction): boolean {
-  const round = turn.view.get('openRounds', job.id)
+/**
+ * [RACE-3] [RECALL-2] Gives copies to the last tasks of a job, and recalls other tasks that have a clearly
+ * better bid. Returns whether any was recalled.
+ */
+export function closeRevision(turn: Turn, { id }: Job, key: string): boolean {
+  const round = turn.view.get('openRounds', id)
+  const races = round ? lastRaces(turn, turn.view.get('jobs', id)!) : []
+  placeCopies(turn, id, key, rangesOf(races.map(({ task }) => task)))
+  const [job, auction] = [turn.view.get('jobs', id)!, turn.view.get('auctions', key)!]
   if (round) rememberCapacity(turn, round, auction)
   const hasRecalled = round && job.state.kind === 'open' && recallForBids(turn, job, round, auction)
   change(turn, 'openRounds', job.id, { hasRecalled: hasRecalled === true })
@@ -39,9 +44,12 @@ export function closeRevision(turn: Turn, job: Job, auction: Auction): boolean {
 
 function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auction): boolean {
   const { view, now } = turn
+  const hasCopies = job.races?.some(({ copies }) => copies.length > 0)
+  // A recall would also cancel the copies, so it needs a site that starts the task now and takes none.
+  const isRedundant = (site: SiteName): boolean => !!hasCopies && acceptsCopies(turn, site)
   const bids = Object.values(entries)
     .flatMap((entry) => {
-      if (entry.kind !== 'bid') return []
+      if (entry.kind !== 'bid' || isRedundant(entry.bid.host)) return []
       const { bid, leftOut } = withinConstraints(turn, job.id, entry)
       const startMs = startSeconds({ ...entry, bid }) * 1_000
       const taskMs = paceOf(turn, job, {
@@ -59,13 +67,12 @@ function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auct
     const fault = whyNotStarted(turn, queued)
     const contract = view.get('homeContracts', view.get('homeTranches', queued.tranche)!.contract)!
     const endMs = waitMs + paceOf(turn, job, contract)
+    const isShorter = isLate && !hasCopies && mayChangeQueue(turn, queued)
     for (const other of bids) {
       const { bid, startMs, taskMs } = other
       // Nothing bounds the wait of a late task, so it also moves to a slower site.
       if (2 * startMs > waitMs || (!isLate && startMs + taskMs >= endMs)) continue
       const waves = 1 + Math.floor((waitMs / 2 - startMs) / taskMs)
-      const isShorter =
-        isLate || (isDistant(turn, queued) && 2 * startMs + clearGainSeconds * 1_000 < waitMs)
       const capacity =
         bid.slots > 0 ? bid.slots * waves : isShorter ? withinOrder(turn, job, bid).queue_slots : 0
       const reason = isLate ? 'overdue' : 'earlier_start'
@@ -85,12 +92,20 @@ function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auct
 }
 
 /** Returns why the host does not start the tasks, unless they only wait for their turn. */
-function whyNotStarted({ view, now }: Turn, queued: QueuedTranche): string | undefined {
-  for (const task of rangesValues(view.get('homeTranches', queued.tranche)!.open)) {
-    const { state, report } = view.get('homeTasks', taskKey(queued.job, task)) ?? {}
-    if (state === 'queued' && report?.detail) return `tasks could not start: ${report.detail}`
-  }
+function whyNotStarted(turn: Turn, queued: QueuedTranche): string | undefined {
+  const { now } = turn
+  const obstacle = reportedObstacle(turn, queued)
+  if (obstacle !== undefined) return `tasks could not start: ${obstacle}`
   if (now <= queued.dueEpochMs) return undefined
   const delay = formatDuration(Math.ceil((now - queued.dueEpochMs) / 1_000))
   return `tasks were still queued ${delay} after they were due`
+}
+
+/** [RUN-16] */
+function reportedObstacle({ view }: Turn, queued: QueuedTranche): string | undefined {
+  for (const task of rangesValues(view.get('homeTranches', queued.tranche)!.open)) {
+    const { state, report } = view.get('homeTasks', taskKey(queued.job, task)) ?? {}
+    if (state === 'queued' && report?.detail) return report.detail
+  }
+  return undefined
 }

@@ -47,7 +47,11 @@ export function waitsUntil(turn: Turn, tranche: HomeTranche): number {
     const own = turn.view.get('hostTranches', tranche.id)
     return own?.directive === 'go' && own.phase !== 'settled' ? turn.now + leaseMs : 0
   }
-  const started = unfinishedTasks(turn, tranche).filter(({ state }) => state !== 'queued')
+  // [COPY-5] A copy with the right to run has probably started.
+  const { isGranted } = tranche.copy ?? {}
+  const started = unfinishedTasks(turn, tranche).filter(
+    ({ state }) => state !== 'queued' || isGranted,
+  )
   if (started.length === 0) return 0
   const announced = tranche.downUntilEpochMs === undefined ? 0 : tranche.downUntilEpochMs + leaseMs
   // A host that is down cannot report progress. One that is linked must, whatever it announces.
@@ -56,7 +60,9 @@ export function waitsUntil(turn: Turn, tranche: HomeTranche): number {
   const longestMs = Math.max(...started.map((task) => runtimeMs(turn, task, contact)))
   const waitMs = Math.max(
     Math.floor(longestMs / runtimePerWait),
-    started.some((task) => isIrreplaceable(turn, task)) ? leasesIfIrreplaceable * leaseMs : 0,
+    isGranted || started.some((task) => isIrreplaceable(turn, task))
+      ? leasesIfIrreplaceable * leaseMs
+      : 0,
   )
   return Math.max(contact + Math.min(waitMs, waitMsMax), announced)
 }

@@ -1,0 +1,129 @@
+// Decides which tasks may get copies, and at which sites.
+
+import type { SiteName } from '../../../base/ids.ts'
+import { rangesHave, rangesSize, rangesValues, subtractRanges } from '../../../base/ranges.ts'
+import { zeroMicrocredits } from '../../../base/units.ts'
+import type { RankedBid } from '../../../rules/market/award.ts'
+import type { HomeTask, HomeTranche, Job } from '../../model/home-records.ts'
+import type { QueuedTranche } from '../../model/queue-records.ts'
+import type { Race } from '../../model/race-records.ts'
+import { taskKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+import { documentOf, isRecalled } from '../records.ts'
+import { isActive, raceOf } from './races.ts'
+
+/** [RACE-6] */
+export const copyLimits = {
+  tasksPerJob: 4,
+  perTask: 2,
+  /** These two include the copies that have ended. */
+  triesPerTask: 6,
+  triesPerHost: 2,
+  perUser: 64,
+  bytesPerUser: 8 * 2 ** 30,
+  perSite: 2_048,
+} as const
+
+export function acceptsCopies({ view, self }: Turn, site: SiteName): boolean {
+  return site === self.site
+    ? view.get('capacity', 'own')?.gates !== undefined
+    : view.get('offers', site)?.offer.copies === 1
+}
+
+/** Returns whether the site has jobs that its bids cannot account for. */
+export function hasOtherLoad({ view }: Turn, site: SiteName): boolean {
+  return (view.get('offers', site)?.offer.cores_other ?? 0) > 0
+}
+
+/** The owner has chosen the sites of a plan or a rental, and a site limit leaves no other. */
+export function allowsCopies(turn: Turn, job: Job): boolean {
+  const { whole, sites_max: sitesMax } = documentOf(turn, job.id)
+  return job.state.kind === 'open' && !job.rental && !whole && !sitesMax
+}
+
+/** Returns whether the owner or another rule is holding, requeuing or cancelling the task. */
+export function isWithdrawn({ view }: Turn, { job, task, recall }: HomeTask): boolean {
+  const control = view.get('jobOrders', job)
+  return (
+    view.get('jobs', job)?.state.kind !== 'open' ||
+    recall !== undefined ||
+    isRecalled(control, task) ||
+    rangesHave(control?.dropped ?? [], task)
+  )
+}
+
+/** [RACE-1] Returns the race of a task that may get a further copy. A new one is not stored. */
+export function openRaceOf(turn: Turn, job: Job, task: number): Race | undefined {
+  const { view } = turn
+  const known = view.get('homeTasks', taskKey(job.id, task))
+  if (known?.state !== 'queued' || known.report?.halt || known.lapsedRuns) return undefined
+  if (!allowsCopies(turn, job) || isWithdrawn(turn, known)) return undefined
+  const race = raceOf(job, task)
+  if (race) {
+    const hasTries = race.tried.length < copyLimits.triesPerTask && !race.isClosed
+    const isCurrent = race.stage.kind === 'queued' && race.original.tranche === known.tranche
+    return hasTries && isCurrent ? race : undefined
+  }
+  if ((job.races?.length ?? 0) >= copyLimits.tasksPerJob) return undefined
+  const tranche = view.get('homeTranches', known.tranche)
+  // A site that has gates can also hold the original.
+  const isHoldable = isActive(tranche) && !tranche!.copy && acceptsCopies(turn, known.host)
+  if (!known.isNative && !isHoldable) return undefined
+  const price = known.isNative ? job.native?.price : view.get('homeContracts', known.contract)
+  const taskCap = price?.taskCap ?? zeroMicrocredits
+  if (taskCap === 0n && documentOf(turn, job.id).policy === 'cheapest') return undefined
+  const original = { tranche: known.tranche, host: known.host, taskCap, reserved: taskCap }
+  return { task, original, copies: [], stage: { kind: 'queued' }, tried: [] }
+}
+
+/** [RACE-1] Returns the open races of a job's queued tasks, if these are its last few. */
+export function lastRaces(turn: Turn, job: Job): Race[] {
+  const queued = turn.view.having('queuedTranches', jobOfQueued, job.id).map(([, one]) => one)
+  const tasks = queued.reduce((sum, one) => sum + one.tasks, rangesSize(job.waiting))
+  if (tasks > copyLimits.tasksPerJob) return []
+  return queued.flatMap(({ tranche }) => {
+    const { open, ceded = [] } = turn.view.get('homeTranches', tranche)!
+    return [...rangesValues(subtractRanges(open, ceded))].flatMap(
+      (task) => openRaceOf(turn, job, task) ?? [],
+    )
+  })
+}
+
+const jobOfQueued = ({ job }: QueuedTranche): string => job
+
+/** Returns whether a round could give the task a copy without replacing another. */
+export function wantsCopies(turn: Turn, job: Job, task: number): boolean {
+  const race = openRaceOf(turn, job, task)
+  return !!race && race.copies.length < copyLimits.perTask && isWithinBounds(turn, job.user, 0)
+}
+
+export function isQueuedAt({ original, copies }: Race, site: SiteName): boolean {
+  return original.host === site || copies.some(({ host }) => host === site)
+}
+
+export function mayTry(turn: Turn, race: Race, site: SiteName): boolean {
+  const tries = race.tried.filter((host) => host === site).length
+  return acceptsCopies(turn, site) && !isQueuedAt(race, site) && tries < copyLimits.triesPerHost
+}
+
+/** Returns the bytes that a copy at the bidder stages in vain if it does not run. */
+export function bytesAtRisk({ transfer }: Pick<RankedBid, 'transfer'>): number {
+  return transfer?.bytes ?? 0
+}
+
+function isWaitingCopy(tranche: HomeTranche): boolean {
+  const { copy, open } = tranche
+  return copy !== undefined && !copy.isGranted && isActive(tranche) && rangesSize(open) > 0
+}
+
+function userOfCopy(tranche: HomeTranche): string | undefined {
+  return isWaitingCopy(tranche) ? tranche.copy!.user : undefined
+}
+
+/** [RACE-6] Returns whether the user may have one more copy, which stages this many bytes. */
+export function isWithinBounds({ view }: Pick<Turn, 'view'>, user: string, bytes: number): boolean {
+  const own = view.having('homeTranches', userOfCopy, user)
+  const staged = own.reduce((sum, [, { copy }]) => sum + copy!.bytes, bytes)
+  const left = copyLimits.perSite - view.countWhere('homeTranches', isWaitingCopy)
+  return own.length < Math.min(copyLimits.perUser, left) && staged <= copyLimits.bytesPerUser
+}
