@@ -480,6 +480,7 @@ function openWatch(
     loop,
     logger,
     allowsChildren: taskProgramOf(config) !== undefined,
+    acceptsCopies: () => current.config.guestQueue.acceptsCopies,
     spoolBytesFree: () => space.bytesFree(),
     jobsSpace,
     ...(traitsOf(driver.kind).images !== 'none' && { dataCapacity: () => data.capacity() }),

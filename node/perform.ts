@@ -21,6 +21,7 @@ import {
   workOf,
   type HostParts,
 } from './host/host-work.ts'
+import { openGate } from './host/open-gate.ts'
 import type { Removals } from './host/removals.ts'
 import type { PeerFiles } from './host/rentals/peer-files.ts'
 import { readCalendar } from './host/rentals/read-calendar.ts'
@@ -56,7 +57,7 @@ export interface PerformParts {
   readonly collecting: Lanes
   /** Lanes for storing results that arrived with their report. */
   readonly attached: Lanes
-  /** Lanes for the lists of rented machines and the calendar, for which tasks or calls may be waiting. */
+  /** Lanes for gates, lists of rented machines and the calendar, for which tasks or calls wait. */
   readonly renting: Lanes
   /** Lanes for tests of requests, for which calls wait. */
   readonly testing: Lanes
@@ -217,6 +218,10 @@ export function perform(parts: PerformParts, effect: Effect): void {
         await submitTranche(host, tranche, signal)
         parts.pollAfterSubmission()
       })
+    }
+    case 'openGate': {
+      const { tranche } = effect
+      return parts.renting.run(`gate ${tranche}`, (signal) => openGate(host, tranche, signal))
     }
     case 'cancelTranche': {
       const { tranche, tasks } = effect

@@ -73,6 +73,7 @@ export interface Config {
   readonly tariff: Self['tariff']
   readonly polling: Polling
   readonly guests: GuestRules | undefined
+  readonly guestQueue: { readonly acceptsCopies: boolean }
   /** Undefined if the site offers no rentals. */
   readonly rentals: RentalRules | undefined
   /** `rentals.address`, which also applies to rentals that remain after `cores` is set to 0. */
@@ -361,6 +362,7 @@ function build(read: ConfigRead): Config {
     },
     polling: buildPolling(read.scheduler),
     guests: buildGuests(read),
+    guestQueue: { acceptsCopies: read.guests.copies },
     rentals: buildRentals(read),
     rentalAddress: read.rentals.address,
     prices: buildPrices(read),

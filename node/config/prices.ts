@@ -156,6 +156,12 @@ export const guestsSection = v.object({
     fields.integer({ min: 0, max: 10_000_000 }),
     0,
   ),
+  copies: key(
+    'Accept guest jobs that are also queued at other sites. Such a copy is cancelled without ' +
+      'charge if another starts first, and may occupy its cores for up to a minute before that.',
+    fields.flag(),
+    true,
+  ),
 })
 
 interface GuestsRead extends ZoneRead {

@@ -49,6 +49,8 @@ interface TrancheState {
   readonly ended: { readonly taskIndex: number; readonly status: EndedTask }[]
   /** The size of a part, after the scheduler has rejected a larger array. */
   tasksMax?: number
+  /** The gate of a copy was opened, possibly before its task was submitted. */
+  isGateOpen?: true
 }
 
 interface LimitedTranche {
@@ -87,6 +89,7 @@ export function withGuestCores<Inner extends Driver>(
     control: (tag, tasks, action, signal) => cores.control(tag, tasks, action, signal),
     forget: (tag) => cores.forget(tag),
     onHint: (listener) => cores.onHint(listener),
+    ...(inner.openGate && { openGate: (tag, signal) => cores.openGate(tag, signal) }),
     ...(metrics && {
       metrics: (tag, task, signal) => metrics.call(inner, cores.tagOf(tag, task), task, signal),
     }),
@@ -276,6 +279,16 @@ class GuestCores {
     return ok(undefined)
   }
 
+  /** The only part of a copy has the tag of its tranche. */
+  async openGate(tag: string, signal: AbortSignal): Promise<void> {
+    const tranche = this.#tranches.get(tag)
+    if (tranche && !tranche.note.isGateOpen) {
+      tranche.note.isGateOpen = true
+      this.#save(tranche)
+    }
+    await this.#inner.openGate?.(tag, signal)
+  }
+
   async forget(tag: string): Promise<void> {
     const tranche = this.#tranches.get(tag)
     if (!tranche) return await this.#inner.forget(tag)
@@ -396,6 +409,7 @@ class GuestCores {
     for (;;) {
       const tasks = submission.tasks.filter(({ taskIndex }) => part.tasks.includes(taskIndex))
       const response = await this.#inner.submit({ ...submission, tag: part.tag, tasks }, signal)
+      if (response.ok && note.isGateOpen) await this.#inner.openGate?.(part.tag, signal)
       if (response.ok || !response.refusal.isArrayLimit || tasks.length === 1) return response
       note.tasksMax = half(part.tasks)
       note.waiting = [...part.tasks.slice(note.tasksMax), ...note.waiting]

@@ -15,6 +15,7 @@ import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { requiredCpuFeatures } from '../../protocol/rules/jobs/platform/cpu-features.ts'
 import { platformOf } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { gateSeconds } from '../../protocol/rules/jobs/run.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Inbox } from '../attachments/inbox.ts'
 import type { Outbox } from '../attachments/outbox.ts'
@@ -47,6 +48,7 @@ import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts
 import { createTaskDirectories, type DirectoryPlan } from './job-directories.ts'
 import type { KeptTasks } from './kept-tasks.ts'
 import { accountOf } from './local-account.ts'
+import { submitChecked } from './open-gate.ts'
 import { asRental } from './rentals/rental-submission.ts'
 import { openStagingProgress } from './staging-progress.ts'
 import { commandOf } from './task-command.ts'
@@ -300,11 +302,12 @@ export async function submitTranche(
       origin: { job: work.job, project: document.project ?? '' },
       ...(assignedEpochMs !== undefined && { assignedEpochMs }),
       ...(tranche.home !== parts.site && { guest: true }),
+      ...(tranche.gate && { gateSeconds }),
       ...(account && { account }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),
     }
     const adapted = asOwnerSubmission(asRental(submission, contract), tranche.asOwner)
-    const submitted = await parts.driver.submit(adapted, deadline)
+    const submitted = await submitChecked(parts.driver, adapted, deadline)
     if (submitted.ok) {
       parts.loop.push({ kind: 'trancheSubmitted', tranche: id, localId: submitted.value.localId })
     } else {

@@ -39,6 +39,8 @@ interface WatchOptions extends Polling {
   readonly logger: Logger
   /** [CHILD-1] Whether tasks have a `gridnode` that reaches this site. */
   readonly allowsChildren?: boolean
+  /** [COPY-1] Whether other sites may queue copies here. Default: true. */
+  acceptsCopies?(): boolean
   spoolBytesFree(): Promise<number>
   readonly jobsSpace?: Pick<JobsSpace, 'check'>
   /** Without it, the site accepts no jobs that have a data list. */
@@ -180,6 +182,7 @@ function describeMissingQueue({ name, capacity }: NamedQueue): string {
 function observedState(status: TaskStatus): string {
   switch (status.kind) {
     case 'queued':
+      if (status.isAtGate) return 'gate'
       return `${status.held ? 'held' : 'queued'}${status.isDelayed ? ` ${status.words}` : ''}`
     case 'running':
       return status.suspended ? 'suspended' : 'running'
@@ -360,6 +363,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       ...(reservesWholeNodes && { reservesWholeNodes }),
       ...(routes.length > 0 && { routes }),
       ...(driver.calendar && { hasCalendar: true }),
+      ...(driver.openGate && { gates: options.acceptsCopies?.() === false ? 'own' : 'all' }),
       ...(driver.test && { testsRequests: true }),
       ...(capacities.length > 0 && { queues: capacities }),
       ...extendedCapacity(options, capacity),

@@ -144,6 +144,8 @@ export interface Submission {
    * request that, which all except LSF do.
    */
   readonly guest?: true
+  /** [COPY-2] Marks a copy: with its cores, its only task waits at most this long for `openGate`. */
+  readonly gateSeconds?: number
   /**
    * Marks a rental: all tasks start at this time by the site's clock, and not earlier [RENT-10].
    * The driver reserves their resources until the walltime ends, or refuses the submission, and
@@ -201,7 +203,10 @@ export interface EndedTask extends TaskMetrics {
 
 interface QueuedTask {
   readonly kind: 'queued'
+  /** The task has not started, and cannot start until it is released. */
   readonly held?: true
+  /** [COPY-2] The task has its cores, and waits for `openGate`. */
+  readonly isAtGate?: true
   /** The scheduler's estimated start time, if it reports one. */
   readonly startsEpochMs?: number
   /** The scheduler's pending reason. */
@@ -446,6 +451,8 @@ export interface Driver {
     action: ControlAction,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>>
+  /** [COPY-3] Idempotent, and valid before the task has cores. Absent if there are no gates. */
+  openGate?(tag: string, signal: AbortSignal): Promise<void>
   /** Starts a process inside a running task. Absent if the driver does not support this. */
   enter?(
     tag: string,

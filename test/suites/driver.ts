@@ -7,6 +7,7 @@ import type { Driver } from '../../node/scheduler/driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
 import { assert, suite, type Context, type Suite } from '../harness.ts'
 import { arrayTests } from './driver-arrays.ts'
+import { gateTests } from './driver-gates.ts'
 import { graceTests } from './driver-grace.ts'
 import {
   all,
@@ -472,6 +473,7 @@ export function driverSuite(
   })
 
   arrayTests(test)
+  gateTests(test)
   graceTests(test)
 
   if (outages)

@@ -32,6 +32,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['credit.require_approval', 'config_limits'],
   ['data.export_software', 'settings'],
   ['data.no_export', 'config_limits'],
+  ['guests.copies', 'settings'],
   ['platform', 'settings'],
   ['price.NAME.gpu_model', 'config_limits'],
   ['project.NAME.end', 'allocations'],

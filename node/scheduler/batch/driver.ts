@@ -44,7 +44,14 @@ import {
 } from './control.ts'
 import type { BatchShell, SchedulerDialect, Target } from './dialect.ts'
 import { enterBatchTask } from './enter.ts'
-import { followJobs, lockTasks, preventFurtherTasks, rowsOfTasks } from './job-of-task.ts'
+import { openGate } from './gate/open.ts'
+import {
+  followJobs,
+  lockTasks,
+  prepareControl,
+  preventFurtherTasks,
+  rowsOfTasks,
+} from './job-of-task.ts'
 import { outageAtStart } from './outage.ts'
 import { controlPacked } from './packing/control.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
@@ -100,6 +107,7 @@ export class BatchDriver implements Driver {
   /** Dialects for the queues passed to `trackQueues`. */
   #named: readonly { readonly name: string; readonly dialect: SchedulerDialect }[] = []
   readonly calendar?: NonNullable<Driver['calendar']>
+  readonly openGate?: NonNullable<Driver['openGate']>
   readonly test?: NonNullable<Driver['test']>
   readonly trackQueues?: (queues: readonly string[]) => void
 
@@ -140,6 +148,9 @@ export class BatchDriver implements Driver {
       dialect.reservations && openReservations(this.#scheduler, dialect.reservations, rentals)
     const reservations = this.#reservations
     if (reservations) this.calendar = (signal) => reservations.calendar(this.#named, signal)
+    if (dialect.script) {
+      this.openGate = async (tag, signal) => openGate(this.shell, this.#ready(signal), tag, signal)
+    }
     if (dialect.test) {
       this.test = async (request, signal) => {
         const parts = { scheduler: this.#scheduler, session: this.#ready(signal) }
@@ -381,7 +392,7 @@ export class BatchDriver implements Driver {
         this.#hint(session),
       )
     }
-    if (shared) tasks = await this.#prepareControl(tranche, tasks, action, signal)
+    tasks = await prepareControl(this.shell, { ...tranche, jobId }, { tasks, action }, signal)
     if (tasks.length === 0) return ok(undefined)
     const positions = tasks.map(({ jobPosition }) => jobPosition)
     const bases = tasks.map(({ base }) => base)
@@ -404,22 +415,6 @@ export class BatchDriver implements Driver {
     }
     this.#hint(session)
     return ok(undefined)
-  }
-
-  /**
-   * Ensures that no other job of the tranche undoes the action. Returns the tasks that the action
-   * still applies to.
-   */
-  async #prepareControl(
-    { submission: { account }, tasks: all }: Tranche,
-    tasks: readonly BatchTask[],
-    { kind }: ControlAction,
-    signal: AbortSignal,
-  ): Promise<readonly BatchTask[]> {
-    const shell = this.shell
-    if (kind === 'hold') return await lockTasks(shell, { tasks, state: 'held', account }, signal)
-    if (kind === 'release') return tasks
-    return await preventFurtherTasks(shell, { all, tasks, account }, signal)
   }
 
   async forget(tag: string): Promise<void> {

@@ -8,7 +8,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { codeOf } from '../../system/failure.ts'
-import type { LocalAccount } from '../driver.ts'
+import type { ControlAction, LocalAccount, Submission } from '../driver.ts'
 import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
 import { writeRecord } from './control.ts'
 import type { BatchRow, BatchShell } from './dialect.ts'
@@ -93,6 +93,33 @@ export function idleJobs(
 }
 
 /**
+ * Ensures that no other job of the tranche undoes the action. Returns the tasks that the action
+ * still applies to.
+ */
+export async function prepareControl(
+  shell: BatchShell,
+  tranche: {
+    readonly submission: Submission
+    readonly tasks: readonly BatchTask[]
+    readonly jobId: string
+    readonly worklifeSeconds: number
+    readonly isRepeated?: true
+  },
+  { tasks, action }: { readonly tasks: readonly BatchTask[]; readonly action: ControlAction },
+  signal: AbortSignal,
+): Promise<readonly BatchTask[]> {
+  const { account } = tranche.submission
+  if (action.kind === 'hold' && tranche.isRepeated) {
+    // The scheduler may have a second job for each task, which is not held.
+    const paths = tasks.map(({ base }) => `${base}.main`)
+    await createRecords(shell, { paths, text: `${tranche.jobId}\n`, account }, signal)
+  } else if (action.kind === 'release' || tranche.worklifeSeconds === 0) return tasks
+  return action.kind === 'hold'
+    ? await lockTasks(shell, { tasks, state: 'held', account }, signal)
+    : await preventFurtherTasks(shell, { all: tranche.tasks, tasks, account }, signal)
+}
+
+/**
  * Instructs the jobs of these tasks not to start further tasks, so that a command on the job
  * affects only the current task. Returns the tasks that are still running.
  */
@@ -148,7 +175,7 @@ export async function lockTasks(
 }
 
 /** Leaves existing entries alone, so that a task cannot delay or prevent its cancellation. */
-async function createRecords(
+export async function createRecords(
   shell: BatchShell,
   {
     paths,

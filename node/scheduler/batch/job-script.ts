@@ -12,6 +12,7 @@ import { awaitChild } from '../processes/await-child.ts'
 import { copyInputs, lacksInputs } from '../processes/input-check.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
+import { gateWait } from './gate/script.ts'
 import { cgroupMeasurement } from './metrics/job-cgroup.ts'
 import { sampleFunction } from './metrics/sampler.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
@@ -31,6 +32,7 @@ import { taskStart } from './view.ts'
 //   .idle    a job has cancelled the jobs that have no task left
 //   .lane    no unclaimed task is left in the lane that ends with this task (next-task.ts)
 //   .last    written by the driver, per job: do not start further tasks
+//   .main    written by the driver: the only job that may start the task after a job hold
 //   .again   written by the driver on requeue: the task may run one more time
 //   .twice   the scheduler restarted the job on its own and abandoned the first run
 //   .signal  written by the driver: signal names for the task, one per line
@@ -126,7 +128,7 @@ export function batchScript(
   dialect: ScriptDialect,
   { graceSeconds, hintPath, worklifeSeconds = 0, timeZone, sharing }: ScriptOptions,
 ): string {
-  const { tag, tasks, resources, account, assignedEpochMs } = submission
+  const { tag, tasks, resources, account, assignedEpochMs, gateSeconds = 0 } = submission
   const cleanup = account && assignedEpochMs ? nodeCleanup(account, assignedEpochMs) : ''
   const { cancelCommand } = dialect
   const shared = dialect.reaches === 'group'
@@ -156,13 +158,14 @@ create() {
 claim() { make_own && create "$base.start" "start $job $position"; }
 place "$position" || exit ${claimedElsewhereCode}
 cd "$directory" && make_own || exit ${noDirectoryCode}
-${startWait(submission, timeZone)}
+${startWait(submission, timeZone)}${gateWait(submission, claimedElsewhereCode)}
 job_base=$base
 how= child= watcher= task_path=
 ${signalHandlers}
 read -r began idle </proc/uptime
-${watchesLimit ? sessionLimit(resources.walltimeSeconds + worklifeSeconds) : ''}
+${watchesLimit ? sessionLimit(resources.walltimeSeconds + worklifeSeconds + gateSeconds) : ''}
 released() {
+  [ ! -f "$base.main" ] || { read -r word <"$base.main" && [ "$word" = "$job" ]; } || return
   # The scheduler does not start held jobs, so a running job has been released.
   read -r word <"$base.start" && [ "$word" = held ] && mv "$base.start" "$base.held"
 } 2>/dev/null

@@ -153,8 +153,11 @@ async function lockHeld(
   const tasks = checked.filter(
     ({ status, isHeld }) => status.kind === 'queued' && status.held === true && !isHeld,
   )
-  await lockTasks(shell, { tasks, state: 'held', account }, signal)
-  for (const task of tasks) task.isHeld = true
+  const locked = new Set(await lockTasks(shell, { tasks, state: 'held', account }, signal))
+  for (const task of tasks) {
+    task.isHeld = true
+    if (!locked.has(task)) task.status = { kind: 'queued' }
+  }
 }
 
 /** Cancels jobs that would remain pending indefinitely. Their tasks are then reported as lost. */

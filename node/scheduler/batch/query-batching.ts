@@ -4,11 +4,11 @@
 //
 // Invariant: a record only triggers a hint. The query still determines the state of a task.
 
-import { closeSync, constants, existsSync, openSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { existsSync } from 'node:fs'
 import { clock } from '../../system/clock.ts'
-import { readEnd, readStart } from '../processes/task-records.ts'
+import { readEnd, readStart, refreshRecords } from '../processes/task-records.ts'
 import type { BatchShell } from './dialect.ts'
+import { hasReachedGate } from './gate/status.ts'
 import type { BatchTask } from './task-state.ts'
 import type { Session, Tranche } from './tranches.ts'
 
@@ -35,7 +35,8 @@ export function watchRecords(
   const hinted = new WeakMap<BatchTask, { readonly state: string; readonly times: number }>()
   let turn = 0
   const needsHint = (task: BatchTask): boolean => {
-    const state = task.status.kind
+    const { status } = task
+    const state = status.kind === 'queued' && status.isAtGate ? 'gate' : status.kind
     const before = hinted.get(task)
     const times = before?.state === state ? before.times : 0
     if (times >= hintsPerState || !isAhead(task)) return false
@@ -57,8 +58,11 @@ export function watchRecords(
     )
     turn++
     // Check each state separately, so that a long queue does not delay detecting finished tasks.
-    const checked = ['running', 'queued'].flatMap((kind) => {
-      const some = tasks.filter(({ status }) => status.kind === kind)
+    const groups = Map.groupBy(
+      tasks.filter(({ status }) => status.kind !== 'ended'),
+      ({ status, gate }) => (status.kind === 'queued' && gate ? 'copy' : status.kind),
+    )
+    const checked = [...groups.values()].flatMap((some) => {
       const first = (turn % Math.max(1, Math.ceil(some.length / tasksPerCheck))) * tasksPerCheck
       return some.slice(first, first + tasksPerCheck)
     })
@@ -72,12 +76,13 @@ function hasEndRecord({ base }: BatchTask): boolean {
   return existsSync(`${base}.end`)
 }
 
-function isAhead({ base, status }: BatchTask): boolean {
+function isAhead({ base, status, gate }: BatchTask): boolean {
   try {
-    // NFS caches negative lookups until the directory is opened again.
-    const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW } = constants
-    closeSync(openSync(dirname(base), O_RDONLY | O_DIRECTORY | O_NOFOLLOW))
-    return status.kind === 'queued' ? readStart(base).kind === 'claimed' : !!readEnd(base)
+    refreshRecords(base)
+    if (status.kind !== 'queued') return !!readEnd(base)
+    const start = readStart(base).kind
+    if (!gate || start === 'claimed') return start === 'claimed'
+    return start === 'cancelled' || (!status.isAtGate && hasReachedGate(base))
   } catch {
     // The periodic query reports unreadable records.
     return false

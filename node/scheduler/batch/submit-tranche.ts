@@ -87,6 +87,11 @@ export async function submitTranche(
     return refuse(rejected)
   }
   const headroomSeconds = headroomOf(submission, capacity, dialect.queue)
+  const { gateSeconds = 0 } = submission
+  if (gateSeconds > headroomSeconds) {
+    const words = `a copy needs a time limit of ${gateSeconds} seconds more than its walltime`
+    return refuse({ reason: 'tooLarge', words, isFinal: true })
+  }
   const tasksPerJob = tasksPerJobOf(
     submission,
     eligibleQueues(submission, capacity, dialect.queue) ??
@@ -112,7 +117,7 @@ export async function submitTranche(
       inSchedulerTerms(submission, capacity, dialect.queue),
       tranche.packing?.tasksPerJob ?? 1,
     ),
-    tranche.worklifeSeconds,
+    tranche.worklifeSeconds + gateSeconds,
   )
   const request = await withRental(parts, plain, headroomSeconds, signal)
   const outcome = request.ok

@@ -15,10 +15,12 @@ import {
   readEnd,
   readRecord,
   readStart,
+  refreshRecords,
   reportedStart,
   type EndRecord,
 } from '../processes/task-records.ts'
 import type { BatchPhase, BatchRow } from './dialect.ts'
+import { rowAfterGate, statusBeforeGate, type Gate } from './gate/status.ts'
 import { claimedElsewhereCode, noDirectoryCode } from './job-script.ts'
 import { finalMetrics, runningMetrics, type MetricSources } from './metrics/combine.ts'
 import { firstSampleMs, parseSample } from './metrics/sampler.ts'
@@ -32,6 +34,7 @@ export interface BatchTask {
   readonly base: string
   /** Start of the rental, for which the task's job waits. Undefined for other tasks. */
   readonly rentalStartEpochMs?: number | undefined
+  readonly gate?: Gate
   readonly isInterruptible?: boolean
   readonly isMultiNode?: boolean
   status: TaskStatus
@@ -86,6 +89,7 @@ export function batchTasks(submission: Submission): BatchTask[] {
     position,
     base: join(directory, '.gridnode', submission.tag),
     rentalStartEpochMs: submission.startsEpochMs,
+    ...(submission.gateSeconds !== undefined && { gate: {} }),
     isInterruptible: submission.noticeSeconds !== undefined,
     isMultiNode: spansNodes(submission.resources.chunks),
     status: { kind: 'queued' },
@@ -111,8 +115,9 @@ export function isAlive(phase: BatchPhase): boolean {
   )
 }
 
-/** Converts the row of a job to that of its task. They differ only for rentals [RENT-10]. */
+/** Converts the row of a job to that of its task. They differ only for rentals and copies. */
 export function rowOfTask(task: BatchTask, row: BatchRow): BatchRow {
+  if (task.gate) return rowAfterGate(row, task.gate)
   const startsEpochMs = task.rentalStartEpochMs
   if (startsEpochMs === undefined) return row
   const hasStarted = task.status.kind === 'running' || startOf(task) !== undefined
@@ -127,13 +132,20 @@ export function updateStatus(
 ): void {
   if (task.status.kind === 'ended') return
   const row = jobRow && rowOfTask(task, jobRow)
+  const gated = statusBeforeGate(task, row, clock.now())
+  if (gated) {
+    task.missingSinceEpochMs = undefined
+    task.status = gated
+    return
+  }
+  if (task.status.kind === 'queued' && task.status.isAtGate) task.status = { kind: 'queued' }
   if (row && isAlive(row.phase)) {
     task.missingSinceEpochMs = undefined
     task.runningRow = row
     task.status =
       row.phase === 'running' || row.phase === 'suspended'
         ? running(task, row.startEpochMs, row.phase === 'suspended')
-        : waiting(row)
+        : waiting(task, row)
     return
   }
   const ended = isJobKnown(task) && row && endedByRow(task, row)
@@ -167,14 +179,25 @@ function isJobKnown(task: BatchTask): boolean {
 export function updateFromAccounting(task: BatchTask, row: BatchRow): void {
   if (task.status.kind === 'ended' || isAlive(row.phase) || !isJobKnown(task)) return
   task.node = row.node ?? task.node
-  const ended = endedByRow(task, rowOfTask(task, row))
+  const own = rowOfTask(task, row)
+  const ended = statusBeforeGate(task, own, clock.now()) ?? endedByRow(task, own)
   if (ended) task.status = attributeCancellation(task, ended)
 }
 
-function waiting({ phase, startEpochMs, reason, isDelayed }: BatchRow): TaskStatus {
+/** The job of a task that has started can be held too, after an eviction or a restart. */
+function isUnstarted(task: BatchTask): boolean {
+  if (task.status.kind === 'queued' && task.status.held) return true
+  refreshRecords(task.base)
+  return startOf(task) === undefined || readRecord(`${task.base}.again`) !== undefined
+}
+
+function waiting(
+  task: BatchTask,
+  { phase, startEpochMs, reason, isDelayed }: BatchRow,
+): TaskStatus {
   return {
     kind: 'queued',
-    ...(phase === 'held' ? { held: true } : {}),
+    ...(phase === 'held' && isUnstarted(task) ? { held: true } : {}),
     ...(startEpochMs > 0 ? { startsEpochMs: startEpochMs } : {}),
     ...(reason === '' ? {} : { words: reason }),
     ...(isDelayed && { isDelayed }),

@@ -31,6 +31,7 @@ export interface Note {
   /** With the positions that the driver has held. */
   readonly packing?: { readonly tasksPerJob: number; readonly held: readonly number[] }
   readonly isRepeated?: true
+  readonly gateOpenedEpochMs?: number | undefined
 }
 
 export interface Tranche {
@@ -83,6 +84,7 @@ export function restoreTranche({ sequence, submission, note }: StoredTranche<Not
   for (const task of tasks) {
     task.cancelled = note.cancelled.includes(task.position)
     task.stuck = note.stuck?.find(({ position }) => position === task.position)?.words
+    if (task.gate) task.gate.openedEpochMs = note.gateOpenedEpochMs
     task.isHeld = note.packing?.held.includes(task.position) ?? false
   }
   const { jobId, worklifeSeconds = 0, isRepeated, packing } = note
@@ -112,6 +114,7 @@ export function persistTranche(
   const note = {
     jobId,
     cancelled,
+    gateOpenedEpochMs: tasks[0]?.gate?.openedEpochMs,
     ...(stuck.length > 0 && { stuck }),
     ...(worklifeSeconds > 0 && { worklifeSeconds }),
     ...(packing && { packing: { tasksPerJob: packing.tasksPerJob, held } }),

@@ -28,8 +28,10 @@ export function bookingRefusal(
   const running = [...taskQueue.running].map(({ tranche, status }) => {
     // A supervisor may be starting an offered task in this slot right now.
     const isKnown = status.kind === 'running' && !offeredPools.has(tranche.pool)
-    const startedEpochMs = isKnown ? status.startedEpochMs : nowEpochMs
-    return spanOf(tranche.submission, 1, tranche.submission.startsEpochMs ?? startedEpochMs)
+    const gateMs = (tranche.submission.gateSeconds ?? 0) * 1_000
+    const startedEpochMs = isKnown ? status.startedEpochMs : nowEpochMs + gateMs
+    const span = spanOf(tranche.submission, 1, tranche.submission.startsEpochMs ?? startedEpochMs)
+    return { ...span, startsEpochMs: Math.min(span.startsEpochMs, nowEpochMs) }
   })
   const total = { cores: taskQueue.coresTotal, memoryBytes: taskQueue.memoryBytesTotal }
   const profile = profileOf(total, [...running, ...bookingsOf(taskQueue, nowEpochMs, 0)])

@@ -26,3 +26,7 @@ export interface EmbeddedConfig extends IsolationConfig {
 export function queueName(config: EmbeddedConfig): string {
   return config.queue ?? 'default'
 }
+
+export function outputBytesMaxOf(config: EmbeddedConfig): number {
+  return config.outputBytesMax ?? 64 * 1024 * 1024
+}

@@ -11,7 +11,7 @@ import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { LiveMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
-import { clock, type Timer } from '../../system/clock.ts'
+import { clock } from '../../system/clock.ts'
 import type { Capacity } from '../capacity.ts'
 import {
   SchedulerFailure,
@@ -25,17 +25,19 @@ import {
   type SubmitRefusal,
   type TaskEntry,
 } from '../driver.ts'
+import { endedAtGate } from '../gate.ts'
 import { ownEnvironment } from '../processes/inherited-environment.ts'
 import { bootId } from '../processes/process-table.ts'
 import { openStarter } from '../processes/starter.ts'
 import { supervisorArgv, supervisorProgram } from '../processes/supervisor.ts'
 import { claimCancelled, readStart, removeRecords } from '../processes/task-records.ts'
-import { trancheStore, type TrancheStore } from '../tranche-store.ts'
+import { trancheStore } from '../tranche-store.ts'
 import { baseAbilities, submitRefusal } from './admission.ts'
 import { bookingRefusal, bookingWaitMs, dueTasks } from './bookings.ts'
-import { queueName, type EmbeddedConfig } from './config.ts'
+import { outputBytesMaxOf, queueName, type EmbeddedConfig } from './config.ts'
 import { applySuspension, control } from './control.ts'
 import { enterTask } from './enter.ts'
+import { gateLeftMs, isAtGate, isGateClosed, setAtGate, tasksAtGates } from './gates.ts'
 import { inspect } from './inspect.ts'
 import { openIsolation, type OpenIsolation } from './isolation.ts'
 import {
@@ -46,7 +48,7 @@ import {
   offerAhead,
   preempt,
   recall,
-  type Launcher,
+  withoutOffers,
 } from './launch.ts'
 import { releaseMemory, runningMetrics } from './metrics.ts'
 import { nextStarts } from './next-starts.ts'
@@ -55,40 +57,17 @@ import {
   capacityOf,
   emptyQueue,
   enqueue,
-  heldAndSuspended,
   hold,
   observations,
   setEnded,
   setRunning,
   setSuspended,
   type Task,
-  type TaskQueue,
   type Tranche,
 } from './queue.ts'
-import { markTruncatedOutput, sampleRunning, truncateOutput } from './sample.ts'
-import { adoptedWatch, type AdoptedWatch } from './watch.ts'
-
-interface Note {
-  readonly forgotten: boolean
-  readonly held?: readonly number[]
-  readonly suspended?: readonly number[]
-}
-
-/** State that exists between `start` and `stop`. */
-interface Session {
-  readonly taskQueue: TaskQueue
-  readonly store: TrancheStore<Note>
-  readonly watch: AdoptedWatch
-  readonly launcher: Launcher
-  readonly boot: string
-  sequence: number
-  sampler: Timer | undefined
-  /** Set while a dispatch is scheduled, so that multiple events cause a single dispatch. */
-  dispatch: Timer | undefined
-  /** Causes a dispatch at the start of the next rental. */
-  booking?: Timer | undefined
-  hint: Timer | undefined
-}
+import { markTruncatedOutput, truncateOutput } from './sample.ts'
+import { sampleRegularly, saveGate, saveTranche, type Note, type Session } from './session.ts'
+import { adoptedWatch } from './watch.ts'
 
 /** Delay before retrying after a process could not be started. */
 const retryMs = 1_000
@@ -96,10 +75,6 @@ const claimWaitMs = 50
 /** Starting a process takes milliseconds, so the daemon yields to other work between batches. */
 const startsPerBatch = 8
 const graceSecondsDefault = 10
-const outputBytesMaxDefault = 64 * 1024 * 1024
-const sampleMsDefault = 1_000
-const sampleMsMax = 10_000
-const samplePauseFactor = 50
 const supervisorsReadyMax = 64
 
 export class EmbeddedDriver implements Driver {
@@ -167,7 +142,7 @@ export class EmbeddedDriver implements Driver {
     session?.launcher.starter.close()
     session?.sampler?.stop()
     session?.dispatch?.stop()
-    session?.booking?.stop()
+    session?.wakeup?.stop()
     session?.hint?.stop()
   }
 
@@ -248,16 +223,40 @@ export class EmbeddedDriver implements Driver {
     if (!tranche) return ok(undefined)
     const indexes = taskIndexes === 'all' ? [...tranche.tasks.keys()] : taskIndexes
     const tasks = indexes.flatMap((one) => tranche.tasks.get(one) ?? [])
-    if (action.kind === 'hold') {
-      await Promise.all(tasks.map((task) => recall(session.launcher, task)))
-    }
-    const done = control(session.taskQueue, tasks, action)
+    const done = await withoutOffers(session.launcher, action.kind === 'hold' ? tasks : [], () =>
+      control(session.taskQueue, tasks, action),
+    )
     if (!done.ok) return done
-    this.#save(session, tranche)
+    saveTranche(session, tranche)
     await done.value.afterwards()
     this.#dispatchSoon(session)
     this.#hintSoon(session)
     return ok(undefined)
+  }
+
+  async openGate(tag: string, signal: AbortSignal): Promise<void> {
+    const session = this.#ready(signal)
+    this.#expireGates(session)
+    const tranche = session.taskQueue.tranches.get(tag)
+    if (!tranche || tranche.unfinished === 0 || !isGateClosed(tranche)) return
+    saveTranche(session, { ...tranche, gate: { kind: 'open' } })
+    tranche.gate = { kind: 'open' }
+    for (const task of [...tranche.tasks.values()].filter(isAtGate)) {
+      setRunning(session.taskQueue, task, undefined, clock.now())
+      launch(session.launcher, task)
+    }
+    sampleRegularly(session, this.config)
+    this.#dispatchSoon(session)
+    this.#hintSoon(session)
+  }
+
+  #expireGates(session: Session): void {
+    for (const task of tasksAtGates(session.taskQueue)) {
+      if (gateLeftMs(task, clock.now()) > 0) continue
+      task.tranche.gate = { kind: 'expired' }
+      saveGate(session, task.tranche)
+      this.#updateStatus(session, task)
+    }
   }
 
   async enter(
@@ -283,12 +282,7 @@ export class EmbeddedDriver implements Driver {
       for (const task of tranche.queued) this.#updateStatus(session, task)
     }
     tranche.forgotten = true
-    if (!this.#eraseForgotten(session, tranche)) this.#save(session, tranche)
-  }
-
-  #save(session: Session, tranche: Tranche): void {
-    const { sequence, submission, forgotten } = tranche
-    session.store.save({ sequence, submission, note: { forgotten, ...heldAndSuspended(tranche) } })
+    if (!this.#eraseForgotten(session, tranche)) saveTranche(session, tranche)
   }
 
   onHint(listener: () => void): void {
@@ -297,10 +291,6 @@ export class EmbeddedDriver implements Driver {
 
   get isolation(): Isolation | undefined {
     return this.#isolation?.report
-  }
-
-  get #outputBytesMax(): number {
-    return this.config.outputBytesMax ?? outputBytesMaxDefault
   }
 
   get #recordsDirectory(): string {
@@ -334,8 +324,10 @@ export class EmbeddedDriver implements Driver {
       session.sequence = Math.max(session.sequence, sequence)
       const { forgotten } = note
       const tranche = this.#add(session, { sequence, submission, forgotten })
+      tranche.gate = note.gate
       for (const task of tranche.tasks.values()) {
         enqueue(taskQueue, task)
+        if (note.gate?.kind === 'reached') setAtGate(taskQueue, task, note.gate.sinceEpochMs)
         this.#updateStatus(session, task)
         task.isRecovered = task.status.kind === 'running'
         if (note.held?.includes(task.taskIndex)) hold(taskQueue, task)
@@ -365,7 +357,11 @@ export class EmbeddedDriver implements Driver {
   /** Updates a task from its records. */
   #updateStatus(session: Session, task: Task): void {
     if (this.#session !== session || task.status.kind === 'ended') return
-    const found = inspect(task, session.boot, task.tranche.submission.startsEpochMs)
+    const { gate, submission } = task.tranche
+    const found =
+      gate?.kind === 'expired'
+        ? endedAtGate(clock.now())
+        : inspect(task, session.boot, submission.startsEpochMs)
     if (found.kind === 'absent') return
     if (found.kind === 'running') {
       if (task.pid === found.pid) return
@@ -373,10 +369,10 @@ export class EmbeddedDriver implements Driver {
       setRunning(session.taskQueue, task, found.pid, found.startedEpochMs)
       session.watch.add(task.base)
       adopt(session.launcher, task, found.startedEpochMs)
-      this.#sampleRegularly(session)
+      sampleRegularly(session, this.config)
     } else {
-      truncateOutput(task.directory, this.#outputBytesMax, task.cut)
-      markTruncatedOutput(task.directory, this.#outputBytesMax, task.cut)
+      truncateOutput(task.directory, outputBytesMaxOf(this.config), task.cut)
+      markTruncatedOutput(task.directory, outputBytesMaxOf(this.config), task.cut)
       setEnded(session.taskQueue, task, { ...found, ...releaseMemory(session.launcher, task) })
       session.watch.remove(task.base)
       this.#eraseForgotten(session, task.tranche)
@@ -432,14 +428,22 @@ export class EmbeddedDriver implements Driver {
     // Offer tasks before launching, so that the first task to finish already has a successor.
     if (tasks.length > startsPerBatch) this.#dispatchSoon(session)
     else offerAhead(launcher)
-    for (const task of starts) launch(launcher, task)
+    for (const task of starts) {
+      if (isGateClosed(task.tranche)) {
+        setAtGate(taskQueue, task, now)
+        saveGate(session, task.tranche)
+      } else launch(launcher, task)
+    }
     if (!preempt(launcher)) this.#dispatchSoon(session, claimWaitMs)
-    session.booking?.stop()
-    const waitMs = bookingWaitMs(taskQueue, clock.now())
-    if (waitMs !== undefined)
-      session.booking = clock.after(waitMs, () => this.#dispatchSoon(session))
+    this.#expireGates(session)
+    session.wakeup?.stop()
+    const waitMs = Math.min(
+      bookingWaitMs(taskQueue, clock.now()) ?? Infinity,
+      ...tasksAtGates(taskQueue).map((task) => gateLeftMs(task, clock.now())),
+    )
+    if (waitMs < Infinity) session.wakeup = clock.after(waitMs, () => this.#dispatchSoon(session))
     if (tasks.length === 0) return
-    this.#sampleRegularly(session)
+    sampleRegularly(session, this.config)
     this.#hintSoon(session)
   }
 
@@ -461,33 +465,6 @@ export class EmbeddedDriver implements Driver {
     // can create the record.
     enqueue(session.taskQueue, task)
     this.#dispatchSoon(session, retryMs)
-  }
-
-  #sampleRegularly(session: Session): void {
-    session.sampler ??= clock.after(this.config.sampleMs ?? sampleMsDefault, () => {
-      this.#sampleInTurn(session)
-    })
-  }
-
-  /**
-   * Samples the running tasks. This is slow on a busy machine, so the interval grows to keep
-   * sampling to a small fraction of the time.
-   */
-  #sampleInTurn(session: Session): void {
-    const begin = clock.now()
-    const processesMax = this.config.limits?.processesMax
-    sampleRunning(
-      session.launcher,
-      { outputBytesMax: this.#outputBytesMax, processesMax },
-      (task) => haltTask(session.launcher, task, 'memory'),
-    )
-    session.sampler = undefined
-    if (this.#session !== session || session.taskQueue.running.size === 0) return
-    const pauseMs = Math.min(sampleMsMax, (clock.now() - begin) * samplePauseFactor)
-    const sampleMs = Math.max(this.config.sampleMs ?? sampleMsDefault, pauseMs)
-    session.sampler = clock.after(sampleMs, () => {
-      this.#sampleInTurn(session)
-    })
   }
 
   #hintSoon(session: Session): void {

@@ -34,6 +34,7 @@ import { renamedForSandbox, type RenamedVariables } from '../processes/task-vari
 import { taskEnvironment } from '../tranche-store.ts'
 import { ownerPrefix } from './as-owner.ts'
 import { nextBookingEpochMs, rentalElapsedMs } from './bookings.ts'
+import { isAtGate, isGateClosed } from './gates.ts'
 import { tasksToPreempt } from './preemption.ts'
 import { setRunning, type Task, type TaskQueue } from './queue.ts'
 
@@ -148,7 +149,7 @@ function tasksAhead({ taskQueue, graceSeconds }: Launcher): Task[] {
   if (now + (aheadMax + 1) * taskMs > nextBookingEpochMs(taskQueue, now)) return []
   const tasks: Task[] = []
   for (const tranche of taskQueue.waiting) {
-    if (tranche.pool !== first.pool) break
+    if (tranche.pool !== first.pool || isGateClosed(tranche)) break
     for (const task of tranche.queued) {
       if (tasks.push(task) === aheadMax) return tasks
     }
@@ -192,6 +193,18 @@ export async function recall({ ahead }: Launcher, task: Task): Promise<void> {
   if (task.handle === handle) task.handle = undefined
 }
 
+/** Withdraws the offers of these tasks, and calls `next` before any can be offered again. */
+export async function withoutOffers<Result>(
+  launcher: Launcher,
+  tasks: readonly Task[],
+  next: () => Result,
+): Promise<Result> {
+  while (tasks.some((task) => launcher.ahead.has(task))) {
+    await Promise.all(tasks.map((task) => recall(launcher, task)))
+  }
+  return next()
+}
+
 /** Returns the limits of a task that started `elapsedMs` ago. */
 export function limitsOf({ graceSeconds }: Launcher, task: Task, elapsedMs = 0): Limits {
   const { submission } = task.tranche
@@ -218,10 +231,10 @@ export function haltTask(launcher: Launcher, task: Task, reason: HaltReason): vo
 export function preempt(launcher: Launcher): boolean {
   const now = clock.now()
   const tasks = tasksToPreempt(launcher.taskQueue, now, launcher.graceSeconds)
-  if (tasks.some(({ base }) => readStart(base).kind === 'absent')) return false
+  if (tasks.some((task) => !isAtGate(task) && readStart(task.base).kind === 'absent')) return false
   for (const task of tasks) {
     notePreempted(task, now)
-    haltTask(launcher, task, 'stopped')
+    if (!isAtGate(task)) haltTask(launcher, task, 'stopped')
   }
   return true
 }

@@ -18,7 +18,7 @@ export function nextStarts(taskQueue: TaskQueue, nowEpochMs: number, graceSecond
     if (queue.push(tranche) === 100) break
   }
   const needOf = ({
-    submission: { resources },
+    submission: { resources, gateSeconds = 0 },
   }: Tranche): {
     cores: number
     memoryBytes: number
@@ -26,7 +26,7 @@ export function nextStarts(taskQueue: TaskQueue, nowEpochMs: number, graceSecond
   } => ({
     cores: resources.coresPerTask,
     memoryBytes: resources.memoryBytesPerTask,
-    walltimeMs: (resources.walltimeSeconds + graceSeconds) * 1_000,
+    walltimeMs: (resources.walltimeSeconds + gateSeconds + graceSeconds) * 1_000,
   })
   const counts = startable({
     free: { cores: taskQueue.coresFree, memoryBytes: taskQueue.memoryBytesFree },

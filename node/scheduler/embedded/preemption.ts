@@ -5,6 +5,7 @@
 // otherwise. Tasks that were already preempted count as finished, so a pending task never causes
 // more preemptions than it needs.
 
+import { isGateClosed } from './gates.ts'
 import { nextStarts } from './next-starts.ts'
 import type { Task, TaskQueue, Tranche } from './queue.ts'
 
@@ -14,16 +15,17 @@ export function tasksToPreempt(
   nowEpochMs: number,
   graceSeconds: number,
 ): Task[] {
-  // Local tranches are at the head of the queue.
-  const [first] = taskQueue.waiting
-  if (!first || !mayPreempt(first)) return []
   const interruptible = [...taskQueue.running].filter(
     ({ tranche }) => tranche.submission.noticeSeconds !== undefined,
   )
   const candidates = interruptible.filter((task) => task.killEpochMs === undefined)
   if (candidates.length === 0) return []
   const leaving = interruptible.filter((task) => task.killEpochMs !== undefined)
-  const local = { ...taskQueue, waiting: new Set([...taskQueue.waiting].filter(mayPreempt)) }
+  // Tranches that are ahead of a local one would get the freed resources first.
+  const waiting = [...taskQueue.waiting]
+  const ahead = waiting.slice(0, waiting.findLastIndex(mayPreempt) + 1)
+  const firm = ahead.filter(({ submission }) => submission.noticeSeconds === undefined)
+  const local = { ...taskQueue, waiting: new Set(firm) }
   const startsWithout = (tasks: readonly Task[]): Task[] =>
     nextStarts(without(local, tasks), nowEpochMs, graceSeconds)
   const needed = sizeOf(startsWithout(interruptible))
@@ -45,16 +47,20 @@ export function tasksToPreempt(
     const others = chosen.filter((one) => one !== task)
     if (isEnough(others)) chosen = others
   }
-  const helps = startsWithout([...leaving, ...chosen]).length > startsWithout(leaving).length
+  const localStarts = (tasks: readonly Task[]): number =>
+    startsWithout(tasks).filter(({ tranche }) => mayPreempt(tranche)).length
+  const helps = localStarts([...leaving, ...chosen]) > localStarts(leaving)
   return helps ? chosen : []
 }
 
-function mayPreempt({ submission }: Tranche): boolean {
-  return !submission.guest && submission.noticeSeconds === undefined
+/** A copy may never get the right to run. */
+function mayPreempt(tranche: Tranche): boolean {
+  const { guest, noticeSeconds } = tranche.submission
+  return !guest && noticeSeconds === undefined && !isGateClosed(tranche)
 }
 
 function startOf({ status }: Task): number {
-  return status.kind === 'running' ? status.startedEpochMs : 0
+  return status.kind === 'running' ? status.startedEpochMs : Number.MAX_SAFE_INTEGER
 }
 
 /** Returns the queue as it would be after these running tasks have finished. */

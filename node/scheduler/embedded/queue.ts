@@ -28,6 +28,10 @@ export interface Task {
   readonly cut: Set<string>
 }
 
+export type Gate =
+  | { readonly kind: 'reached'; readonly sinceEpochMs: number }
+  | { readonly kind: 'open' | 'expired' }
+
 export interface Tranche {
   readonly sequence: number
   readonly submission: Submission
@@ -41,6 +45,8 @@ export interface Tranche {
    * last task finishes.
    */
   forgotten: boolean
+  /** [COPY-2] Undefined for a copy that waits for cores behind a closed gate. */
+  gate?: Gate | undefined
   unfinished: number
   /** Number of outstanding start requests that a supervisor may still execute. */
   startRequests: number
@@ -187,6 +193,7 @@ export function setEnded(taskQueue: TaskQueue, task: Task, status: TaskStatus): 
 export function hold(taskQueue: TaskQueue, task: Task): void {
   if (task.status.kind !== 'queued' || task.status.held) return
   leave(taskQueue, task)
+  if (task.tranche.gate?.kind === 'reached') task.tranche.gate = undefined
   task.status = { kind: 'queued', held: true }
 }
 

@@ -12,6 +12,7 @@ import {
   unlinkSync,
   writeFileSync,
 } from 'node:fs'
+import { dirname } from 'node:path'
 import { codeOf } from '../../system/failure.ts'
 import type { EndedHow } from '../driver.ts'
 import { peakOfTask } from './memory-groups.ts'
@@ -188,6 +189,16 @@ export function parseTimes(line: string): number {
     ms += Number(minutes) * 60_000 + Math.round(Number(seconds) * 1000)
   }
   return ms
+}
+
+/** Makes new records visible: NFS caches negative lookups until the directory is opened again. */
+export function refreshRecords(base: string): void {
+  const { O_RDONLY, O_DIRECTORY, O_NOFOLLOW } = constants
+  try {
+    closeSync(openSync(dirname(base), O_RDONLY | O_DIRECTORY | O_NOFOLLOW))
+  } catch (cause) {
+    if (!absent.has(codeOf(cause))) throw cause
+  }
 }
 
 const recordBytesMax = 4_096
