@@ -1,6 +1,7 @@
 // Replays a workload of which most jobs are native: they go directly to their site's scheduler. The
 // others, the grid jobs, go through the production loop, or through a model without daemons.
 
+import { applyWrites } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { seededRandom } from '../random.ts'
 import { crash, type Machine } from '../site/machine.ts'
@@ -23,6 +24,7 @@ export interface Replay {
   readonly untilMs: number
 }
 
+const exchangeMs = 60 * minuteMs
 const stagingMs = [5_000, 60_000] as const
 /** The daemons run from this long before the first grid job until this long after the last start. */
 const marginMs = 10 * minuteMs
@@ -89,6 +91,7 @@ export function replayProduction(
   for (const machine of machines) {
     sites.start(machine)
     delayStaging(machine, options.seed)
+    postponeExchange(machine)
   }
   const isComplete = sites.run(() => sites.started.length >= gridJobs.size, untilMs)
   if (isComplete && sites.runTo(sites.nowMs() + marginMs)) runWithoutDaemons(untilMs)
@@ -97,6 +100,17 @@ export function replayProduction(
     starts.set(job, { startMs, at })
   }
   return { starts, untilMs: sites.nowMs(), sites }
+}
+
+/** The directory exchange of every 15 s repairs nothing here, and would take half of the CPU time. */
+function postponeExchange(machine: Machine): void {
+  const { time } = machine.world
+  time.after(5_000, () => {
+    if (!machine.process) return
+    const write = { table: 'timers', key: 'exchange/', value: time.now() + exchangeMs }
+    applyWrites(machine.process.loop.tables, [write], new Set())
+    time.after(exchangeMs, () => postponeExchange(machine))
+  })
 }
 
 /** Adds the transfer of a guest's inputs. It wraps the loop, so that it works with any commit. */
