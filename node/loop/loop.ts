@@ -147,9 +147,10 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
     const events: [Event, ...Event[]] = [event(first), ...more.map(event)]
     const byMs = now - steppedEpochMs
     if (byMs > dayMs && !doubt) events.unshift(event({ kind: 'clockAdvanced', byMs }))
-    if (!doubt || byMs <= dayMs) steppedEpochMs = now
     try {
-      return step(self, tables, ...events)
+      const stepped = step(self, tables, ...events)
+      if (!doubt || byMs <= dayMs) steppedEpochMs = now
+      return stepped
     } catch (error) {
       const failure = error instanceof Error ? error : new Error(String(error))
       ports.broken(first.kind, failure)

@@ -61,10 +61,13 @@ async function runStart(context: Context): Promise<number> {
   if (args.flag('attached'))
     return (await import('../remote/connect/attached.ts')).runAttached(context)
   if (args.flag('wait')) return startAndWait(context)
-  for (;;) {
-    const outcome = await runSite(context)
-    if (outcome !== 'restart') return outcome
+  let outcome = await runSite(context)
+  // Callers expect the announcement once, and may have closed the pipe since.
+  const out = { ...context.terminal.out, write: async () => undefined }
+  while (outcome === 'restart') {
+    outcome = await runSite({ ...context, terminal: { ...context.terminal, out } })
   }
+  return outcome
 }
 
 /**

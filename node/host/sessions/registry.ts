@@ -175,7 +175,13 @@ export function openSessions({
           : readAssignment(request.assignment, { home: from, job: job.job })
       if (!assigned.ok) return refused('conflict', assigned.refusal)
       const assignment = assigned.value
-      const owner = { key: job.document.key, home: from, nowMs: clock.now(), vouches, assignment }
+      const owner = {
+        key: job.document.key,
+        home: from,
+        nowMs: clock.systemNow(),
+        vouches,
+        assignment,
+      }
       // [LOGIN-4] As the job's home, this site has already checked that the signer may enter.
       const signed = from === site ? readSigned(note) : undefined
       const read = readExec(
