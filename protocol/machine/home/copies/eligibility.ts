@@ -3,6 +3,8 @@
 import type { SiteName } from '../../../base/ids.ts'
 import { rangesHave, rangesSize, rangesValues, subtractRanges } from '../../../base/ranges.ts'
 import { zeroMicrocredits } from '../../../base/units.ts'
+import { traitsOf } from '../../../rules/jobs/platform/scheduler-traits.ts'
+import { gateSeconds } from '../../../rules/jobs/run.ts'
 import type { RankedBid } from '../../../rules/market/award.ts'
 import type { HomeTask, HomeTranche, Job } from '../../model/home-records.ts'
 import type { QueuedTranche } from '../../model/queue-records.ts'
@@ -28,6 +30,14 @@ export function acceptsCopies({ view, self }: Turn, site: SiteName): boolean {
   return site === self.site
     ? view.get('capacity', 'own')?.gates !== undefined
     : view.get('offers', site)?.offer.copies === 1
+}
+
+/** A cluster's time limit must also cover the wait at the gate. */
+export function acceptsCopyOf(turn: Turn, job: Job, site: SiteName): boolean {
+  const offer = turn.view.get('offers', site)?.offer
+  if (!offer || !acceptsCopies(turn, site)) return false
+  const margin = traitsOf(offer.scheduler).tasksRun === 'cluster' ? gateSeconds : 0
+  return documentOf(turn, job.id).walltime_seconds + margin <= offer.walltime_seconds_max
 }
 
 /** Returns whether the site has jobs that its bids cannot account for. */

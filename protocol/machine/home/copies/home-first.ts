@@ -11,6 +11,7 @@ import {
   bytesAtRisk,
   hasOtherLoad,
   isWithinBounds,
+  acceptsCopyOf,
 } from './eligibility.ts'
 
 /** [RACE-2] Returns whether the job's only pending task goes to its home instead of `winner`. */
@@ -27,6 +28,7 @@ export function queuesAtHome(
   if (!acceptsCopies(turn, site) || !allowsCopies(turn, job)) return false
   if (documentOf(turn, job.id).policy === 'cheapest') return false
   const { host, slots } = winner.bid
-  const getsCopy = acceptsCopies(turn, host) && isWithinBounds(turn, job.user, bytesAtRisk(winner))
+  const getsCopy =
+    acceptsCopyOf(turn, job, host) && isWithinBounds(turn, job.user, bytesAtRisk(winner))
   return slots > 0 ? getsCopy && hasOtherLoad(turn, host) : getsCopy || winner.rank <= own.rank
 }

@@ -23,6 +23,7 @@ import {
   isWithinBounds,
   mayTry,
   openRaceOf,
+  acceptsCopyOf,
 } from './eligibility.ts'
 import { reservedByCopies, reserveOnce, setRace, withoutCopies } from './races.ts'
 
@@ -104,6 +105,7 @@ function placeAt(
 function isWorthwhile(turn: Turn, job: Job, race: Race, bidder: RankedBid): boolean {
   const added = bidder.taskCap - race.original.taskCap
   return (
+    acceptsCopyOf(turn, job, bidder.bid.host) &&
     mayTry(turn, race, bidder.bid.host) &&
     (added <= 0n || documentOf(turn, job.id).policy !== 'cheapest') &&
     added <= budgetLeft(turn, job) + reservedByCopies(turn, race) &&

@@ -221,7 +221,7 @@ function followWinner(turn: Turn, race: Race, known: HomeTask): Race | undefined
   const winner = race.copies[0]!
   if (known.state === 'queued' && known.tranche === winner.tranche)
     return awaitStart(turn, race, known)
-  const isReturned = isPending(turn, known)
+  const isReturned = rangesHave(jobOf(turn, known).waiting, task)
   const tranche = view.get('homeTranches', original.tranche)
   if (!tranche) return isReturned && !known.checkpoint ? returnNative(turn, race, known) : undefined
   if (isActive(tranche) && backloggedHost(turn, [{ tranche }])) return race

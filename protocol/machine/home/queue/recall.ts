@@ -8,7 +8,14 @@ import type { JobClass, QueuedTranche } from '../../model/queue-records.ts'
 import { change, isUp, type Turn } from '../../model/turn.ts'
 import { auctionRequestFor } from '../auction-request.ts'
 import { openAuction } from '../auction.ts'
-import { hasOtherLoad, isQueuedAt, lastRaces, mayTry, wantsCopies } from '../copies/eligibility.ts'
+import {
+  hasOtherLoad,
+  isQueuedAt,
+  lastRaces,
+  mayTry,
+  wantsCopies,
+  acceptsCopyOf,
+} from '../copies/eligibility.ts'
 import { reservedByCopies } from '../copies/races.ts'
 import { documentOf, runningAuction } from '../records.ts'
 import { noteStartKept } from '../reputation.ts'
@@ -123,7 +130,9 @@ export function revise(pass: Pass, { job, first, tranches: all }: Revisable): vo
     all.some((queued) => now >= queued.dueEpochMs + overdueMs && mayChangeQueue(turn, queued))
   const unfilled = races.filter(({ task }) => wantsCopies(turn, job, task))
   const takesCopy = (host: Host): boolean =>
-    unfilled.some((race) => mayTry(turn, race, host.site)) && !blockerAt(pass, host, first)
+    acceptsCopyOf(turn, job, host.site) &&
+    unfilled.some((race) => mayTry(turn, race, host.site)) &&
+    !blockerAt(pass, host, first)
   const called = others.filter((host) => mayRequeue || free.includes(host) || takesCopy(host))
   const pollEpochMs = Math.min(...all.map((one) => one.pollEpochMs ?? 0))
   if (called.length === 0) return

@@ -9,7 +9,7 @@ import type { OpenRound, QueuedTranche } from '../../model/queue-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { withinConstraints } from '../constraints.ts'
-import { acceptsCopies, lastRaces } from '../copies/eligibility.ts'
+import { acceptsCopyOf, lastRaces } from '../copies/eligibility.ts'
 import { placeCopies } from '../copies/place-copies.ts'
 import { closeContract, openContracts } from '../records.ts'
 import { noteReturnedTasks } from '../refusals.ts'
@@ -46,7 +46,7 @@ function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auct
   const { view, now } = turn
   const hasCopies = job.races?.some(({ copies }) => copies.length > 0)
   // A recall would also cancel the copies, so it needs a site that starts the task now and takes none.
-  const isRedundant = (site: SiteName): boolean => !!hasCopies && acceptsCopies(turn, site)
+  const isRedundant = (site: SiteName): boolean => !!hasCopies && acceptsCopyOf(turn, job, site)
   const bids = Object.values(entries)
     .flatMap((entry) => {
       if (entry.kind !== 'bid' || isRedundant(entry.bid.host)) return []

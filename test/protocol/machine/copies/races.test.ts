@@ -275,5 +275,5 @@ t('[RACE-6] the copies of one user are bounded, and leave room for other users',
   }
   assert.equal(homeTranches(home).filter(({ copy }) => copy).length, copyLimits.perUser)
   assert.ok(isWithinBounds({ view: view(home) }, 'other', copyLimits.bytesPerUser))
-  assert.not(isWithinBounds({ view: view(home) }, 'other', copyLimits.bytesPerUser + 1))
+  assert.ok(!isWithinBounds({ view: view(home) }, 'other', copyLimits.bytesPerUser + 1))
 })
