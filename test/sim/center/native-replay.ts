@@ -1,7 +1,7 @@
 // Replays a workload of which most jobs are native: they go directly to their site's scheduler. The
 // others, the grid jobs, go through the production loop, or through a model without daemons.
 
-import { applyWrites } from '../../../protocol/base/tables.ts'
+import { applyWrites, draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { seededRandom } from '../random.ts'
 import { crash, type Machine } from '../site/machine.ts'
@@ -9,7 +9,7 @@ import { easyScheduler, type GuestOrder } from '../swf/easy-scheduler.ts'
 import { outage, zeroEpochMs } from '../swf/federation.ts'
 import type { TraceJob, Workload } from '../swf/workload.ts'
 import { virtualTime } from '../virtual-time.ts'
-import { minuteMs, openNewSites, type NewSites, type RunOptions } from './new-sites.ts'
+import { hourMs, minuteMs, openNewSites, type NewSites, type RunOptions } from './new-sites.ts'
 
 export interface MixedLoad {
   readonly workloads: readonly Pick<Workload, 'processors' | 'jobs'>[]
@@ -24,7 +24,6 @@ export interface Replay {
   readonly untilMs: number
 }
 
-const exchangeMs = 60 * minuteMs
 const stagingMs = [5_000, 60_000] as const
 /** The daemons run from this long before the first grid job until this long after the last start. */
 const marginMs = 10 * minuteMs
@@ -91,7 +90,7 @@ export function replayProduction(
   for (const machine of machines) {
     sites.start(machine)
     delayStaging(machine, options.seed)
-    postponeExchange(machine)
+    postponeTimers(machine)
   }
   const isComplete = sites.run(() => sites.started.length >= gridJobs.size, untilMs)
   if (isComplete && sites.runTo(sites.nowMs() + marginMs)) runWithoutDaemons(untilMs)
@@ -102,15 +101,24 @@ export function replayProduction(
   return { starts, untilMs: sites.nowMs(), sites }
 }
 
-/** The directory exchange of every 15 s repairs nothing here, and would take half of the CPU time. */
-function postponeExchange(machine: Machine): void {
+/**
+ * Two timers would take most of the CPU time: the directory exchange, which repairs lost gossip, and
+ * the renewal of contracts that have no idle slot. They fire hourly instead of every 15 and 30 s.
+ */
+function postponeTimers(machine: Machine): void {
+  if (!machine.process) return
+  const { tables } = machine.process.loop
   const { time } = machine.world
-  time.after(5_000, () => {
-    if (!machine.process) return
-    const write = { table: 'timers', key: 'exchange/', value: time.now() + exchangeMs }
-    applyWrites(machine.process.loop.tables, [write], new Set())
-    time.after(exchangeMs, () => postponeExchange(machine))
-  })
+  const view = draft<CoreTables>(tables)
+  const busy = [...view.entries('hostContracts')]
+    .filter(([, { outstanding, kept }]) => outstanding > 0 && kept <= outstanding)
+    .map(([id]) => `idle/${id}`)
+  const value = Math.ceil(time.now() / hourMs) * hourMs
+  const writes = ['exchange/', ...busy]
+    .filter((key) => (view.get('timers', key) ?? value) < value)
+    .map((key) => ({ table: 'timers', key, value }))
+  applyWrites(tables, writes, new Set())
+  time.after(minuteMs, () => postponeTimers(machine))
 }
 
 /** Adds the transfer of a guest's inputs. It wraps the loop, so that it works with any commit. */
