@@ -4,25 +4,17 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import {
-  formatCredits,
-  microcredits,
-  microcreditsMax,
-  zeroMicrocredits,
-  type Microcredits,
-} from '../../base/units.ts'
+import { formatCredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import { usableAttributes } from '../../rules/jobs/container-program.ts'
 import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import { originsMax } from '../../rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
-import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
+import { compileRank, type Attributes } from '../../rules/jobs/requirements.ts'
 import { mayExport } from '../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import {
   compareCandidates,
-  ineligibilityOf,
-  unmetRequirement,
   sealAnnouncement,
   type Candidate,
   type Ineligibility,
@@ -39,7 +31,6 @@ import {
 } from '../../rules/market/offer.ts'
 import { pricedTask } from '../../rules/market/prices.ts'
 import { freeSlots, sitesToFill } from '../../rules/market/round-width.ts'
-import { isFrozen } from '../ledger/evidence.ts'
 import { requestModules } from '../links/module-lists.ts'
 import { mayBeReachable } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
@@ -54,9 +45,9 @@ import { transferTo } from './locality/site-pieces.ts'
 import { homeSoftwareGap } from './prices/default-budget.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
+import { firstExclusion, requirementOf } from './queue/site-checks.ts'
 import { atOnceLeft, grantFor, openContracts, payableFor } from './records.ts'
 import { withoutRefusers } from './refusals.ts'
-import { whyNoRentals } from './rentals/sites.ts'
 import { reputationOf } from './reputation.ts'
 import { whyAllocationSuspended } from './users/allocations.ts'
 import { allowanceFor } from './users/allowances.ts'
@@ -261,13 +252,9 @@ export function eligibilityJudge(
   turn: Turn,
   auctionRequest: AuctionRequest,
 ): (cached: StoredOffer) => Judged | undefined {
-  const { document, avoid } = auctionRequest
+  const { document } = auctionRequest
   const { rental } = document
-  // The bids for a rental are needed to report its cost and what is left.
-  const budgetLeft = rental ? microcredits(microcreditsMax) : auctionRequest.budgetLeft
-  const compiled =
-    document.requirements === '' ? undefined : compileRequirement(document.requirements)
-  const requirement = compiled?.ok ? compiled.value : undefined
+  const compiled = requirementOf(document)
   return (cached) => {
     const { site } = cached.offer
     if (rental?.machines.length && !rental.machines.some((one) => one.site === site))
@@ -275,28 +262,26 @@ export function eligibilityJudge(
     // [BUY-1] Other buyers are listed only if the job names them.
     if (isBuyerOnly(cached.offer) && site !== turn.self.site && !document.sites.includes(site))
       return undefined
-    if (isFrozen(turn.view, site)) {
-      const detail = "there is proof that it misbehaved; run 'gridnode audit evidence'"
-      return { site, why: { reason: 'frozen', detail } }
-    }
-    if (avoid.includes(site)) {
-      const detail = 'the owner moved the job away from this site'
-      return { site, why: { reason: 'placement', detail } }
-    }
-    const noRentals = rental && whyNoRentals(turn, cached.offer)
-    if (noRentals) return { site, why: noRentals }
     const stored = rental ? { ...cached, offer: offerForRentals(cached.offer) } : cached
     const candidate = candidateOf(turn, document, stored)
-    const why =
-      compiled && !compiled.ok
-        ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
-        : ineligibilityOf(document, requirement, budgetLeft, candidate)
-    const { mismatch } = candidate
+    const { mismatch, mayGo } = candidate
+    const why = firstExclusion({ turn, auctionRequest, compiled, site, cached, candidate, mayGo })
     const awaitsModules = mismatch?.kind === 'pending' && why?.detail === mismatch.detail
     return why
       ? { site, why: namingAllowance(turn, auctionRequest, why), awaitsModules }
       : { site, candidate }
   }
+}
+
+/** [ANNOUNCE-12] Returns whether a site that has responded to a gossiped call is excluded. */
+export function isRuledOut(turn: Turn, auctionRequest: AuctionRequest, site: SiteName): boolean {
+  const { document } = auctionRequest
+  const cached = turn.view.get('offers', site)
+  const candidate = cached && candidateOf(turn, document, cached)
+  const mayGo = isExportAllowed(turn, document, site)
+  const compiled = requirementOf(document)
+  const subject = { turn, auctionRequest, compiled, site, cached, candidate, mayGo }
+  return firstExclusion({ ...subject, hasResponded: true }) !== undefined
 }
 
 /** Names the allowance or token if it, rather than the job's budget, limits `budgetLeft`. */
@@ -322,27 +307,6 @@ function lotOf({ lot }: AuctionRequest, site: SiteName): string {
   return sha256Hex(`gridnode/v1/lot\n${lot} ${site}`)
 }
 
-/** Returns whether the export rules or the job exclude a site, based on its cached offer. */
-export function isRuledOut(
-  turn: Turn,
-  { document, budgetLeft, avoid }: AuctionRequest,
-  site: SiteName,
-): boolean {
-  const cached = turn.view.get('offers', site)
-  if (avoid.includes(site) || !isExportAllowed(turn, document, site)) return true
-  // [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer.
-  if (!cached) return document.requirements !== ''
-  const compiled =
-    document.requirements === '' ? undefined : compileRequirement(document.requirements)
-  if (compiled && !compiled.ok) return true
-  // Only the first reason is reported, so a missing link would hide those of the job.
-  const candidate = { ...candidateOf(turn, document, cached), up: true, apart: undefined }
-  const why =
-    unmetRequirement(document, compiled?.value, candidate) ??
-    ineligibilityOf(document, undefined, budgetLeft, candidate)
-  return why !== undefined && ruledOutByJob.has(why.reason)
-}
-
 export function isExportAllowed(
   turn: Turn,
   { user, project }: JobDocument,
@@ -350,16 +314,6 @@ export function isExportAllowed(
 ): boolean {
   return mayExport(turn.self.accounts, { user, project: project ?? '' }, site)
 }
-
-/** Reasons that follow from the job's request. Others may have changed since the cached offer. */
-const ruledOutByJob: ReadonlySet<IneligibleReason> = new Set([
-  'placement',
-  'cores',
-  'memory',
-  'walltime',
-  'requirements',
-  'budget',
-])
 
 /** Returns whether any called site runs tasks under per-owner accounts. */
 function needsOwner(turn: Turn, { entries }: Pick<Auction, 'entries'>): boolean {

@@ -1,0 +1,105 @@
+// Lists the checks that exclude a site from a job's rounds, whether it is called directly or by
+// gossip [ANNOUNCE-14].
+
+import type { SiteName } from '../../../base/ids.ts'
+import { microcredits, microcreditsMax } from '../../../base/units.ts'
+import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { compileRequirement } from '../../../rules/jobs/requirements.ts'
+import {
+  ineligibilityOf,
+  unmetRequirement,
+  type Candidate,
+  type Ineligibility,
+  type IneligibleReason,
+} from '../../../rules/market/announce.ts'
+import type { StoredOffer } from '../../../rules/market/offer.ts'
+import { isFrozen } from '../../ledger/evidence.ts'
+import type { Turn } from '../../model/turn.ts'
+import type { AuctionRequest } from '../auction-request.ts'
+import { whyNoRentals } from '../rentals/sites.ts'
+
+/** A site under evaluation. Only one that has responded to a gossiped call may lack an offer. */
+interface Subject {
+  readonly turn: Turn
+  readonly auctionRequest: AuctionRequest
+  readonly compiled: ReturnType<typeof compileRequirement> | undefined
+  readonly site: SiteName
+  readonly cached: StoredOffer | undefined
+  readonly candidate: Candidate | undefined
+  /** Whether the export rules allow the site. */
+  readonly mayGo: boolean
+  readonly hasResponded?: true
+}
+
+/** The exclusions of direct and gossiped calls alike, in the order in which they are reported. */
+const siteChecks = [
+  whyFrozen,
+  whyMovedAway,
+  whyNotRentable,
+  whyUndecidable,
+  whyUnfit,
+  whyNotExported,
+]
+
+/** Reasons that follow from the job's request. Others may have changed since the cached offer. */
+const ruledOutByJob: ReadonlySet<IneligibleReason> = new Set([
+  'placement',
+  'cores',
+  'memory',
+  'walltime',
+  'requirements',
+  'budget',
+])
+
+export function requirementOf({ requirements }: JobDocument): Subject['compiled'] {
+  return requirements === '' ? undefined : compileRequirement(requirements)
+}
+
+export function firstExclusion(subject: Subject): Ineligibility | undefined {
+  for (const check of siteChecks) {
+    const why = check(subject)
+    if (why) return why
+  }
+  return undefined
+}
+
+function whyFrozen({ turn, site }: Subject): Ineligibility | undefined {
+  const detail = "there is proof that it misbehaved; run 'gridnode audit evidence'"
+  return isFrozen(turn.view, site) ? { reason: 'frozen', detail } : undefined
+}
+
+function whyMovedAway({ auctionRequest, site }: Subject): Ineligibility | undefined {
+  const detail = 'the owner moved the job away from this site'
+  return auctionRequest.avoid.includes(site) ? { reason: 'placement', detail } : undefined
+}
+
+function whyNotRentable({ turn, auctionRequest, cached }: Subject): Ineligibility | undefined {
+  return auctionRequest.document.rental && cached && whyNoRentals(turn, cached.offer)
+}
+
+/** [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer. */
+function whyUndecidable({ compiled, cached }: Subject): Ineligibility | undefined {
+  if (!compiled || (compiled.ok && cached)) return undefined
+  const detail = compiled.ok ? "the site's offer has not arrived" : compiled.refusal.detail
+  return { reason: 'requirements', detail }
+}
+
+function whyUnfit(subject: Subject): Ineligibility | undefined {
+  const { auctionRequest, compiled, candidate, hasResponded } = subject
+  if (!candidate) return undefined
+  const { document } = auctionRequest
+  const requirement = compiled?.ok ? compiled.value : undefined
+  // The bids for a rental are needed to report its cost and what is left.
+  const budgetLeft = document.rental ? microcredits(microcreditsMax) : auctionRequest.budgetLeft
+  if (!hasResponded) return ineligibilityOf(document, requirement, budgetLeft, candidate)
+  // Only the first reason is reported, so a missing link would hide those of the job.
+  const why =
+    unmetRequirement(document, requirement, candidate) ??
+    ineligibilityOf(document, undefined, budgetLeft, { ...candidate, up: true, apart: undefined })
+  return why && ruledOutByJob.has(why.reason) ? why : undefined
+}
+
+/** [ACCOUNT-2] The export rules also apply to a site whose offer is unknown. */
+function whyNotExported({ mayGo }: Subject): Ineligibility | undefined {
+  return mayGo ? undefined : { reason: 'account', detail: "excluded by the home's export rules" }
+}
