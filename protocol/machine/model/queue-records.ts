@@ -38,28 +38,39 @@ export interface Exclusion {
   readonly isLasting: boolean
 }
 
+/**
+ * How a class is evaluated in its next turn. The README of home/ has the transitions.
+ * - `parked`: all remembered refusals apply.
+ * - `due`: it is new or altered, so only the refusals for lack of capacity apply.
+ * - `deferred`: its retry has let the classes before it call first. No refusal applies.
+ */
+export type ClassState = 'parked' | 'due' | 'deferred'
+
+/**
+ * What a class was last found to wait for.
+ * - `turn`: capacity or other jobs, as the offers showed without a round.
+ * - `freeSlot`: a free slot or its retry, because its last round left sites uncalled.
+ * - `change`: any change at a site.
+ */
+export type Awaited = 'turn' | 'freeSlot' | 'change'
+
 /** [QUEUE-9] Pending jobs that are equal in priority and in everything that a bid depends on. */
 export interface JobClass extends PriorityInputs, TaskSize {
-  /** The id of its only job, if that job has state of its own, such as contracts. */
   readonly key: string
+  /** Set if no job may join the class, because its job has state of its own, such as contracts. */
+  readonly isExclusive: boolean
   /** Equal for the classes that differ only in memory, walltime and budget. */
   readonly family: string
   readonly first: JobId
   readonly last: JobId
   readonly jobs: number
-  /** Set if the class is new or altered, and is evaluated without regard to earlier refusals. */
-  readonly isDue: boolean
+  readonly state: ClassState
+  readonly awaits: Awaited
   /** The earliest time of its next round. */
   readonly notBeforeEpochMs: number
   /** Number of retries since it last placed a task, and the time of the next one. */
   readonly retries: number
   readonly retryEpochMs: number
-  /** Set while its retry waits for the classes before it to call first. */
-  readonly isRetryDeferred?: boolean
-  /** Set if it was last found to wait for capacity or for other jobs, without a round. */
-  readonly isWaitingItsTurn?: boolean
-  /** Set if the last round left sites uncalled. Until the next retry, only a free slot wakes it. */
-  readonly needsFreeSlot?: boolean
   readonly excluded?: Readonly<Record<string, Exclusion>>
   /** The sites that did not take its tasks in the last round, although they were not busy. */
   readonly declinedBy?: readonly SiteName[]

@@ -91,14 +91,14 @@ export function retryDelayMs({ self }: Turn, retries: number): number {
 /** Adds a job to its class, or moves or removes it, after any change. Idempotent. */
 export function classify(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
-  const key = turn.view.get('pendingJobs', id)?.jobClass
+  const known = classOf(turn, id)
   const isPending = job !== undefined && hasWaiting(job) && !job.rental
-  if (key !== undefined && isPending && (key === id) === hasOwnClass(turn, job)) return
-  if (key !== undefined) remove(turn, id)
+  if (known && isPending && known.isExclusive === hasOwnClass(turn, job)) return
+  if (known) remove(turn, id)
   if (!isPending) return
-  const isReturned = key === undefined && job.contracts.length > 0
+  const isReturned = !known && job.contracts.length > 0
   const notBeforeEpochMs = isReturned ? backoffEnd(turn, job) : turn.now
-  add(turn, job, { isDue: key === undefined, notBeforeEpochMs })
+  add(turn, job, { state: known ? 'parked' : 'due', notBeforeEpochMs })
 }
 
 function backoffEnd(turn: Turn, { idleRounds }: Job): number {
@@ -108,8 +108,8 @@ function backoffEnd(turn: Turn, { idleRounds }: Job): number {
 /** Delays the next round of a job whose tasks a host has returned, because it may do so again. */
 export function backOff(turn: Turn, id: JobId): void {
   classify(turn, id)
-  const job = turn.view.get('jobs', id)
-  if (job) change(turn, 'jobClasses', id, { isDue: true, notBeforeEpochMs: backoffEnd(turn, job) })
+  const [job, jobClass] = [turn.view.get('jobs', id), classOf(turn, id)]
+  if (job && jobClass?.isExclusive) wakeClass(turn, jobClass, backoffEnd(turn, job))
 }
 
 /** Evaluates a pending job at once, because its request or its funds have changed. */
@@ -128,12 +128,11 @@ export function classifyAll(turn: Turn): void {
   }
   for (const job of view.where('jobs', hasWaiting).sort(compareAge)) {
     if (job.rental) continue
-    add(turn, job, { isDue: false, notBeforeEpochMs: 0 })
+    add(turn, job, { state: 'parked', notBeforeEpochMs: 0 })
     if (classOf(turn, job.id)!.jobs === 1 && excused.has(job.wait?.reason)) {
-      const isWaitingItsTurn = job.idleRounds === 0
       change(turn, 'jobClasses', classOf(turn, job.id)!.key, {
         excusedEpochMs: now,
-        isWaitingItsTurn,
+        awaits: job.idleRounds === 0 ? 'turn' : 'change',
       })
     }
     // The job is tried before it expires, since the offers of other sites have yet to arrive.
@@ -162,13 +161,14 @@ function familyOf(turn: Turn, job: Job, document: ConstrainedJob): string {
   return sha256Hex(text).slice(0, 16)
 }
 
-function add(turn: Turn, job: Job, timing: Pick<JobClass, 'isDue' | 'notBeforeEpochMs'>): void {
+function add(turn: Turn, job: Job, timing: Pick<JobClass, 'state' | 'notBeforeEpochMs'>): void {
   const { view, now } = turn
   const { id } = job
   const document = documentOf(turn, id)
   const size = sizeOf(document)
   const family = familyOf(turn, job, document)
-  const key = hasOwnClass(turn, job)
+  const isExclusive = hasOwnClass(turn, job)
+  const key = isExclusive
     ? id
     : `${family}/${size.memoryMib}/${size.walltimeSeconds}/${document.budget}`
   const known = view.get('jobClasses', key)
@@ -181,10 +181,12 @@ function add(turn: Turn, job: Job, timing: Pick<JobClass, 'isDue' | 'notBeforeEp
   view.put('jobClasses', key, {
     ...(known ?? {
       key,
+      isExclusive,
       family,
       ...size,
       ...priorityInputsOf(turn, document),
       ...timing,
+      awaits: 'change',
       retries: 0,
       retryEpochMs: Math.max(now, timing.notBeforeEpochMs) + retryDelayMs(turn, 0),
       excusedEpochMs: 0,

@@ -5,56 +5,31 @@
 // or an event that causes a pass is certain to arrive.
 
 import type { JobId, TrancheId } from '../../../base/ids.ts'
-import { rangesSize } from '../../../base/ranges.ts'
-import type { Job } from '../../model/home-records.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import { auctionKey } from '../../model/tables.ts'
-import { change, setTimer, type Turn } from '../../model/turn.ts'
-import { labelOf } from '../archive/job-numbers.ts'
-import { notifyLosers, openAuction } from '../auction.ts'
-import { followsPlan, wantsPlan } from '../job-plan.ts'
+import { setTimer, type Turn } from '../../model/turn.ts'
+import { notifyLosers } from '../auction.ts'
 import { placeMarked } from '../placing.ts'
-import { atOnceLeft, openContracts } from '../records.ts'
-import { hasAllSites } from '../site-limit.ts'
-import { whyNoAllowance } from '../users/allowances.ts'
-import { hasWaiting, limitKeyOf, queueCapacity } from '../users/queues.ts'
-import { termOfJob } from '../users/terms.ts'
 import { trackTranche } from './backlog.ts'
-import { classify, classifyAll, classOf, jobsOf, retryDelayMs, wakeJob } from './classes.ts'
-import { expireIfHopeless, expireOverdue } from './expiry.ts'
-import { explainClass, explainNewJob, waitsBehind, waitsForSlot, type Why } from './explain.ts'
-import {
-  changeDispatcher,
-  dispatcherOf,
-  doubtRefusals,
-  wakeAll,
-  wakeByChanges,
-  wasRefused,
-  wasRefusedAsBusy,
-} from './parking.ts'
+import { classify, classifyAll, jobsOf, wakeJob } from './classes.ts'
+import { expireOverdue } from './expiry.ts'
+import { explainNewJob } from './explain.ts'
+import { changeDispatcher, dispatcherOf, wakeAll, wakeByChanges } from './parking.ts'
 import {
   beginPass,
   claimRound,
   dueAt,
   pendingRank,
+  roundsOpenMax,
   storeVerdicts,
-  type Contender,
   type Pass,
 } from './pass.ts'
 import { compareRanks, type Rank } from './priority.ts'
-import { prospectsOf, type Occasion, type Prospects } from './prospects.ts'
 import { displaceLowerPriority, revisableJobs, revise, type Revisable } from './recall.ts'
-import { refill } from './refill.ts'
+import { classesToRetry, scheduleRetries } from './retries.ts'
+import { serve } from './serve.ts'
 import { findUrgent } from './urgent.ts'
 
-const roundsOpenMax = 32
-/** [QUEUE-12] Retries and their calls together: one in this time, after an initial burst. */
-const retryIntervalMs = 3_000
-const retriesBurst = 60
-/** From this number of retries on, a class is retried after those that failed more recently. */
-const retriesSettled = 6
-/** An event wakes a class that only lacks capacity, so it is retried this much less often. */
-const busyRetryFactor = 10
 /** A pass that costs more than this many microseconds is followed by ten times as long a pause. */
 const cheapPassCost = 1_600
 const pauseMsMax = 2_000
@@ -143,7 +118,7 @@ function makePass(turn: Turn): Pass {
   const itemOf = (jobClass: JobClass): Item | undefined => {
     for (const job of jobsOf(turn, jobClass)) {
       // The open contracts of an array take tasks during its rounds too.
-      if (view.get('openRounds', job.id) && jobClass.key !== job.id) continue
+      if (view.get('openRounds', job.id) && !jobClass.isExclusive) continue
       return { key: jobClass.key, rank: pendingRank(pass, job, jobClass) }
     }
     return undefined
@@ -168,19 +143,10 @@ function makePass(turn: Turn): Pass {
       continue
     }
     const jobClass = view.get('jobClasses', item.key)
-    if (
-      !jobClass ||
-      !serve(
-        pass,
-        jobClass,
-        item.rank,
-        retried.delete(item.key) || jobClass.isRetryDeferred === true,
-      )
-    )
-      continue
+    if (!jobClass || !serve(pass, jobClass, item.rank, retried.delete(item.key))) continue
     // The next job of the class takes its own place in the order.
     const left = view.get('jobClasses', item.key)
-    const next = left && left.key !== item.rank.job.id ? itemOf(left) : undefined
+    const next = left && !left.isExclusive ? itemOf(left) : undefined
     if (!next) continue
     const before = items.findIndex((other, index) => index > at && byRank(next, other) < 0)
     items.splice(before < 0 ? items.length : before, 0, next)
@@ -217,213 +183,4 @@ function followRound(pass: Pass, id: JobId): void {
   // [RECALL-1] The call for the returned tasks follows the release of the slots on the same link.
   notifyLosers(turn, key)
   wakeJob(turn, id)
-}
-
-function retriesAllowed(turn: Turn): number {
-  const usedMs = Math.max(0, dispatcherOf(turn).retriesUntilEpochMs - turn.now)
-  return Math.max(0, retriesBurst - Math.ceil(usedMs / retryIntervalMs))
-}
-
-function countRetries(turn: Turn, count: number): void {
-  const from = Math.max(turn.now, dispatcherOf(turn).retriesUntilEpochMs)
-  changeDispatcher(turn, { retriesUntilEpochMs: from + count * retryIntervalMs })
-}
-
-/** [QUEUE-12] Selects the classes whose retry is due, and schedules their next one. */
-function classesToRetry({ turn }: Pass, classes: readonly JobClass[]): Set<string> {
-  const lastness = ({ retries, isWaitingItsTurn }: JobClass): number =>
-    isWaitingItsTurn ? 2 : Number(retries >= retriesSettled)
-  const due = classes
-    .filter(({ retryEpochMs }) => retryEpochMs <= turn.now)
-    .sort((a, b) => lastness(a) - lastness(b) || a.retryEpochMs - b.retryEpochMs)
-    // Each retry may call several sites.
-    .slice(0, Math.ceil(retriesAllowed(turn) / 4))
-  for (const jobClass of due) {
-    const { key, retries, why, declinedBy = [] } = jobClass
-    const isBusy =
-      declinedBy.length === 0 && ['resources', 'priority'].includes(why?.wait.reason ?? '')
-    const factor =
-      isBusy && retries >= retriesSettled && !wasRefusedAsBusy(turn, jobClass) ? busyRetryFactor : 1
-    const retryEpochMs = turn.now + factor * retryDelayMs(turn, retries + 1)
-    change(turn, 'jobClasses', key, { retries: retries + 1, retryEpochMs })
-  }
-  if (due.length > 0) countRetries(turn, due.length)
-  return new Set(due.map(({ key }) => key))
-}
-
-function scheduleRetries(pass: Pass): void {
-  const { turn } = pass
-  let next = Infinity
-  for (const [, { retryEpochMs }] of turn.view.entries('jobClasses')) {
-    next = Math.min(next, retryEpochMs)
-  }
-  // [JOB-7] Each pass also checks for expired jobs.
-  if (next < Infinity) dueAt(pass, turn.now + turn.self.market.roundRetryMsMax)
-  const allowedFrom = dispatcherOf(turn).retriesUntilEpochMs - (retriesBurst - 1) * retryIntervalMs
-  dueAt(pass, Math.max(next, allowedFrom, next <= turn.now ? turn.now + retryDelayMs(turn, 0) : 0))
-}
-
-/** Gives a job its turn. Returns true if the next job of its class may follow in this pass. */
-function serve(pass: Pass, known: JobClass, rank: Rank, isRetry: boolean): boolean {
-  const { turn } = pass
-  const { view, now } = turn
-  const { key } = known
-  const { id } = rank.job
-  const limitedBy = limitKeyOf(turn, known)
-  const barrier = whyBarred(pass, rank, limitedBy)
-  const isOutsideTerm = barrier?.wait.reason === 'allowance'
-  if (isOutsideTerm && expireIfHopeless(turn, rank.job)) return true
-  dueAt(pass, termOfJob(turn, id)?.term.untilEpochMs ?? Infinity)
-  if (barrier) {
-    // The class is evaluated as soon as the barrier is gone.
-    change(turn, 'jobClasses', key, {
-      excusedEpochMs: now,
-      barredEpochMs: now,
-      isDue: known.isDue || isRetry || isOutsideTerm,
-    })
-    dueAt(pass, barrier.wait.untilEpochMs ?? Infinity)
-    explainClass(turn, key, barrier)
-    return false
-  }
-  if (key === id) refill(pass, known, rank)
-  const job = view.get('jobs', id)!
-  if (!hasWaiting(job) || (key === id && atOnceLeft(turn, job) === 0)) return false
-  if (view.get('openRounds', id)) return false
-  const isWoken = known.isDue || isRetry
-  if (now < known.notBeforeEpochMs && (isWoken || key === id)) {
-    if (isWoken) change(turn, 'jobClasses', key, { isDue: true })
-    dueAt(pass, known.notBeforeEpochMs)
-    // A job in a long backoff claims nothing.
-    if (known.notBeforeEpochMs > now + retryDelayMs(turn, 0)) return false
-  }
-  if (isWoken && expireIfHopeless(turn, job)) {
-    change(turn, 'jobClasses', key, { isDue: true })
-    return true
-  }
-  if (key === id && (followsPlan(turn, job) || hasAllSites(turn, job))) {
-    if (isWoken) park(turn, known, whyNoMoreTasks(turn, job))
-    return false
-  }
-  const jobClass = isWoken ? { ...known, excluded: {} } : known
-  const contender: Contender = { jobClass, job, isActive: false, verdicts: new Map() }
-  const occasion: Occasion = isRetry ? 'retry' : known.isDue ? 'new' : 'parked'
-  const isPlanned = key === id && wantsPlan(turn, job)
-  const prospects = isPlanned ? allSites : prospectsOf(pass, contender, occasion)
-  // A round without prospects records why each site is excluded.
-  const wantsRound = prospects.kind === 'call' || (prospects.kind === 'none' && isWoken)
-  // The retry may find a free slot, to which the classes before this one are entitled.
-  const isOutOfTurn = isRetry && wantsRound && !known.isRetryDeferred && pass.contenders.length > 0
-  if (isOutOfTurn && doubtRefusals(turn, prospects.preferred, known)) {
-    change(turn, 'jobClasses', key, { isRetryDeferred: true })
-    dueAt(pass, now + 1)
-    return false
-  }
-  if (wantsRound && now >= known.notBeforeEpochMs && pass.rounds < roundsOpenMax) {
-    change(turn, 'jobClasses', key, {
-      isDue: false,
-      isRetryDeferred: false,
-      isWaitingItsTurn: false,
-      ...(known.isWaitingItsTurn && { excusedEpochMs: now }),
-      ...(isWoken && { excluded: {} }),
-    })
-    const calls = openRound(pass, contender, prospects, limitedBy)
-    if (isRetry) {
-      change(turn, 'openRounds', id, { isRetry })
-      countRetries(turn, calls)
-    }
-    return prospects.kind === 'call' && calls > 0
-  }
-  pass.contenders.push(contender)
-  if (wantsRound || prospects.kind === 'later') {
-    contender.isActive = prospects.kind !== 'none'
-    if (isWoken) change(turn, 'jobClasses', key, { isDue: true })
-    if (limitedBy !== undefined && contender.isActive) pass.limitsInUse.set(limitedBy, id)
-    dueAt(pass, known.notBeforeEpochMs)
-  } else if (isWoken) {
-    const { blocker } = prospects
-    park(turn, known, blocker ? waitsBehind(turn, blocker, rank.tier) : whyNoMoreTasks(turn, job))
-  }
-  return false
-}
-
-/** [QUOTE-6] A plan needs the bids of all sites, and has only one round. */
-const allSites: Prospects = { kind: 'call', preferred: [], skipped: [], limits: {} }
-
-/** [QUEUE-5] [ALLOW-6] Returns why the job may not place tasks now, whatever the sites offer. */
-function whyBarred(
-  pass: Pass,
-  { job, tier }: Rank,
-  limitedBy: string | undefined,
-): Why | undefined {
-  const { tasks, why: note, wait } = queueCapacity(pass.turn, job)
-  if (tasks === 0) return { note, wait: wait! }
-  const before = tier < 0 ? pass.contenders.find(({ isActive }) => isActive)?.job.id : undefined
-  if (before !== undefined) return waitsBehind(pass.turn, before, tier)
-  const first = limitedBy === undefined ? undefined : pass.limitsInUse.get(limitedBy)
-  if (first === undefined || first === job.id) return undefined
-  return {
-    ...waitsBehind(pass.turn, first, tier),
-    note: `job ${labelOf(pass.turn.view, first)} in the same queue has higher priority`,
-  }
-}
-
-/** The view derives a wait for a budget from the current amounts. */
-function whyNoMoreTasks(turn: Turn, job: Job): Why {
-  const [cheapest] = openContracts(turn, job).toSorted((a, b) => Number(a.taskCap - b.taskCap))
-  const unpaid = cheapest && whyNoAllowance(turn, job, cheapest.taskCap)
-  if (unpaid?.reason !== 'allowance') return waitsForSlot
-  return { note: unpaid.note, wait: { reason: unpaid.reason } }
-}
-
-/** Parks a class that waits for capacity. An event wakes it, so it is rarely retried. */
-function park(turn: Turn, jobClass: JobClass, why: Why): void {
-  const { key, retries, first } = jobClass
-  // Free capacity does not wake a class that the site has refused, whose reason would stay `why`.
-  const awaitsEvent =
-    why.wait.reason !== 'allowance' &&
-    !wasRefusedAsBusy(turn, jobClass) &&
-    !wasRefused(turn, jobClass.family, jobClass)
-  change(turn, 'jobClasses', key, {
-    isDue: false,
-    isRetryDeferred: false,
-    // [JOB-7] An award that its host may still decline is no turn to wait for.
-    isWaitingItsTurn: openContracts(turn, turn.view.get('jobs', first)!).length === 0,
-    needsFreeSlot: false,
-    excluded: {},
-    retries: Math.max(retries, retriesSettled),
-    retryEpochMs:
-      turn.now + (awaitsEvent ? busyRetryFactor : 1) * retryDelayMs(turn, retriesSettled),
-  })
-  explainClass(turn, key, why)
-}
-
-/** Opens a round, and returns the number of sites that it calls. */
-function openRound(
-  pass: Pass,
-  { jobClass, job }: Contender,
-  { preferred, skipped, limits }: Prospects,
-  limitedBy: string | undefined,
-): number {
-  const { turn } = pass
-  const { view } = turn
-  const { cores, memoryMib, walltimeSeconds, gpus } = jobClass
-  view.put('openRounds', job.id, {
-    job: job.id,
-    cores,
-    memoryMib,
-    walltimeSeconds,
-    gpus,
-    limitedBy,
-    preferred,
-    skipped,
-    limits,
-    tasks: rangesSize(job.waiting),
-    version: dispatcherOf(turn).version,
-  })
-  const called = openAuction(turn, job.id)
-  const auction = view.get('auctions', auctionKey(job.id, view.get('jobs', job.id)!.round))
-  if (auction?.closedEpochMs === 0) claimRound(pass, job.id)
-  else view.remove('openRounds', job.id)
-  if (called === 0) dueAt(pass, preferred.length > 0 ? classOf(turn, job.id)!.notBeforeEpochMs : 0)
-  return called
 }

@@ -23,17 +23,14 @@ function isStuck({ done, failed, cancelled, waiting, total }: Job): boolean {
   return done + failed + cancelled + rangesSize(waiting) === total
 }
 
-/** Ends the job if its funds or its sites are gone for good, and returns whether it did. */
-export function expireIfHopeless(turn: Turn, job: Job): boolean {
-  if (!isStuck(job)) return false
-  const note =
+/** Returns why the job can never run, if its funds or its sites are gone for good. */
+export function whyHopeless(turn: Turn, job: Job): string | undefined {
+  if (!isStuck(job)) return undefined
+  return (
     (turn.doubt ? undefined : whyTermLapsed(turn, job.id)) ??
     whyRetired(turn, documentOf(turn, job.id)) ??
     overFinalBudget(turn, job)
-  if (note === undefined) return false
-  expire(turn, { ...job, note }, note)
-  classify(turn, job.id)
-  return true
+  )
 }
 
 export function expireOverdue(turn: Turn): void {
@@ -59,8 +56,8 @@ export function expireOverdue(turn: Turn): void {
 }
 
 /** A job that waits for its turn or its allowance [ALLOW-5] could be placed in principle. */
-function mayWait(turn: Turn, { first, why, user, isWaitingItsTurn }: JobClass): boolean {
-  if (isWaitingItsTurn) return true
+function mayWait(turn: Turn, { first, why, user, awaits }: JobClass): boolean {
+  if (awaits === 'turn') return true
   if (whyUnpaid(turn, turn.view.get('jobs', first)!) !== undefined) return true
   return (
     why?.wait.reason === 'resources' &&

@@ -142,8 +142,15 @@ function wakeAt(turn: Turn, site: string, changed: Change): void {
   })
 }
 
-export function wakeClass(turn: Turn, { key }: JobClass): void {
-  change(turn, 'jobClasses', key, { isDue: true, notBeforeEpochMs: 0 })
+/** Has the class evaluated in its next turn. A deferred retry includes that evaluation. */
+export function markDue(turn: Turn, { key }: JobClass): void {
+  const isDeferred = turn.view.get('jobClasses', key)?.state === 'deferred'
+  change(turn, 'jobClasses', key, { state: isDeferred ? 'deferred' : 'due' })
+}
+
+export function wakeClass(turn: Turn, jobClass: JobClass, notBeforeEpochMs = 0): void {
+  markDue(turn, jobClass)
+  change(turn, 'jobClasses', jobClass.key, { notBeforeEpochMs })
 }
 
 /** A pricing program also refuses as `busy`, and no event shows when it would accept. */
@@ -156,11 +163,9 @@ export function wasRefused({ view }: Turn, scope: string, size: TaskSize): boole
   return [...view.entries('siteStates')].some(([, state]) => hasRefused(state, scope, size))
 }
 
-/** Forgets that these sites had no free slot. Returns false if none was known to lack one. */
-export function doubtRefusals(turn: Turn, sites: readonly SiteName[], size: TaskSize): boolean {
-  const full = sites.filter((site) => hasRefused(siteStateOf(turn, site), 'slot', size))
-  for (const site of full) wakeAt(turn, site, 'capacity')
-  return full.length > 0
+/** Forgets that these sites had no free slot. */
+export function doubtRefusals(turn: Turn, sites: readonly SiteName[]): void {
+  for (const site of sites) wakeAt(turn, site, 'capacity')
 }
 
 /** Wakes every class, after a change of the site's own rules or of its users' funds. */
@@ -226,8 +231,8 @@ function hasLostSite({ view }: Turn): boolean {
 
 /** The classes that wait for their turn may now wait for another reason. */
 function retryParked(turn: Turn): void {
-  for (const [key, { isWaitingItsTurn }] of Array.from(turn.view.entries('jobClasses'))) {
-    if (isWaitingItsTurn) change(turn, 'jobClasses', key, { retryEpochMs: turn.now })
+  for (const [key, { awaits }] of Array.from(turn.view.entries('jobClasses'))) {
+    if (awaits === 'turn') change(turn, 'jobClasses', key, { retryEpochMs: turn.now })
   }
 }
 

@@ -22,17 +22,21 @@ export interface Contender {
   readonly jobClass: JobClass
   readonly job: Job
   /** Set if it calls for bids as soon as the open rounds have closed. */
-  isActive: boolean
+  readonly isActive: boolean
   judge?: ReturnType<typeof siteJudge>
   /** By site: why it is ineligible, or '' if it is eligible. */
   readonly verdicts: Map<SiteName, string>
 }
 
-/** The job that is entitled to a site's queue, and the least cores of a task that must yield. */
-interface Blocker {
-  readonly job: JobId
-  readonly cores: number
-}
+/** The tasks that a waiting job keeps out of a site's queue. */
+type Claim = { readonly kind: 'all' } | { readonly kind: 'wide'; readonly coresMin: number }
+
+/** The job that is entitled to a site's queue. */
+type Blocker = Claim & { readonly job: JobId }
+
+/** Tasks with and without GPUs do not compete for queue slots. */
+type Partition = 'cpu' | 'gpu'
+type ByPartition<T> = { [partition in Partition]?: T }
 
 export interface Host {
   readonly site: SiteName
@@ -44,12 +48,11 @@ export interface Host {
   claimedCores: number
   /** Number of open rounds that have called the site. */
   calls: number
-  /** For tasks without and with GPUs: the first job whose open round may need the site's queue. */
-  readonly firstCallers: [Rank | undefined, Rank | undefined]
+  /** The first job whose open round may need the site's queue. */
+  readonly firstCallers: ByPartition<Rank>
   /** Number of contenders that `blockerAt` has examined. */
   examined: number
-  /** For tasks without and with GPUs. */
-  readonly blockers: [Blocker | undefined, Blocker | undefined]
+  readonly blockers: ByPartition<Blocker>
   hasActiveContender: boolean
 }
 
@@ -72,7 +75,9 @@ export interface Pass {
   nextEpochMs: number
 }
 
+export const roundsOpenMax = 32
 const evaluationCost = 40
+const allTasks: Claim = { kind: 'all' }
 
 export function beginPass(turn: Turn): Pass {
   const { view, now } = turn
@@ -112,11 +117,15 @@ function hostOf(turn: Turn, stored: StoredOffer): Host {
     state: siteStateOf(turn, site),
     claimedCores: 0,
     calls: 0,
-    firstCallers: [undefined, undefined],
+    firstCallers: {},
     examined: 0,
-    blockers: [undefined, undefined],
+    blockers: {},
     hasActiveContender: false,
   }
+}
+
+export function partitionOf({ gpus }: TaskSize): Partition {
+  return gpus > 0 ? 'gpu' : 'cpu'
 }
 
 export function dueAt(pass: Pass, epochMs: number): void {
@@ -147,9 +156,9 @@ export function claimRound(pass: Pass, id: JobId): void {
 
 function claimQueue(pass: Pass, { site, firstCallers }: Host, job: Job, jobClass: JobClass): void {
   if (jobClass.declinedBy?.includes(site)) return
-  const kind = jobClass.gpus > 0 ? 1 : 0
+  const partition = partitionOf(jobClass)
   const rank = pendingRank(pass, job, jobClass)
-  if (compareRanks(rank, firstCallers[kind] ?? rank) <= 0) firstCallers[kind] = rank
+  if (compareRanks(rank, firstCallers[partition] ?? rank) <= 0) firstCallers[partition] = rank
 }
 
 /** [ALLOW-6] Ranks a pending job. Jobs beyond their allowance follow all others. */
@@ -205,32 +214,42 @@ export function blockerAt(pass: Pass, host: Host, size: TaskSize): JobId | undef
   for (; host.examined < pass.contenders.length; host.examined++) {
     const contender = pass.contenders[host.examined]!
     const { jobClass, job, isActive } = contender
-    const kind = jobClass.gpus > 0 ? 1 : 0
-    const cores = isActive ? 0 : blockedFrom(pass, host, contender)
-    if (!isActive && cores >= (host.blockers[kind]?.cores ?? Infinity)) continue
+    const partition = partitionOf(jobClass)
+    const claim = isActive ? allTasks : claimOf(pass, host, contender)
+    const isStronger = claim !== undefined && !covers(host.blockers[partition], claim)
+    if (!isActive && !isStronger) continue
     if (jobClass.declinedBy?.includes(host.site) || !isEligible(pass, contender, host)) continue
     if (isActive) {
       host.hasActiveContender = true
       host.claimedCores += jobClass.jobs * rangesSize(job.waiting) * jobClass.cores
     }
-    if (cores < (host.blockers[kind]?.cores ?? Infinity)) {
-      host.blockers[kind] = { job: job.id, cores }
-    }
+    if (isStronger) host.blockers[partition] = { ...claim, job: job.id }
   }
-  const blocker = host.blockers[size.gpus > 0 ? 1 : 0]
-  return blocker && size.cores >= blocker.cores ? blocker.job : undefined
+  const blocker = host.blockers[partitionOf(size)]
+  return blocker && keepsOut(blocker, size.cores) ? blocker.job : undefined
 }
 
-/** Returns the least cores of a task that may not be queued at the site before the class. */
-function blockedFrom(pass: Pass, host: Host, { jobClass, job }: Contender): number {
-  if (hasRefused(host.state, jobClass.family, jobClass)) return Infinity
+function keepsOut(claim: Claim, cores: number): boolean {
+  return claim.kind === 'all' || cores >= claim.coresMin
+}
+
+/** Returns whether an earlier job already keeps out all tasks that a claim does. */
+function covers(blocker: Blocker | undefined, claim: Claim): boolean {
+  if (!blocker) return false
+  return claim.kind === 'all' ? blocker.kind === 'all' : keepsOut(blocker, claim.coresMin)
+}
+
+/** Returns the tasks that may not be queued at the site before the class, if any. */
+function claimOf(pass: Pass, host: Host, { jobClass, job }: Contender): Claim | undefined {
+  if (hasRefused(host.state, jobClass.family, jobClass)) return undefined
   // Narrow tasks would keep the queue full, and a wide task would never enter it.
-  if (hasRefused(host.state, 'queue', jobClass) && freeSlotsAt(host, jobClass) === 0) return 0
+  if (hasRefused(host.state, 'queue', jobClass) && freeSlotsAt(host, jobClass) === 0)
+    return allTasks
   // Overdue tasks may be stuck at a limit of their account, which does not apply to other users.
   const overdue = pass.overdue.get(backlogKey(host.site, jobClass.user)) ?? 0
   const queued = backlogOf(pass.turn, host.site, jobClass.user)
   const hasPlace = queued === 0 ? occupiesHost(pass, host, job, jobClass) : queued > overdue
-  return hasPlace ? jobClass.cores : Infinity
+  return hasPlace ? { kind: 'wide', coresMin: jobClass.cores } : undefined
 }
 
 /** Such an array gets no further contract, and sends its next task when one of its own ends. */

@@ -50,7 +50,7 @@ export function prospectsOf(pass: Pass, contender: Contender, occasion: Occasion
     // A released site does not state whether it could backfill.
     const mayBeFree = occasion !== 'parked' && host.offer.cores_idle === undefined
     const isFree = mayBeFree || (freeSlotsAt(host, jobClass) > 0 && !refused('slot'))
-    const mayQueue = !refused('queue') && (occasion !== 'parked' || !jobClass.needsFreeSlot)
+    const mayQueue = !refused('queue') && (occasion !== 'parked' || jobClass.awaits !== 'freeSlot')
     const room = mayQueue ? queueRoom(turn, host.offer, jobClass).tasks : 0
     if (occasion === 'parked' && ((!isFree && room === 0) || refused(jobClass.family))) {
       if (pass.contenders.length + host.calls > 0) skipped.push(site)

@@ -12,7 +12,7 @@ import { atOnceLeft, closeContract, openContracts } from '../records.ts'
 import { isBrief, sharedOut } from '../sharing.ts'
 import { commitTasks, prefersFewTranches } from '../tranches.ts'
 import { queueRoom } from './backlog.ts'
-import { blockerAt, idleCores, type Pass } from './pass.ts'
+import { blockerAt, idleCores, partitionOf, type Pass } from './pass.ts'
 import { compareRanks, type Rank } from './priority.ts'
 
 const contractCost = 25
@@ -62,11 +62,11 @@ export function refill(pass: Pass, jobClass: JobClass, rank: Rank): void {
 /** [QUEUE-8] A contract needs no round, so its tasks would enter the host's queue first. */
 function awaitsEarlierRound(
   pass: Pass,
-  { gpus }: JobClass,
+  jobClass: JobClass,
   rank: Rank,
   { host, planned }: HomeContract,
 ): boolean {
-  const first = pass.hosts.get(host)?.firstCallers[gpus > 0 ? 1 : 0]
+  const first = pass.hosts.get(host)?.firstCallers[partitionOf(jobClass)]
   if (!first || first.job.id === rank.job.id || planned !== undefined) return false
   return compareRanks(first, rank) < 0
 }

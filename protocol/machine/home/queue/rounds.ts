@@ -5,12 +5,12 @@ import type { SiteName } from '../../../base/ids.ts'
 import { isRejection } from '../../../rules/jobs/run.ts'
 import type { Bid } from '../../../rules/market/bid.ts'
 import type { Auction, AuctionEntry, Job } from '../../model/home-records.ts'
-import type { JobClass, OpenRound } from '../../model/queue-records.ts'
+import type { Awaited, JobClass, OpenRound } from '../../model/queue-records.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { atOnceLeft, documentOf } from '../records.ts'
 import { queueRoom } from './backlog.ts'
 import { classify, classOf, retryDelayMs, sizeOf } from './classes.ts'
-import { exclude, isLastingReason, rememberRefusal } from './parking.ts'
+import { exclude, isLastingReason, markDue, rememberRefusal } from './parking.ts'
 
 /** Minimum interval between the rounds of a class that place nothing. */
 const roundGapMs = 200
@@ -64,9 +64,13 @@ export function noteRound(turn: Turn, { id }: Job, outcome: Outcome, awarded: nu
   if (before && awarded > 0) {
     const retryEpochMs = now + retryDelayMs(turn, 0)
     // [JOB-7] The job itself has made progress only once its host accepts the tasks.
-    const excusedEpochMs = before.key === id ? before.excusedEpochMs : now
+    const excusedEpochMs = before.isExclusive ? before.excusedEpochMs : now
     const progress = { retries: 0, retryEpochMs, excusedEpochMs, why: undefined }
-    change(turn, 'jobClasses', before.key, { ...progress, declinedBy: [], needsFreeSlot: false })
+    change(turn, 'jobClasses', before.key, {
+      ...progress,
+      declinedBy: [],
+      awaits: afterFullRound(before),
+    })
   }
   classify(turn, id)
   if (!round) return
@@ -74,20 +78,26 @@ export function noteRound(turn: Turn, { id }: Job, outcome: Outcome, awarded: nu
   const jobClass = classOf(turn, id)
   if (!jobClass) return
   // [ANNOUNCE-20] A follow-up round opens immediately.
-  if (outcome.hasMoreSites) return change(turn, 'jobClasses', jobClass.key, { isDue: true })
+  if (outcome.hasMoreSites) return markDue(turn, jobClass)
   const isLimited = atOnceLeft(turn, view.get('jobs', id)!) === 0
   const declinedBy = isLimited ? [] : rememberDeclines(turn, jobClass, round, outcome)
-  const needsFreeSlot =
+  const hasUncalled =
     outcome.unnamed?.not_shortlisted !== undefined ||
     Object.values(outcome.entries).some(isNotShortlisted)
   const notBeforeEpochMs = now + Math.min(roundGapMs, retryDelayMs(turn, 0))
-  change(turn, 'jobClasses', jobClass.key, { declinedBy, needsFreeSlot, notBeforeEpochMs })
+  const awaits = hasUncalled ? 'freeSlot' : afterFullRound(jobClass)
+  change(turn, 'jobClasses', jobClass.key, { declinedBy, awaits, notBeforeEpochMs })
   if (round.isRetry || !Object.values(outcome.entries).some(({ kind }) => kind === 'silent')) return
   // A call or its response may have been lost, and no event would follow that.
   change(turn, 'jobClasses', jobClass.key, {
     retries: 0,
     retryEpochMs: now + retryDelayMs(turn, 0),
   })
+}
+
+/** The next job of the class may have been parked while the round was open. */
+function afterFullRound({ awaits }: JobClass): Awaited {
+  return awaits === 'turn' ? 'turn' : 'change'
 }
 
 function isNotShortlisted(entry: AuctionEntry): boolean {
