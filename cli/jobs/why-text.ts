@@ -23,8 +23,8 @@ export function bidText(row: WhyRow): string {
   else if (row.slots !== undefined) parts.push(plural(row.slots, 'slot'))
   if (row.taskPrice !== undefined) parts.push(`${amountText(row.taskPrice)} per task`)
   if (row.transferSeconds) parts.push(`${formatBytes(row.transferBytes ?? 0)} to move`)
-  if (row.startInSeconds !== undefined && !isStartUnknown(row))
-    parts.push(`start ${inSeconds(row.startInSeconds)}`)
+  if (isStartUnknown(row)) parts.push('start unknown')
+  else if (row.startInSeconds !== undefined) parts.push(`start ${inSeconds(row.startInSeconds)}`)
   if (row.completionInSeconds !== undefined) {
     parts.push(`done ${inSeconds(row.completionInSeconds)}`)
   }
@@ -33,7 +33,7 @@ export function bidText(row: WhyRow): string {
 
 /** A bid without a free slot does not start now, even if the site states no delay. */
 export function isStartUnknown({ slots, startInSeconds }: WhyRow): boolean {
-  return slots === 0 && startInSeconds === 0
+  return slots === 0 && !startInSeconds
 }
 
 export function verdictText(row: WhyRow): string {

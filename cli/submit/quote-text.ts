@@ -11,7 +11,7 @@ import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { clockText, credits, inLocalTime, printable, table } from '../base/output.ts'
-import { bidTermsText, reasonText, verdictText } from '../jobs/why-text.ts'
+import { bidTermsText, isStartUnknown, reasonText, verdictText } from '../jobs/why-text.ts'
 
 const sitesNamed = 2
 const together: Readonly<Record<number, string>> = { 1: 'no single site', 2: 'no two sites' }
@@ -63,7 +63,7 @@ export function plansText(context: Context, response: QuoteResponse, all: boolea
       row.sites.map(({ site }) => site).join(' + '),
       ...(hasTransfer ? [toMoveText(row)] : []),
       startText(row, now),
-      clockText(row.doneEpochMs, now),
+      row.isDoneUnknown ? 'unknown' : clockText(row.doneEpochMs, now),
       inCents(row.atMost),
       ...(hasTypical ? [row.usually === undefined ? '-' : inCents(row.usually)] : []),
     ]),
@@ -78,7 +78,8 @@ export function inCents(amount: string): string {
   return credits(String(((BigInt(amount) + cent - 1n) / cent) * cent))
 }
 
-function startText({ startsEpochMs }: PlanRow, now: number): string {
+function startText({ startsEpochMs, isStartUnknown }: PlanRow, now: number): string {
+  if (isStartUnknown) return 'unknown'
   return startsEpochMs <= now ? 'now' : `by ${clockText(startsEpochMs, now)}`
 }
 
@@ -194,7 +195,10 @@ export function noPlan({ document, constraints }: QuotedJob, response: QuoteResp
   }
   const { deadline_ms: deadline = 0, sites_max: sitesMax = 0 } = constraints
   if (deadline > 0 && constraints.late !== 'finish') {
-    const lines = excludedLines(response, false).map((line) => `\n  ${line}`)
+    const unknown = bids
+      .filter(isStartUnknown)
+      .map(({ site }) => `${site}: the wait is unknown; without a plan, the job can queue there`)
+    const lines = [...unknown, ...excludedLines(response, false)].map((line) => `\n  ${line}`)
     return failure(
       'no_plan',
       `no plan finishes all ${tasks} tasks by ${clockText(deadline, madeEpochMs)}; specify a ` +

@@ -9,6 +9,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { tasksOf, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { unknownPieces, type JobPieces } from '../../protocol/rules/market/locality/pieces.ts'
+import { unknownWaitSeconds } from '../../protocol/rules/market/queue-wait.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
 import { refused, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -16,7 +17,7 @@ import { refusalOf } from '../loop/refusals.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
-import { whyRow } from '../views/jobs/job-view.ts'
+import { whyRow } from '../views/jobs/start/why-row.ts'
 import { searchRentals, type RentalSearch } from './rental-quotes.ts'
 import { checkJobDocument } from './submit/submission.ts'
 
@@ -232,6 +233,8 @@ function planRow(
     sites: plan.shares.map(({ host: site, tasks }) => ({ site, tasks })),
     startsEpochMs: now + plan.startSeconds * 1_000,
     doneEpochMs: now + plan.doneSeconds * 1_000,
+    ...(plan.startSeconds >= unknownWaitSeconds && { isStartUnknown: true }),
+    ...(plan.doneSeconds >= unknownWaitSeconds && { isDoneUnknown: true }),
     ...(transfers.length > 0 && {
       transferBytes: transfers.reduce((sum, { bytes }) => sum + bytes, 0),
       transferSeconds: Math.max(...transfers.map(({ seconds }) => seconds)),

@@ -11,6 +11,9 @@ export interface PlanRow {
   readonly startsEpochMs: number
   /** When the last task finishes, if every task uses its full walltime. */
   readonly doneEpochMs: number
+  /** A site does not know its wait. The time above is then a placeholder, decades from now. */
+  readonly isStartUnknown?: true
+  readonly isDoneUnknown?: true
   /** Input bytes that the sites must fetch, in total. Absent if the job's inputs are small. */
   readonly transferBytes?: number
   /** The longest of their estimated transfers. The start and end times include the transfers. */

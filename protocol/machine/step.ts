@@ -77,6 +77,7 @@ import { onHeartbeatAck, onHomeUp } from './host/heartbeat.ts'
 import { storeCalendar } from './host/rentals/calendar-reads.ts'
 import { onMachineLocated, onPeers } from './host/rentals/peers.ts'
 import { reportMarked } from './host/reports.ts'
+import { storeCapacity } from './host/requests/estimates.ts'
 import { onRequestTested } from './host/requests/tests.ts'
 import { onSourcesFailed } from './host/source-failures.ts'
 import { onStagingProgressed } from './host/staging-progress.ts'
@@ -187,7 +188,7 @@ function route(turn: Turn, event: Event): void {
     case 'noticeDelivered':
       return onNoticeDelivered(turn, event)
     case 'capacityObserved':
-      turn.view.put('capacity', 'own', event.capacity)
+      storeCapacity(turn, event.capacity)
       return refresh(turn)
     case 'calendarRead':
       storeCalendar(turn, event)

@@ -377,7 +377,7 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
       const verdict =
         shape.cores > 1 && shape.walltimeSeconds === 20
           ? ({ kind: 'rejected', words: 'too short' } as const)
-          : ({ kind: 'accepted' } as const)
+          : ({ kind: 'accepted', waitSeconds: (shape.cores - 1) * 600 } as const)
       return void happens(site, { kind: 'requestTested', test, verdict, commands: 2 })
     }
     case 'stageTranche':

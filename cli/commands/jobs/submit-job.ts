@@ -158,7 +158,10 @@ function submittedText(
   if (id !== jobLabel(submitted)) parts.push(`number ${submitted.number}`)
   const summary = [document.name, ...parts].join(', ')
   const plan = choice
-    ? `  ${document.sites.join(' + ')}, done by ` + `${clockText(now + choice.doneInMs, now)}\n`
+    ? `  ${document.sites.join(' + ')}, ` +
+      (choice.plan.isDoneUnknown
+        ? 'wait unknown\n'
+        : `done by ${clockText(now + choice.doneInMs, now)}\n`)
     : ''
   return (
     hangingText(`job ${context.style.bold(id)} submitted: ${summary}`, columns) +

@@ -1,5 +1,6 @@
 // Tests a request with `sbatch --test-only`, which runs the site's filters and submits nothing.
 
+import { clock } from '../../system/clock.ts'
 import type { SchedulerDialect } from '../batch/dialect.ts'
 import { refusalOf } from './output.ts'
 
@@ -19,10 +20,21 @@ export const testOnly: NonNullable<SchedulerDialect['test']> = {
     argv: [program, '--test-only', ...args],
   }),
   read({ code, stderr }) {
-    if (code === 0) return { kind: 'accepted' }
+    if (code === 0) return { kind: 'accepted', ...waitIn(stderr) }
     const refusal = judged.test(stderr) && !noStart.test(stderr) ? refusalOf(stderr) : undefined
     return refusal && refusal.reason !== 'full'
       ? { kind: 'rejected', words: refusal.words }
       : { kind: 'unknown' }
   },
+}
+
+/** Slurm assumes a year for a job without a time limit. */
+const waitSecondsMax = 300 * 86_400
+
+/** [BID-16] The command runs with SLURM_TIME_FORMAT=%s. */
+function waitIn(stderr: string): { readonly waitSeconds?: number } {
+  const start = /\bJob \d+ to start at (\d{10}) /.exec(stderr)?.[1]
+  if (start === undefined) return {}
+  const waitSeconds = Math.max(0, Number(start) - Math.floor(clock.now() / 1_000))
+  return waitSeconds < waitSecondsMax ? { waitSeconds } : {}
 }

@@ -13,7 +13,6 @@ import {
   type TaskRow,
   type UsedRow,
   type WhyResponse,
-  type WhyRow,
 } from '../../../protocol/api/jobs.ts'
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import { timeText } from '../../../protocol/base/iso-time.ts'
@@ -27,7 +26,6 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
-import { reasonPhrase } from '../../../protocol/base/standard-names.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
@@ -38,7 +36,6 @@ import type { JobControl, RequestRecord } from '../../../protocol/machine/model/
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import type {
   Auction,
-  AuctionEntry,
   HomeContract,
   HomeTask,
   Job,
@@ -49,7 +46,6 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { legacyWaitReason } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { withoutPlatform } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
-import { startSeconds } from '../../../protocol/rules/market/award.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
 import { failingPlaces, givenBack } from './failures/failing-places.ts'
@@ -62,6 +58,7 @@ import { queuingHosts, withCurrentReason } from './pending-reason.ts'
 import { rentalOf, withRentalTimes } from './rental-view.ts'
 import { argsOf } from './script-args.ts'
 import { stagingOf, transfersOf } from './staging-view.ts'
+import { whyRow } from './start/why-row.ts'
 import { witnessWait } from './start/witness-wait.ts'
 import { preemptedRow, taskRow } from './task-row.ts'
 
@@ -443,55 +440,5 @@ function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['roun
     rows,
     ...(unnamed.length > 0 && { unnamed }),
     ...(others.length > 0 && { otherPolicies: others }),
-  }
-}
-
-export function whyRow(site: string, entry: AuctionEntry): WhyRow {
-  switch (entry.kind) {
-    case 'asked':
-      return { site, verdict: 'silent', detail: 'invited to bid; no response yet' }
-    case 'silent':
-      return { site, verdict: 'silent', detail: 'invited to bid; no response within the window' }
-    case 'late':
-      return { site, verdict: 'late', detail: 'responded after the window had closed' }
-    case 'withdrew':
-      return {
-        site,
-        verdict: 'refused',
-        reason: 'withdrew',
-        detail: `won, then ${reasonPhrase(entry.reason)}`,
-      }
-    case 'unfit': {
-      const verdict = entry.reason === 'not_shortlisted' ? 'not_asked' : 'unfit'
-      return { site, verdict, reason: entry.reason, detail: entry.detail }
-    }
-    case 'refused':
-      return {
-        site,
-        verdict: 'refused',
-        reason: entry.reason,
-        detail: entry.detail,
-        ...(entry.nextEpochMs !== undefined && { nextEpochMs: entry.nextEpochMs }),
-      }
-    case 'bid':
-      return {
-        site,
-        verdict: 'bid',
-        slots: entry.bid.slots,
-        queueSlots: entry.bid.queue_slots,
-        ...(entry.transfer && {
-          transferBytes: entry.transfer.bytes,
-          transferSeconds: entry.transfer.seconds,
-        }),
-        startInSeconds: startSeconds(entry),
-        completionInSeconds: entry.completionSeconds,
-        taskPrice: String(entry.taskCap),
-        ...(entry.bid.allocated && { allocated: entry.bid.allocated }),
-        ...(entry.bid.notice_s !== undefined && { noticeSeconds: entry.bid.notice_s }),
-        awardedTasks: entry.awarded,
-        ...(entry.rank > 0 && { rank: entry.rank }),
-        ...(entry.bid.next_ms !== undefined && { nextEpochMs: entry.bid.next_ms }),
-        ...entry.leftOut,
-      }
   }
 }

@@ -228,7 +228,7 @@ export const whyRow = named(
     detail: optional(string()),
     slots: optional(integer()),
     queueSlots: optional(integer()),
-    startInSeconds: optional(integer()),
+    startInSeconds: optional(integer('Absent, as is the completion, if the wait is unknown.')),
     completionInSeconds: optional(integer()),
     noticeSeconds: optional(integer('Set if the bid is for interruptible capacity: its notice.')),
     allocated: optional(

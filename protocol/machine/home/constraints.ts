@@ -8,9 +8,10 @@ import { describeStageRefusal } from '../../rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../rules/jobs/output-patterns.ts'
 import type { JobChange } from '../../rules/jobs/request.ts'
 import { perRequestedCore } from '../../rules/market/allocation-unit.ts'
-import { startSeconds, type RankedBid, type Transfer } from '../../rules/market/award.ts'
+import { knownStartSeconds, type RankedBid, type Transfer } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
 import {
+  capacityAtHome,
   capacityInTime,
   runMs,
   timesOf,
@@ -124,9 +125,14 @@ export function withinTerms(
   const offset = document.rental && whyClockDiffers(turn, bid.host)
   if (offset !== undefined) return { bid, leftOut: { reason: 'unreachable', detail: offset } }
   if (!times) return { bid }
-  const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), stagedAt(turn, transfer))
+  const capacity = bid.host === turn.self.site ? capacityAtHome(slotsOf(bid)) : slotsOf(bid)
+  const { slots, queueSlots } = capacityInTime(times, capacity, stagedAt(turn, transfer))
   if (slots + queueSlots > 0) return { bid: { ...bid, slots, queue_slots: queueSlots } }
-  const startMs = turn.now + startSeconds({ bid, transfer }) * 1_000
+  const seconds = knownStartSeconds({ bid, transfer })
+  if (seconds === undefined) {
+    return { bid, leftOut: { reason: 'too_late', detail: 'the wait in its queue is unknown' } }
+  }
+  const startMs = turn.now + seconds * 1_000
   const doneMs = startMs + runMs(times.walltimeSeconds, bid.speed_permille)
   const detail =
     startMs > times.startMs
@@ -148,13 +154,13 @@ function slotsOf(bid: Bid): TimedCapacity {
   }
 }
 
-/** [AWARD-6] For jobs that run even when late, ranks sites that can meet the deadline first. */
+/** [AWARD-6] Ranks the sites first that are known to meet the deadline. */
 export function inTimeFirst(
   turn: Turn,
   document: ConstrainedJob,
   ranked: readonly RankedBid[],
 ): readonly RankedBid[] {
-  const times = document.late === 'finish' ? timesOf(document) : undefined
+  const times = timesOf(document)
   if (!times) return ranked
   const isInTime = ({ bid, transfer }: RankedBid): boolean => {
     const { slots, queueSlots } = capacityInTime(times, slotsOf(bid), stagedAt(turn, transfer))

@@ -9,8 +9,9 @@ import { emptyRanges, rangesSize, subtractRanges, type Ranges } from '../../base
 import { formatDuration } from '../../base/units.ts'
 import { checkResources, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
-import { startSeconds } from '../../rules/market/award.ts'
+import { knownStartSeconds } from '../../rules/market/award.ts'
 import {
+  capacityAtHome,
   latestStart,
   reserveMs,
   runMs,
@@ -46,7 +47,8 @@ export function strictTimes(turn: Turn, id: JobId): Times | undefined {
 export function leftInTime(turn: Turn, contract: HomeContract): number {
   const times = strictTimes(turn, contract.job)
   if (!times) return Infinity
-  const slots = { ...contract, queueSeconds: contract.queueSeconds ?? 0 }
+  const stated = { ...contract, queueSeconds: contract.queueSeconds ?? 0 }
+  const slots = contract.host === turn.self.site ? capacityAtHome(stated) : stated
   const from = Math.max(turn.now, contract.stagedEpochMs ?? 0)
   return Math.max(0, tasksInTime(times, slots, from) - contract.outstanding)
 }
@@ -179,7 +181,9 @@ function missedText(
   const auction = turn.view.get('auctions', auctionKey(id, round))
   for (const [site, entry] of Object.entries(auction?.entries ?? {})) {
     if (entry.kind !== 'bid' || entry.leftOut?.reason !== 'too_late') continue
-    const seconds = isStart ? startSeconds(entry) : entry.completionSeconds
+    const start = knownStartSeconds(entry)
+    if (start === undefined) continue
+    const seconds = isStart ? start : entry.completionSeconds
     const lateMs = auction!.closedEpochMs + seconds * 1_000 - latestMs
     if (lateMs > 0 && (!soonest || lateMs < soonest.lateMs)) soonest = { site, lateMs }
   }

@@ -12,6 +12,7 @@ import {
   type PlannedSite,
   type Share,
 } from '../../rules/market/plans.ts'
+import { unknownWaitSeconds } from '../../rules/market/queue-wait.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { planBids, planConstraint } from './planning.ts'
@@ -57,9 +58,10 @@ export function noPlanNote(turn: Turn, job: Job, entries: Readonly<Entries>): st
   const tasks = size === 1 ? 'the task' : `all ${size} tasks`
   if (!soonest) return `the bidding sites combined cannot run ${tasks}`
   const { cost, doneSeconds } = soonest
+  const time = doneSeconds < unknownWaitSeconds ? formatDuration(doneSeconds) : 'an unknown time'
   return (
     `no plan for ${tasks} meets the quoted cost and time; the fastest costs at most ` +
-    `${formatCredits(cost)} and takes ${formatDuration(doneSeconds)}`
+    `${formatCredits(cost)} and takes ${time}`
   )
 }
 

@@ -5,6 +5,7 @@ import { limits } from '../../base/limits.ts'
 import { rangesSize, rangesValues } from '../../base/ranges.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import { lanesOf, sharesOf, type Lanes } from '../../rules/market/late-binding.ts'
+import { unknownWaitSeconds } from '../../rules/market/queue-wait.ts'
 import { outboxFull } from '../ledger/delivery.ts'
 import { reach } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
@@ -114,6 +115,9 @@ export function expectedStart(
   tasks: number,
 ): ExpectedStart {
   const { slots, queueSeconds = 0, stagedEpochMs = 0, outstanding, committed } = contract
+  if (slots === 0 && queueSeconds >= unknownWaitSeconds) {
+    return { awardedEpochMs: turn.now, dueEpochMs: turn.now + unknownWaitSeconds * 1_000 }
+  }
   const isFirst = committed === 0
   const first =
     Math.max(turn.now, stagedEpochMs) + (isFirst && slots === 0 ? queueSeconds * 1_000 : 0)
@@ -125,6 +129,11 @@ export function expectedStart(
     dueEpochMs: first + (waves === 0 ? 0 : waves * paceOf(turn, job, contract)),
     ...(isFirst && { promisedEpochMs: first }),
   }
+}
+
+/** [BID-16] Tasks with an unknown wait are never overdue, and their host has promised no start. */
+export function isStartKnown(start: Pick<ExpectedStart, 'awardedEpochMs' | 'dueEpochMs'>): boolean {
+  return start.dueEpochMs - start.awardedEpochMs < unknownWaitSeconds * 1_000
 }
 
 /** Returns when each slot of the host is free. No slot is free before the inputs are staged. */

@@ -3,7 +3,7 @@
 
 import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
-import type { Sid, SiteName } from '../../base/ids.ts'
+import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { formatCredits, formatPermille } from '../../base/units.ts'
@@ -22,12 +22,14 @@ import {
 } from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import { isBuyerOnly } from '../../rules/market/offer.ts'
+import { unknownWaitSeconds } from '../../rules/market/queue-wait.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import type { BidderResponse, EventOf } from '../model/events.ts'
-import type { AnsweredCall, DecidedBy } from '../model/host-records.ts'
+import type { AnsweredCall, DecidedBy, OpenBid } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
+import type { RequestShape } from '../model/request-records.ts'
 import { openBidKey } from '../model/tables.ts'
 import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf } from './accounts.ts'
@@ -59,12 +61,13 @@ import {
   type TaskPrice,
 } from './prices.ts'
 import { queueShareOf } from './queue-share.ts'
-import { queueSeconds, tasksBesideBookings, tasksFittingNow } from './queue.ts'
+import { tasksBesideBookings, tasksFittingNow } from './queue.ts'
 import { noteCall, noteOutcome } from './recent-calls.ts'
 import { tasksLeft } from './refusals.ts'
 import { considerRental } from './rentals/availability.ts'
 import { awaitCalendar, takeWaitingCalls } from './rentals/calendar-reads.ts'
 import { needsCalendar } from './rentals/reservable.ts'
+import { waitFor } from './requests/estimates.ts'
 import { shapeOf } from './requests/shapes.ts'
 import { awaitTest, canTest, takeTestedCalls, whyRejected } from './requests/tests.ts'
 import { routeFor, withinRoute } from './routing/routes.ts'
@@ -100,15 +103,12 @@ function respond(turn: Turn, call: Announcement, { mayWait } = { mayWait: true }
   const key = openBidKey(from, call.auction)
   const existing = turn.view.get('openBids', key)
   // A repeated call receives the same bid, and nothing is reserved twice.
-  if (existing) return sendBid(turn, from, existing.note, existing.bid.tariff)
+  if (existing) return sendBid(turn, existing)
   // [BIDDER-4] The pricing program is already processing this call.
   if (turn.view.get('openQuestions', key)) return undefined
   const considered = consider(turn, call)
   if (!considered.ok) return refuseCall(turn, call, considered.refusal, { by: 'rules' })
-  const { price, account } = considered.value
-  // A rental is submitted into a reservation, which has limits of its own.
-  const isTested = canTest(turn) && call.start_ms === undefined
-  const shape = isTested && shapeOf(turn, call, { queue: price.row.queue, account })
+  const { shape } = considered.value
   if (shape && mayWait && awaitTest(turn, call, shape)) return undefined
   const rejection = shape && whyRejected(turn, shape)
   if (rejection) return refuseCall(turn, call, rejection, { by: 'rules' })
@@ -127,6 +127,8 @@ interface Considered {
   readonly chosen: string | undefined
   readonly room: BidCapacity
   readonly account: ChosenAccount | undefined
+  /** Present if the scheduler can test the request. */
+  readonly shape: RequestShape | undefined
 }
 
 /**
@@ -157,7 +159,12 @@ function consider(
     call.home !== turn.self.site
   if (price.sid === undefined && !mayPost) return refuse(noPrices)
   const account = accountOf(turn, call.home, call.owner, startMs)
-  const known = hostStateFor(turn, call, { price, factorPermille })
+  // A rental is submitted into a reservation, which has limits of its own.
+  const isTested = canTest(turn) && startMs === undefined && account.ok
+  const shape = isTested
+    ? shapeOf(turn, call, { queue: row.queue, account: account.value })
+    : undefined
+  const known = hostStateFor(turn, call, { price, factorPermille, shape })
   if (!known) return refuse(noScheduler)
   const state = account.ok ? known : { ...known, noAccount: account.refusal.detail }
   const route = routeFor(turn, call, row.queue)
@@ -176,6 +183,7 @@ function consider(
     price,
     factorPermille,
     chosen,
+    shape,
     room: withinRoute(turn, call, { room: capacity.value, queue: row.queue, allocated }),
     account: account.ok ? account.value : undefined,
   })
@@ -269,7 +277,9 @@ function bid(
     tariff: tariff.value,
     factor_permille: factorPermille,
     speed_permille: rates.speed_permille,
-    queue_seconds: room.queueSeconds,
+    // [BID-16] Released homes require a number, and 0.4.0 shows this one as an unknown start.
+    queue_seconds:
+      room.queueSeconds < unknownWaitSeconds ? room.queueSeconds : call.walltime_seconds,
     valid_seconds: self.market.bidValidSeconds,
     ...(room.nextMs !== undefined && { next_ms: room.nextMs }),
     ...(room.limit !== undefined && { limit: clip(room.limit, 500) }),
@@ -285,7 +295,7 @@ function bid(
     auction: call.auction,
     home: call.home,
     noteHash: sha256Hex(note),
-    bid: response,
+    bid: { ...response, queue_seconds: room.queueSeconds },
     slots: room.slots,
     note,
     cores,
@@ -318,12 +328,13 @@ function bid(
     asked: { factorPermille, task },
     outcome: { kind: 'open' },
   })
-  sendBid(turn, call.home, note, tariff.value)
+  sendBid(turn, turn.view.get('openBids', key)!)
 }
 
-function sendBid(turn: Turn, to: SiteName, note: string, tariff: Sid): void {
-  const tariffNote = turn.view.get('tariffNotes', tariff) ?? ''
-  send(turn, to, { kind: 'answer', note, tariff: tariffNote })
+function sendBid(turn: Turn, { home, note, bid }: OpenBid): void {
+  const tariff = turn.view.get('tariffNotes', bid.tariff) ?? ''
+  const isKnown = bid.queue_seconds < unknownWaitSeconds
+  send(turn, home, { kind: 'answer', note, tariff, wait_known: Number(isKnown) })
 }
 
 const noScheduler = {
@@ -355,7 +366,7 @@ function refuseCall(
 function hostStateFor(
   turn: Turn,
   call: Announcement,
-  { price, factorPermille }: Pick<Considered, 'price' | 'factorPermille'>,
+  { price, factorPermille, shape }: Pick<Considered, 'price' | 'factorPermille' | 'shape'>,
 ): HostState | undefined {
   const { self } = turn
   const { queue } = price.row
@@ -377,8 +388,8 @@ function hostStateFor(
     call.grant === undefined || home === self.site ? undefined : authorityHeadroom(turn, call.grant)
   const limited = headroom && headroom.left < paid ? headroom : undefined
   const left = (limited?.left ?? paid) - bids.worth
-  const secondsUntilStart = queueSeconds(turn, call, { queue, allocated })
-  const mayBackfill = secondsUntilStart === 0 && call.tasks > 1 && ours.cores > free.cores
+  const wait = waitFor(turn, call, { queue, allocated, shape })
+  const mayBackfill = wait.secondsUntilStart === 0 && call.tasks > 1 && ours.cores > free.cores
   return {
     coresFree: free.cores,
     coresReserved: ours.cores,
@@ -404,7 +415,7 @@ function hostStateFor(
         (limited?.detail ??
           `${home} may ${call.grant === undefined ? 'owe' : 'pay'} the host only ` +
             `${formatCredits(left > 0n ? left : 0n)} more`),
-    secondsUntilStart,
+    ...wait,
     ...(mayBackfill && {
       tasksBackfilled: Math.max(1, tasksFittingNow(turn, call, { queue, allocated })),
     }),

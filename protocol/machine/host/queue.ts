@@ -1,6 +1,6 @@
 // Estimates when a task would start at this host, for bids. Uses the host's own records of running
-// tasks and their walltimes, queued tasks and their order, and reservations. The scheduler is not
-// queried, because the response to a call must not wait for it.
+// tasks and their walltimes, queued tasks and their order, and reservations. For a cluster with
+// other jobs, see requests/estimates.ts.
 
 import { compareBytes } from '../../base/ids.ts'
 import { rangesSize, rangesValues } from '../../base/ranges.ts'
@@ -26,7 +26,9 @@ type Waiting = HostQueue['waiting'][number]
 /** Maximum number of tasks inspected individually. The rest are assumed to be queued. */
 const inspectedMax = 2_000
 
-interface QueueScope {
+export interface QueueScope {
+  /** Assume that the cluster runs only the tasks of gridnode. */
+  readonly ignoresOthers?: true
   /** The scheduler queue, if a row of the price list names one. */
   readonly queue?: string | undefined
   /** If set, consider only guest tasks, which share this many cores. */
@@ -72,13 +74,16 @@ function filterOf({ self }: Turn, { queue, guestCores }: QueueScope): LoadFilter
 /** Returns everything that precedes a task of the call. */
 function queueBefore(turn: Turn, call: Announcement, scope: QueueScope): HostQueue {
   const { queue, guestCores } = scope
-  const left = leftByOthers(turn, queue)
+  const { coresTotal = 0, memoryMibTotal = 0 } = capacityIn(turn, queue) ?? {}
+  const left = scope.ignoresOthers
+    ? { cores: coresTotal, memoryMib: memoryMibTotal }
+    : leftByOthers(turn, queue)
   const total = { ...left, cores: guestCores ?? left.cores }
   // Local jobs have priority over queued guest jobs.
   const skipsGuests = call.home === turn.self.site
   return {
     ...hostQueue(turn, { total, filter: filterOf(turn, scope), skipsGuests }),
-    coresTotal: guestCores ?? capacityIn(turn, queue)?.coresTotal ?? 0,
+    coresTotal: guestCores ?? coresTotal,
   }
 }
 

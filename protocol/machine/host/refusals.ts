@@ -15,14 +15,14 @@ import type { CoreTables } from '../model/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
 import { usesCapacity } from './records.ts'
 import { rentedTime } from './rentals/bookings.ts'
-import { keyOf, requestOf } from './requests/shapes.ts'
+import { requestOf } from './requests/shapes.ts'
 import {
   canTest,
   changeTesting,
   clearFault,
   forgetTests,
   noteFault,
-  noteVerdict,
+  noteSubmitted,
   testAgain,
   testingOf,
 } from './requests/tests.ts'
@@ -89,7 +89,7 @@ export function noteAccepted(turn: Turn, tranche: HostTranche): void {
     changeTesting(turn, { accepted: [...accepted.slice(1 - acceptedMax), request.digest] })
   }
   if (canTest(turn) && !rentedTime(turn, tranche)) {
-    noteVerdict(turn, keyOf(request.shape), { kind: 'accepted' })
+    noteSubmitted(turn, request.shape)
   }
 }
 

@@ -137,7 +137,12 @@ export const messageShape = union('kind', {
   /** A call for bids. */
   announce: openRecord({ note }),
   /** A bid or a refusal. `tariff` is the tariff that the bid refers to, or '' for a refusal. */
-  answer: openRecord({ note, tariff: text({ bytesMax: limits.statementBytes }) }),
+  answer: openRecord({
+    note,
+    tariff: text({ bytesMax: limits.statementBytes }),
+    /** [BID-16] 0: the bid's `queue_seconds` is only a placeholder. Absent up to version 0.4.0. */
+    wait_known: optional(integer({ min: 0, max: 1 })),
+  }),
   /** Notifies a losing bidder, so that it frees its reserved slots. */
   auction_closed: openRecord({ auction: hex({ bytes: 8 }) }),
   /**

@@ -19,7 +19,9 @@ export interface RequestShape extends Pick<Needs, 'chunks' | 'gpus' | 'licences'
 
 export type RequestVerdict =
   /** `unknown`: the scheduler did not respond, or its response depends on the moment. */
-  | { readonly kind: 'accepted' | 'unknown' }
+  | { readonly kind: 'unknown' }
+  /** [BID-16] `waitSeconds` is the scheduler's estimate, if it has one. */
+  | { readonly kind: 'accepted'; readonly waitSeconds?: number }
   | {
       readonly kind: 'rejected'
       readonly words: string
@@ -33,6 +35,18 @@ export interface RequestTest {
   readonly epochMs: number
   /** Present while a test is in progress. */
   readonly startedEpochMs?: number
+  /** The shape of that test. */
+  readonly shape?: RequestShape
+  /** Only in the record of a size class. */
+  readonly estimate?: WaitEstimate
+}
+
+/** [BID-16] The result of the latest test in a size class. */
+export interface WaitEstimate {
+  readonly epochMs: number
+  readonly waitSeconds: number | undefined
+  /** Whether enough cores were idle. The estimate is void once that changes. */
+  readonly hadIdleCores: boolean
 }
 
 export interface RequestTesting {
@@ -60,7 +74,7 @@ export interface TestName {
 }
 
 export interface RequestTables {
-  /** Volatile. By the digest of a shape, oldest first. */
+  /** Volatile. By the digest of a shape or of a size class, oldest first. */
   requestTests: RequestTest
   /** Volatile. Key 'own'. */
   requestTesting: RequestTesting

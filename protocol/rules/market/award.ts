@@ -5,6 +5,7 @@ import { compareBytes, type SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { Policy } from '../jobs/job.ts'
 import type { Bid } from './bid.ts'
+import { unknownWaitSeconds } from './queue-wait.ts'
 
 /** [PLACE-3] The inputs that a site must fetch before its first task, and the estimated time. */
 export interface Transfer {
@@ -27,9 +28,22 @@ export interface RankedBid {
   readonly affordable: number
 }
 
+/** [AWARD-12] An unknown wait ranks after an ordinary one, and before one of several days. */
+const unknownRankSeconds = 86_400
+
+/** [BID-16] Returns the wait of the first task, or undefined if the host does not know it. */
+export function knownWaitSeconds({ slots, queue_seconds: seconds }: Bid): number | undefined {
+  return slots > 0 ? 0 : seconds < unknownWaitSeconds ? seconds : undefined
+}
+
 /** [PLACE-3] Estimates when the first task starts: after the queue wait and the transfer. */
+export function knownStartSeconds(one: Pick<RankedBid, 'bid' | 'transfer'>): number | undefined {
+  return knownWaitSeconds(one.bid) === undefined ? undefined : startSeconds(one)
+}
+
+/** Like `knownStartSeconds`, but also has a value for an unknown wait. Use it only to rank bids. */
 export function startSeconds({ bid, transfer }: Pick<RankedBid, 'bid' | 'transfer'>): number {
-  return (bid.slots > 0 ? 0 : bid.queue_seconds) + (transfer?.seconds ?? 0)
+  return (knownWaitSeconds(bid) ?? unknownRankSeconds) + (transfer?.seconds ?? 0)
 }
 
 /** Estimates when a task finishes. The walltime refers to the reference core (1000 permille). */
@@ -79,13 +93,14 @@ export const clearGainSeconds = 600
 /**
  * [AWARD-11] Removes the queue slots of bids that would start a task much later than another bid of
  * equal rank. Otherwise the home, which costs nothing, would win whatever the length of its queue.
+ * Only known waits are compared.
  */
 export function withoutLongQueues(bids: readonly RankedBid[]): RankedBid[] {
   return bids.map((one) => {
     const isMuchLater = (other: RankedBid): boolean =>
       other.rank >= one.rank &&
       other.affordable > 0 &&
-      startSeconds(one) > 2 * startSeconds(other) + clearGainSeconds
+      (knownStartSeconds(one) ?? 0) > 2 * (knownStartSeconds(other) ?? Infinity) + clearGainSeconds
     const isLong =
       one.bid.slots === 0 && bids.some((other) => other.bid.slots === 0 && isMuchLater(other))
     return isLong ? withoutQueueSlots(one) : one

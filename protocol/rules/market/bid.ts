@@ -31,6 +31,7 @@ import { formatBytes, formatDuration } from '../../base/units.ts'
 import { checkResourceCombination, checkResources, type SiteResources } from '../jobs/needs.ts'
 import { allocatedShape, tasksIn, type Allocated } from './allocation-unit.ts'
 import type { Announcement } from './announce.ts'
+import { unknownWaitSeconds } from './queue-wait.ts'
 
 const refusalReasons = [
   'cores',
@@ -70,7 +71,7 @@ export const bidResponseShape = union('kind', {
     tariff: hash(),
     factor_permille: integer({ min: 1, max: 1_000_000 }),
     speed_permille: integer({ min: 1, max: 1_000_000 }),
-    /** [BID-11] The estimated wait for a queue slot. */
+    /** [BID-11] The estimated wait for a queue slot. See `wait_known` of the message `answer`. */
     queue_seconds: integer({ min: 0, max: 10 ** 9 }),
     valid_seconds: integer({ min: 1, max: 86_400 }),
     ...nextStart,
@@ -150,8 +151,10 @@ export interface HostState extends SiteResources {
   /** Number of such tasks that the home's credit covers, after existing bids. */
   readonly tasksAffordable: number
   readonly creditDetail: string
-  /** Latest start of such a task, estimated from the walltimes of running and queued tasks. */
+  /** [BID-11] Latest start of such a task, or `unknownWaitSeconds`. */
   readonly secondsUntilStart: number
+  /** [BID-16] The scheduler would not start such a task now, even on idle cores. */
+  readonly mustWait?: true
   /** [RENT-3] Tasks whose whole walltime passes beside the bookings; absent without bookings. */
   readonly tasksBesideBookings?: number | undefined
   /** [BID-12] Tasks that can run now without delaying a queued one. Defaults to one. */
@@ -197,13 +200,15 @@ export function considerAnnouncement(
   if (!checked.ok) return checked
   const capacity = capacityFor(call, host)
   if (capacity.slots === 0 && capacity.queueSlots === 0) {
-    const wait = formatDuration(host.secondsUntilStart)
+    const wait =
+      host.secondsUntilStart < unknownWaitSeconds
+        ? `another task would start within ${formatDuration(host.secondsUntilStart)}`
+        : 'the wait is unknown'
     // Free cores may already be reserved for open bids and expected tasks.
     const left = Math.max(0, host.coresFree - host.coresReserved)
     return no(
       'busy',
-      `no capacity; ${left} of ${host.coresTotal} cores are free and unreserved, and another ` +
-        `task would start within ${wait}`,
+      `no capacity; ${left} of ${host.coresTotal} cores are free and unreserved, and ${wait}`,
     )
   }
   return ok(capacity)
@@ -268,10 +273,11 @@ function capacityFor(call: Announcement, host: HostState): BidCapacity {
   // [BID-12] A task that delays no waiting task may be backfilled.
   const backfill =
     host.secondsUntilStart === 0 && gpus === 0 ? Math.max(perJob, host.tasksBackfilled ?? 0) : 0
-  const slots = Math.max(
+  const idle = Math.max(
     Math.min(backfill, tasks),
     Math.min(byCores, byMemory, byGpus, tasks, beside),
   )
+  const slots = host.mustWait ? 0 : idle
   // Reservations beyond the free cores are already waiting and use queue capacity.
   const { share = { coresWaiting: Math.max(0, -coresLeft), homes: 1, isExceeded: false } } = host
   const queueLeft = Math.max(
@@ -281,14 +287,15 @@ function capacityFor(call: Announcement, host: HostState): BidCapacity {
   const first = slots === 0 && mayWait(host, share) ? perJob : 0
   const queued = share.isExceeded ? 0 : Math.max(first, tasksIn(size, queueLeft))
   const inTime = startingInTime(call, host)
-  const queueSlots = Math.max(0, Math.min(queued, tasks - slots, inTime))
+  const queueSlots = Math.max(0, Math.min(queued + idle - slots, tasks - slots, inTime))
   return { slots, queueSlots, queueSeconds: host.secondsUntilStart }
 }
 
 /** [GUEST-2] Counts the queued tasks that can start in time, if each uses its full walltime. */
 function startingInTime(call: Announcement, host: HostState): number {
   const { startWithinSeconds = Infinity, secondsUntilStart, coresTotal, allocated } = host
-  const left = startWithinSeconds - secondsUntilStart
+  // After an unknown wait, the host returns the tasks that have not started in time.
+  const left = startWithinSeconds - (secondsUntilStart < unknownWaitSeconds ? secondsUntilStart : 0)
   if (left < 0) return 0
   const waves = 1 + Math.floor(left / call.walltime_seconds)
   return waves * Math.max(1, tasksIn({ cores: call.cores, allocated }, coresTotal))

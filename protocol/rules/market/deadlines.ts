@@ -2,6 +2,7 @@
 // use its full walltime at the site's speed, as in AWARD-1.
 
 import type { Constraints } from '../jobs/constraints.ts'
+import { unknownWaitSeconds } from './queue-wait.ts'
 
 export interface Times {
   /** Time by which all tasks must finish; Infinity if unconstrained. */
@@ -38,6 +39,11 @@ export interface TimedCapacity {
   /** Maximum wait until a queue slot starts its task. */
   readonly queueSeconds: number
   readonly speedPermille: number
+}
+
+/** [AWARD-6] A task may try its own home's queue despite an unknown wait. LATE-1 ends the attempt. */
+export function capacityAtHome(capacity: TimedCapacity): TimedCapacity {
+  return capacity.queueSeconds < unknownWaitSeconds ? capacity : { ...capacity, queueSeconds: 0 }
 }
 
 /** [AWARD-6] Returns the slots of a site that can start their first task in time. */

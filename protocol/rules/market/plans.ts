@@ -10,7 +10,8 @@ import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { microcredits, type Microcredits } from '../../base/units.ts'
 import { concurrentSitesMax } from '../jobs/constraints.ts'
 import type { Policy } from '../jobs/job.ts'
-import { startSeconds as startOf, type RankedBid } from './award.ts'
+import { knownStartSeconds, startSeconds as startOf, type RankedBid } from './award.ts'
+import { unknownWaitSeconds } from './queue-wait.ts'
 
 export interface PlanBid extends Omit<RankedBid, 'note'> {
   /** Time from now by which guest tasks must finish at the site; absent if unlimited. */
@@ -38,7 +39,7 @@ export interface Plan {
   readonly shares: readonly Share[]
   /** Latest start of the first task, in seconds from now. */
   readonly startSeconds: number
-  /** Time until the last task finishes. */
+  /** Time until the last task finishes. Both times include `unknownWaitSeconds` for such a wait. */
   readonly doneSeconds: number
   /** Maximum cost of all tasks. */
   readonly cost: Microcredits
@@ -216,11 +217,11 @@ function workerOf({
   affordable,
   untilSeconds = Infinity,
 }: PlanBid): Worker {
-  const waitSeconds = startOf({ bid, transfer })
+  const known = knownStartSeconds({ bid, transfer })
   return {
     host: bid.host,
-    waitSeconds,
-    taskSeconds: Math.max(1, completionSeconds - waitSeconds),
+    waitSeconds: known ?? unknownWaitSeconds,
+    taskSeconds: Math.max(1, completionSeconds - startOf({ bid, transfer })),
     lanes: bid.slots > 0 ? bid.slots : bid.queue_slots,
     taskCap,
     tasksMax: affordable,

@@ -42,8 +42,10 @@ export type Profile = readonly Readonly<Step>[]
 
 /** Number of queued tasks that get individual reservations. The rest count as aggregate work. */
 const placedMax = 500
-const secondsMax = 10 ** 9
+/** [BID-16] Stands for a wait that has no known bound. It misses every deadline. */
+export const unknownWaitSeconds = 10 ** 9
 
+/** Returns `unknownWaitSeconds` if the task needs resources whose release time is unknown. */
 export function secondsUntilStart(
   queue: HostQueue,
   task: TaskNeed & { readonly walltimeSeconds: number },
@@ -51,9 +53,7 @@ export function secondsUntilStart(
   const { steps, workLeft } = plan(queue)
   const rest = Math.ceil(workLeft / Math.max(1, queue.coresTotal))
   const at = steps[firstFit(steps, task, task.walltimeSeconds)]?.at
-  // Fallback estimate: the end times of other users' jobs on this cluster are unknown.
-  const late = (steps.at(-1)?.at ?? 0) + task.walltimeSeconds
-  return Math.min(secondsMax, rest + (at ?? late))
+  return Math.min(unknownWaitSeconds, rest + (at ?? unknownWaitSeconds))
 }
 
 /** Returns the resources that remain free beside all tasks and bookings. */

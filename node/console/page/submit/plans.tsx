@@ -66,10 +66,18 @@ export function Plans({
     },
     {
       title: 'Starts',
-      cell: ({ startsEpochMs }) =>
-        startsEpochMs <= madeEpochMs ? 'now' : `by ${timeAndDistance(startsEpochMs, madeEpochMs)}`,
+      cell: ({ startsEpochMs, isStartUnknown }) =>
+        isStartUnknown
+          ? 'unknown'
+          : startsEpochMs <= madeEpochMs
+            ? 'now'
+            : `by ${timeAndDistance(startsEpochMs, madeEpochMs)}`,
     },
-    { title: 'Done by', cell: ({ doneEpochMs }) => timeAndDistance(doneEpochMs, madeEpochMs) },
+    {
+      title: 'Done by',
+      cell: ({ doneEpochMs, isDoneUnknown }) =>
+        isDoneUnknown ? 'unknown' : timeAndDistance(doneEpochMs, madeEpochMs),
+    },
     { title: 'Max cost', number: true, cell: ({ atMost }) => `${hundredths(atMost)}\u00a0cr` },
     ...(other
       ? [

@@ -78,7 +78,9 @@ export function planMarks(plan: PlanRow, all: readonly PlanRow[]): readonly stri
   const byCost = (a: PlanRow, b: PlanRow): number => Number(BigInt(a.atMost) - BigInt(b.atMost))
   const byTime = (a: PlanRow, b: PlanRow): number => a.doneEpochMs - b.doneEpochMs
   const [cheapest] = all.toSorted((a, b) => byCost(a, b) || byTime(a, b))
-  const [fastest] = all.toSorted((a, b) => byTime(a, b) || byCost(a, b))
+  const [fastest] = all
+    .filter((one) => !one.isDoneUnknown)
+    .toSorted((a, b) => byTime(a, b) || byCost(a, b))
   return [...(plan === cheapest ? ['Cheapest'] : []), ...(plan === fastest ? ['Fastest'] : [])]
 }
 

@@ -13,7 +13,7 @@ import { auctionRequestFor } from '../../../../protocol/machine/home/auction-req
 import { sizeOf } from '../../../../protocol/machine/home/queue/classes.ts'
 import { beginPass, type Host } from '../../../../protocol/machine/home/queue/pass.ts'
 import { documentOf } from '../../../../protocol/machine/home/records.ts'
-import { paceOf } from '../../../../protocol/machine/home/sharing.ts'
+import { isStartKnown, paceOf } from '../../../../protocol/machine/home/sharing.ts'
 import { siteJudge } from '../../../../protocol/machine/home/shortlist.ts'
 import type { HomeTranche, Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { QueuedTranche, TaskSize } from '../../../../protocol/machine/model/queue-records.ts'
@@ -86,12 +86,12 @@ export function waitsForCapacity(wait: Wait | undefined): boolean {
   return !wait || ['auction', 'resources', 'priority'].includes(wait.reason)
 }
 
-/** Returns when the host expects to start a tranche, unless its bid was only a guess. */
+/** Returns when the host expects to start a tranche, if it knows. */
 export function hostEstimate(
   view: Turn['view'],
   queued: QueuedTranche,
 ): { readonly basis: 'bid' | 'scheduler'; readonly epochMs: number } | undefined {
-  const { contract, start, open } = view.get('homeTranches', queued.tranche)!
+  const { start, open } = view.get('homeTranches', queued.tranche)!
   for (const task of rangesValues(open)) {
     const { state, report } = view.get('homeTasks', taskKey(queued.job, task)) ?? {}
     const epochMs = state === 'queued' && report?.expected_ms
@@ -99,13 +99,7 @@ export function hostEstimate(
     if (epochMs && epochMs < queued.awardedEpochMs + 365 * dayMs)
       return { basis: 'scheduler', epochMs }
   }
-  const { slots = 0, queueSeconds = 0 } = view.get('homeContracts', contract) ?? {}
-  const { cores_total: total = Infinity, cores_other: other = 0 } =
-    view.get('offers', queued.host)?.offer ?? {}
-  // A bid accounts neither for GPUs nor for the walltimes of the cluster's other jobs. For
-  // those, it states the task's own walltime.
-  const isDefault = queueSeconds === 0 || queueSeconds === queued.walltimeSeconds
-  if (slots === 0 && (isDefault || total - other < queued.cores)) return undefined
+  if (!isStartKnown(queued)) return undefined
   return { basis: 'bid', epochMs: start?.promisedEpochMs ?? queued.dueEpochMs }
 }
 

@@ -1,9 +1,11 @@
 // Converts a bid to an auction entry, with the maximum cost and expected completion time of a task.
 
+import { traitsOf } from '../../../rules/jobs/platform/scheduler-traits.ts'
 import { logPublic } from '../../../rules/ledger/ledger.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
 import type { Bid, BidResponse } from '../../../rules/market/bid.ts'
 import type { JobPieces } from '../../../rules/market/locality/pieces.ts'
+import { unknownWaitSeconds } from '../../../rules/market/queue-wait.ts'
 import { onStatementRefused } from '../../ledger/evidence-search.ts'
 import type { ConstrainedJob } from '../../model/current-job.ts'
 import type { AuctionEntry } from '../../model/home-records.ts'
@@ -30,10 +32,13 @@ export function bidEntry(
     document,
     pieces,
   }: { readonly document: ConstrainedJob; readonly pieces?: JobPieces | undefined },
-  bid: Bid,
+  signed: Bid,
   message: MessageOf<'answer'>,
 ): BidEntry | undefined {
   const { view, self } = turn
+  const bid = isWaitKnown(turn, signed, message)
+    ? signed
+    : { ...signed, queue_seconds: unknownWaitSeconds }
   if (bid.notice_s !== undefined && document.interruptible !== 1) return undefined
   const own = bid.host === self.site
   if (!own && !view.get('ledgerTariffs', bid.tariff)) {
@@ -58,4 +63,14 @@ export function bidEntry(
     rank: 0,
     awarded: 0,
   }
+}
+
+/** [BID-16] A released host always states a wait, which ignores its GPUs and other workloads. */
+function isWaitKnown({ view }: Turn, bid: Bid, message: MessageOf<'answer'>): boolean {
+  if (bid.queue_seconds === 0) return bid.slots > 0
+  if (message.wait_known !== undefined) return message.wait_known === 1
+  const offer = view.get('offers', bid.host)?.offer
+  return (
+    offer !== undefined && (offer.cores_other === 0 || !traitsOf(offer.scheduler).hasOtherUsers)
+  )
 }

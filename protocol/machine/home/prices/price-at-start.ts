@@ -9,6 +9,7 @@ import type { Bid } from '../../../rules/market/bid.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
 import { bidPricesOf, tooExpensive } from '../../../rules/market/price-limits.ts'
 import { pricedTask, ratesFor, rowFor, type PriceRow } from '../../../rules/market/prices.ts'
+import { unknownWaitSeconds } from '../../../rules/market/queue-wait.ts'
 import type { ConstrainedJob } from '../../model/current-job.ts'
 import type { Turn } from '../../model/turn.ts'
 import type { BidEntry } from './bid-entry.ts'
@@ -27,7 +28,9 @@ export function entryAtBegin(
   waitSeconds: number,
 ): BidEntry {
   const { self } = atBegin
-  const bid = { ...entry.bid, queue_seconds: Math.max(0, entry.bid.queue_seconds - waitSeconds) }
+  const { queue_seconds: seconds } = entry.bid
+  const left = seconds < unknownWaitSeconds ? Math.max(0, seconds - waitSeconds) : seconds
+  const bid = { ...entry.bid, queue_seconds: left }
   const task = pricedTask(self.site, document)
   const row = bid.host === self.site ? undefined : rowAt(atBegin, document, bid.host)
   // The load at that time is unknown, so only the idle price rules a site out.

@@ -3,7 +3,7 @@
 import { compareBytes, type SiteName } from '../../../base/ids.ts'
 import { rangesValues, rangesOf } from '../../../base/ranges.ts'
 import { formatDuration } from '../../../base/units.ts'
-import { startSeconds } from '../../../rules/market/award.ts'
+import { knownStartSeconds } from '../../../rules/market/award.ts'
 import type { Auction, Job } from '../../model/home-records.ts'
 import type { OpenRound, QueuedTranche } from '../../model/queue-records.ts'
 import { taskKey } from '../../model/tables.ts'
@@ -13,13 +13,13 @@ import { acceptsCopyOf, lastRaces } from '../copies/eligibility.ts'
 import { placeCopies } from '../copies/place-copies.ts'
 import { closeContract, openContracts } from '../records.ts'
 import { noteReturnedTasks } from '../refusals.ts'
-import { paceOf } from '../sharing.ts'
+import { isStartKnown, paceOf } from '../sharing.ts'
 import { recallTasksAt } from './recalled-tasks.ts'
 import { rememberCapacity, withinOrder } from './rounds.ts'
 
-/** Estimates the remaining wait. An overdue task is expected to need its delay once more. */
-function expectedWaitMs({ now }: Turn, { dueEpochMs }: QueuedTranche): number {
-  return Math.abs(dueEpochMs - now)
+/** Estimates the remaining wait. A delay, or a wait of unknown length, is expected to double. */
+function expectedWaitMs({ now }: Turn, queued: QueuedTranche): number {
+  return Math.abs((isStartKnown(queued) ? queued.dueEpochMs : queued.awardedEpochMs) - now)
 }
 
 /** [RACE-2] A task leaves the queue of its home for another queue only if it cannot start there. */
@@ -51,7 +51,9 @@ function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auct
     .flatMap((entry) => {
       if (entry.kind !== 'bid' || isRedundant(entry.bid.host)) return []
       const { bid, leftOut } = withinConstraints(turn, job.id, entry)
-      const startMs = startSeconds({ ...entry, bid }) * 1_000
+      const seconds = knownStartSeconds({ ...entry, bid })
+      if (seconds === undefined) return []
+      const startMs = seconds * 1_000
       const taskMs = paceOf(turn, job, {
         ran: { tasks: 0, ms: 0 },
         speedPermille: bid.speed_permille,

@@ -46,6 +46,17 @@ export function keyOf({ chunks = [], licences, ...plain }: RequestShape): string
   return sha256Hex(JSON.stringify([plain, sizes, counts])).slice(0, 32)
 }
 
+/** [BID-16] Shapes whose sizes round up to the same powers of two share an estimate. */
+export function sizeClassOf(shape: RequestShape): string {
+  const exponent = (size: number): number => 32 - Math.clz32(size - 1)
+  const sizes = {
+    cores: exponent(shape.cores),
+    memoryMib: exponent(shape.memoryMib),
+    walltimeSeconds: exponent(shape.walltimeSeconds),
+  }
+  return `class/${keyOf({ ...shape, ...sizes })}`
+}
+
 export interface SubmittedRequest {
   readonly shape: RequestShape
   /** Also covers what a call omits: the GPU model, node features and the number of processes. */

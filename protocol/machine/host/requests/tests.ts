@@ -1,5 +1,5 @@
 // Has the scheduler test a new shape of request before the host bids for it, lets the call wait for
-// the verdict, and caches it [BID-15].
+// the verdict, and caches it [BID-15]. A test also renews the estimate of the wait [BID-16].
 //
 // Invariants: only a rejection prevents a bid. The number of scheduler commands does not grow with
 // the number of calls, and one home can use only half of them.
@@ -9,6 +9,7 @@ import type { SiteName } from '../../../base/ids.ts'
 import { minuteMs } from '../../../base/units.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
 import { rejectionRefusal, type CallRefusal } from '../../../rules/market/bid.ts'
+import { unknownWaitSeconds } from '../../../rules/market/queue-wait.ts'
 import type { EventOf } from '../../model/events.ts'
 import type {
   RequestShape,
@@ -17,7 +18,8 @@ import type {
   RequestVerdict,
 } from '../../model/request-records.ts'
 import { count, setTimer, type Turn } from '../../model/turn.ts'
-import { keyOf } from './shapes.ts'
+import { fitsIdleCores, needsEstimate } from './estimates.ts'
+import { keyOf, sizeClassOf } from './shapes.ts'
 
 /** After this time, the next call repeats the test. */
 const freshMs: Readonly<Record<RequestVerdict['kind'], number>> = {
@@ -60,9 +62,11 @@ export function awaitTest(turn: Turn, call: Announcement, shape: RequestShape): 
   const { view, now, self } = turn
   const key = keyOf(shape)
   const known = view.get('requestTests', key)
-  if (known?.verdict && isWithin(turn, known.epochMs, freshMs[known.verdict.kind])) return false
+  const isJudged = known?.verdict && isWithin(turn, known.epochMs, freshMs[known.verdict.kind])
+  if (isJudged && !(known.verdict.kind === 'accepted' && needsEstimate(turn, shape))) return false
   if (!isWithin(turn, known?.startedEpochMs, testMsMax)) {
-    if (!hasBudget(turn, call.home)) {
+    // Estimates leave half of the burst to new shapes.
+    if (!hasBudget(turn, call.home, isJudged ? burstMs / 2 : burstMs)) {
       count(turn, 'request_tests_skipped')
       return false
     }
@@ -105,7 +109,7 @@ export function whyRejected(turn: Turn, shape: RequestShape): CallRefusal | unde
 
 function startTest(turn: Turn, home: SiteName, shape: RequestShape): void {
   const [key, startedEpochMs] = [keyOf(shape), turn.now]
-  store(turn, key, { epochMs: 0, ...turn.view.get('requestTests', key), startedEpochMs })
+  store(turn, key, { epochMs: 0, ...turn.view.get('requestTests', key), startedEpochMs, shape })
   spend(turn, home, 1)
   count(turn, 'request_tests')
   turn.effects.push({ kind: 'testRequest', test: { key, home, startedEpochMs }, shape })
@@ -125,14 +129,31 @@ export function onRequestTested(turn: Turn, event: EventOf<'requestTested'>): vo
   const { test, verdict, commands } = event
   spend(turn, test.home, commands - 1)
   // A reload has discarded the test.
-  if (turn.view.get('requestTests', test.key)?.startedEpochMs !== test.startedEpochMs) return
+  const { startedEpochMs, shape } = turn.view.get('requestTests', test.key) ?? {}
+  if (!shape || startedEpochMs !== test.startedEpochMs) return
+  if (verdict.kind === 'accepted') noteEstimate(turn, shape, verdict.waitSeconds)
   if (verdict.kind !== 'rejected') return noteVerdict(turn, test.key, verdict)
   const words = clip(verdict.words, 480)
   noteVerdict(turn, test.key, { kind: 'rejected', words })
   if (verdict.isGeneral) noteFault(turn, words)
 }
 
-export function noteVerdict(turn: Turn, key: string, verdict: RequestVerdict): void {
+function noteEstimate(turn: Turn, shape: RequestShape, seconds: number | undefined): void {
+  const epochMs = turn.now
+  const waitSeconds = seconds !== undefined && seconds < unknownWaitSeconds ? seconds : undefined
+  const estimate = { epochMs, waitSeconds, hadIdleCores: fitsIdleCores(turn, shape) }
+  store(turn, sizeClassOf(shape), { epochMs, estimate })
+}
+
+/** A submission proves that its shape is valid. A test in progress continues for its estimate. */
+export function noteSubmitted(turn: Turn, shape: RequestShape): void {
+  const key = keyOf(shape)
+  const known = turn.view.get('requestTests', key)
+  store(turn, key, { ...known, verdict: { kind: 'accepted' }, epochMs: turn.now })
+  clearFault(turn)
+}
+
+function noteVerdict(turn: Turn, key: string, verdict: RequestVerdict): void {
   store(turn, key, { verdict, epochMs: turn.now })
   if (verdict.kind === 'accepted') clearFault(turn)
 }
@@ -163,9 +184,9 @@ function store({ view }: Turn, key: string, test: RequestTest): void {
   view.put('requestTests', key, test)
 }
 
-function hasBudget(turn: Turn, home: SiteName): boolean {
+function hasBudget(turn: Turn, home: SiteName, debtMsMax: number): boolean {
   const paidUntil = unpaid(turn)
-  return [allHomes, home].every((one) => (paidUntil[one] ?? 0) < turn.now + burstMs)
+  return [allHomes, home].every((one) => (paidUntil[one] ?? 0) < turn.now + debtMsMax)
 }
 
 /** Omits full budgets, and those from before the clock was set back. */

@@ -9,6 +9,7 @@ import {
 } from '../../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
 import { rejectionRefusal, type BidCapacity, type CallRefusal } from '../../../rules/market/bid.ts'
+import { unknownWaitSeconds } from '../../../rules/market/queue-wait.ts'
 import {
   acceptsLarger,
   selectRoute,
@@ -115,6 +116,6 @@ export function withinRoute(
     ...room,
     slots,
     queueSlots: Math.min(room.slots + room.queueSlots - slots, Math.max(1, room.queueSlots)),
-    queueSeconds: Math.max(room.queueSeconds, call.walltime_seconds),
+    queueSeconds: unknownWaitSeconds,
   }
 }

@@ -1,7 +1,11 @@
 // Tests the wait that a host states for a queue slot: small examples, then many random queues
 // against a reference implementation that checks every second.
 
-import { secondsUntilStart, type HostQueue } from '../../../../protocol/rules/market/queue-wait.ts'
+import {
+  secondsUntilStart,
+  unknownWaitSeconds,
+  type HostQueue,
+} from '../../../../protocol/rules/market/queue-wait.ts'
 import { assert, suite } from '../../../harness.ts'
 import { seededRandom } from '../../../sim/random.ts'
 
@@ -47,7 +51,7 @@ t('[BID-11] a short task is backfilled before a pending wide task, and a long on
   assert.equal(waitOf(1, state, { cores: 1, seconds: 51 }), 70)
 })
 
-t('resources with no known release time give a long but bounded wait', () => {
+t('resources with no known release time give an unknown wait', () => {
   const queue: HostQueue = {
     free: { cores: -3, memoryMib: 0 },
     running: [{ cores: 2, memoryMib: 5, secondsLeft: 40 }],
@@ -55,7 +59,7 @@ t('resources with no known release time give a long but bounded wait', () => {
     coresTotal: 8,
   }
   const task = { cores: 1, memoryMib: 1, walltimeSeconds: 60 }
-  assert.equal(secondsUntilStart(queue, task), 100)
+  assert.equal(secondsUntilStart(queue, task), unknownWaitSeconds)
   const waiting = [{ cores: 8, memoryMib: 1, count: 100_000, walltimeSeconds: 31_622_400 }]
   assert.equal(
     secondsUntilStart({ ...queue, free: { cores: 8, memoryMib: 9 }, waiting }, task),

@@ -116,7 +116,8 @@ const offers: readonly Column<WhyRow>[] = [
   {
     title: 'Offered wait',
     number: true,
-    cell: ({ startInSeconds: seconds }) => (seconds === 0 ? 'none' : inSeconds(seconds)),
+    cell: ({ slots, startInSeconds: seconds }) =>
+      slots === 0 && !seconds ? 'unknown' : seconds === 0 ? 'none' : inSeconds(seconds),
   },
   { title: 'Done in', number: true, cell: (row) => inSeconds(row.completionInSeconds) },
   {

@@ -80,5 +80,5 @@ function isLeast(
   others: readonly WhyRow[],
   what: 'completionInSeconds' | 'taskPrice',
 ): boolean {
-  return others.every((other) => Number(one[what] ?? Infinity) < Number(other[what] ?? Infinity))
+  return others.every((other) => Number(one[what] ?? Infinity) < Number(other[what] ?? 0))
 }
