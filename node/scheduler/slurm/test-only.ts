@@ -18,6 +18,7 @@ export const testOnly: NonNullable<SchedulerDialect['test']> = {
   command: ({ argv: [program = '', ...args], ...command }) => ({
     ...command,
     argv: [program, '--test-only', ...args],
+    environment: { ...command.environment, SLURM_TIME_FORMAT: '%s' },
   }),
   read({ code, stderr }) {
     if (code === 0) return { kind: 'accepted', ...waitIn(stderr) }
@@ -31,7 +32,7 @@ export const testOnly: NonNullable<SchedulerDialect['test']> = {
 /** Slurm assumes a year for a job without a time limit. */
 const waitSecondsMax = 300 * 86_400
 
-/** [BID-16] The command runs with SLURM_TIME_FORMAT=%s. */
+/** [BID-16] Reads the predicted start. */
 function waitIn(stderr: string): { readonly waitSeconds?: number } {
   const start = /\bJob \d+ to start at (\d{10}) /.exec(stderr)?.[1]
   if (start === undefined) return {}
