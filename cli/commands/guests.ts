@@ -170,7 +170,12 @@ function listText(context: Context, { guests: rows, total }: GuestsResponse): st
   ])
   const hidden = total - rows.length
   const more = hidden > 0 ? `and ${hidden} more: --limit ${Math.min(total, 10_000)}\n` : ''
-  return `${text}${more}${rows.map((row) => rentalText(row, now)).join('')}`
+  return `${text}${more}${rows.map((row) => rentalText(row, now) + copyText(row)).join('')}`
+}
+
+function copyText({ job, copies }: GuestRow): string {
+  if (!copies) return ''
+  return `${job} waits as a copy, which is cancelled if another site starts it first\n`
 }
 
 function rentalText({ job, rental }: GuestRow, nowEpochMs: number): string {

@@ -12,7 +12,7 @@ import {
   revisionText,
   schedulingFacts,
 } from '../../protocol/api/text/scheduling-text.ts'
-import { startText } from '../../protocol/api/text/start-text.ts'
+import { copiesText, queuedSiteTexts, startText } from '../../protocol/api/text/start-text.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
@@ -97,12 +97,13 @@ function whyText(context: Context, response: WhyResponse, detail: JobDetail): st
   const note = withTimeLeft(printable(inLocalTime(response.note, now)), response.rental, now)
   const clock = (at: number): string => clockText(at, now)
   const start = response.start ? [['start', startText(response.start, now, clock)]] : []
+  const queued = queuedSiteTexts(detail, now, clock).map((text) => ['queued at', text])
   const head = [
     ...wrap(`job ${jobLabel(detail)}: ${note}`, width),
     ...adviceLines(context, { ...response, number: detail.number, home: detail.home }, width),
     ...shortageLines(context, detail, width),
-    ...[...start, ...schedulingFacts(response.scheduling, clock)].flatMap(([label, text]) =>
-      wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
+    ...[...start, ...queued, ...schedulingFacts(response.scheduling, clock)].flatMap(
+      ([label, text]) => wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
     ),
   ]
   const parts = [`${head.join('\n')}\n${returnedTasksText(context, response.givenBack)}`]
@@ -144,7 +145,7 @@ function contractsText(context: Context, { contracts }: JobDetail): string {
       cell: (row) => (row.state === 'working' ? 'awarded' : row.state),
     },
     { title: 'SLOTS', align: 'right', cell: (row) => String(row.slots) },
-    { title: 'TASKS', align: 'right', cell: (row) => String(row.tasks) },
+    { title: 'TASKS', align: 'right', cell: (row) => countText(row.tasks, row.copies) },
     { title: 'RESERVED', align: 'right', cell: (row) => roundedCredits(row.held) },
     { title: 'BILLED', align: 'right', cell: (row) => roundedCredits(totalClaimed(row)) },
     { title: 'PAID', align: 'right', cell: (row) => roundedCredits(row.accepted) },
@@ -183,11 +184,13 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
         ...(hasTransfer ? [toMoveText(row)] : []),
         isStartUnknown(row) ? 'unknown' : delayText(row.startInSeconds),
         row.completionInSeconds === undefined ? '' : formatDuration(row.completionInSeconds),
-        row.awardedTasks === undefined ? '' : String(row.awardedTasks),
+        countText(row.awardedTasks, row.copies),
       ]),
       layout,
     )
   }
+  const copies = copiesText(bids)
+  if (copies !== undefined) text += listed(copies, layout.width)
   for (const row of bids) {
     const terms = bidTermsText(row)
     if (terms !== undefined) text += listed(terms, layout.width)
@@ -206,6 +209,11 @@ function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][n
     .map((row) => `${printable(reasonName(row.reason))} (${row.sites})`)
     .join(', ')
   return listed(`${plural(sites, 'more site')}: ${reasons}`, context.terminal.out.columns())
+}
+
+function countText(tasks: number | undefined, copies: number | undefined): string {
+  if (!copies) return String(tasks ?? '')
+  return `${tasks ? `${tasks} + ` : ''}${copies} ${copies === 1 ? 'copy' : 'copies'}`
 }
 
 function delayText(seconds: number | undefined): string {

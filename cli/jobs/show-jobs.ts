@@ -13,7 +13,7 @@ import {
 } from '../../protocol/api/jobs.ts'
 import { jobLabel, rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
 import { recallText, schedulingFacts } from '../../protocol/api/text/scheduling-text.ts'
-import { startText } from '../../protocol/api/text/start-text.ts'
+import { queuedSiteTexts, startText } from '../../protocol/api/text/start-text.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'
@@ -125,6 +125,8 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
       'start',
       startText(detail.start, now, (at) => clockText(at, now)),
     )
+  for (const [index, text] of queuedSiteTexts(detail, now, (at) => clockText(at, now)).entries())
+    fact(index === 0 ? 'queued at' : '', text)
   if (state === 'held' && !detail.isOthers)
     fact('start', `after '${context.suggest('release', label)}'`)
   fact('tasks', tasksText(detail.tasks))

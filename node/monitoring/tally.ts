@@ -82,7 +82,7 @@ export function openTally(tables: Tables, own: string): Tally {
       const before = get(tables, 'auctions', key)
       if (!round || round.closedEpochMs === 0 || before?.closedEpochMs !== 0) return
       const awarded = Object.values(round.entries).some(
-        (entry) => entry.kind === 'bid' && entry.awarded > 0,
+        (entry) => entry.kind === 'bid' && entry.awarded + (entry.copies ?? 0) > 0,
       )
       const job = newest<Job>(all, 'jobs', round.job) ?? get(tables, 'jobs', round.job)
       const isLeft = job !== undefined && rangesSize(job.waiting) > 0
@@ -102,8 +102,9 @@ export function openTally(tables: Tables, own: string): Tally {
       const task = value as HostTask | undefined
       const before = get(tables, 'hostTasks', key)
       if (!task) return
-      const home = get(tables, 'hostTranches', task.tranche)?.home
-      if (home !== own && task.state === 'ended' && before?.state !== 'ended') tally.tasks.others++
+      const { home, gate } = get(tables, 'hostTranches', task.tranche) ?? {}
+      const hasEnded = task.state === 'ended' && before?.state !== 'ended'
+      if (home !== own && hasEnded && gate !== 'closed') tally.tasks.others++
       const more = task.core_s - (before?.core_s ?? 0)
       if (more > 0) tally.coreSeconds[home === own ? 'own' : 'other'] += more
     },

@@ -14,6 +14,8 @@ export interface GuestRow {
   readonly running: number
   /** Tasks at this site that have not started yet. */
   readonly waiting: number
+  /** How many of them are copies, which are cancelled if another site starts them first. */
+  readonly copies?: number
   /** Total cores of the running tasks. */
   readonly cores: number
   /** When the first of these tasks arrived. */

@@ -93,6 +93,7 @@ export type LogTail = NonNullable<FailureGroup['tail']>
 export type GivenBackRow = Described<typeof givenBackRow>
 export type AskedRow = NonNullable<JobDetail['asked']>[number]
 export type Scheduling = Described<typeof scheduling>
+export type QueuedSite = NonNullable<JobDetail['queuedAt']>[number]
 export type StartEstimate = Described<typeof startEstimate>
 export type WhyRow = Described<typeof whyRow>
 export type WhyResponse = Described<typeof whyResponse>

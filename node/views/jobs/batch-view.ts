@@ -31,7 +31,8 @@ import {
 import { takeTurn } from './lists/take-turn.ts'
 import { overviewFor } from './overview.ts'
 import type { ForecastSource } from './start/forecast.ts'
-import { batchStarts, newEstimator, type Estimator } from './start/start-estimate.ts'
+import type { Estimator } from './start/queued-sites.ts'
+import { batchStarts, newEstimator } from './start/start-estimate.ts'
 import { taskRow } from './task-row.ts'
 import { asSeen, maySee, publicTask, visibleTo, type Reader } from './visibility.ts'
 

@@ -103,7 +103,8 @@ function* awardsOf(tables: Tables, id: JobId, seen: Set<string>): Iterable<JobEv
     const record = get(tables, 'homeContracts', contract)
     for (const tranche of record?.tranches ?? []) {
       const paid = get(tables, 'homeTranches', tranche)
-      if (!paid || seen.has(tranche)) continue
+      // A copy is announced once it has the right to run.
+      if (!paid || seen.has(tranche) || (paid.copy && !paid.copy.isGranted)) continue
       seen.add(tranche)
       yield { kind: 'award', site: paid.host, contract, tasks: formatRanges(paid.tasks) }
     }

@@ -62,10 +62,10 @@ export function adviceLineOf(tables: Tables, id: JobId): string {
 /** Returns no rows for free work, and for contracts that an older version has opened. */
 export function chargesOf(
   tables: Tables,
-  { prices, charged = noUsage, tranches, allocated }: HomeContract,
+  { prices, charged = noUsage, tranches, allocated, committed, ceded }: HomeContract,
   { cores, gpus = 0 }: JobDocument,
 ): ChargeRow[] {
-  if (!prices) return []
+  if (!prices || ceded === committed) return []
   const usage = tranches
     .map((id) => get(tables, 'homeTranches', id)?.reported ?? noUsage)
     .reduce(addUsage, charged)

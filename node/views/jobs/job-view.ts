@@ -194,9 +194,9 @@ function noteRepeatsCounts({ state, cancelled }: Job, control: JobControl | unde
   return !control?.missed?.tasks && (cancelled === 0 || !control?.words)
 }
 
-/** Returns the sites that have or had tasks of the job. */
+/** Returns the sites that have or had the right to run tasks of the job. */
 export function sitesOf(tables: Tables, job: Job): SiteName[] {
-  const worked = contractsOf(tables, job).filter((contract) => contract.committed > 0)
+  const worked = contractsOf(tables, job).filter(({ committed, ceded = 0 }) => committed > ceded)
   const { site, away } = job.native ?? {}
   const home = site && rangesSize(away!) < job.total ? [site] : []
   return [...new Set([...home, ...worked.map((contract) => contract.host)])]
@@ -390,7 +390,8 @@ function contractRow(tables: Tables, contract: HomeContract, document: JobDocume
     contract: contract.id,
     site: contract.host,
     slots: contract.slots + contract.queueSlots,
-    tasks: contract.committed,
+    tasks: contract.committed - (contract.ceded ?? 0),
+    ...(contract.ceded && { copies: contract.ceded }),
     held: String(held),
     claimed: String(claimed),
     accepted: String(contract.accepted),

@@ -22,6 +22,8 @@ export function otherPolicies(
   let tasks = 0
   for (const entry of Object.values(entries)) {
     if (entry.kind !== 'bid' || entry.leftOut) continue
+    // The schedulers decide where such a task runs, whatever the ranking.
+    if (entry.copies) return []
     tasks += entry.awarded
     bids.push({ ...entry, rank: 0n, affordable: Infinity })
   }

@@ -6,6 +6,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { labelOf } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { QueuedTranche } from '../../../protocol/machine/model/queue-records.ts'
+import type { Copy } from '../../../protocol/machine/model/race-records.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
@@ -34,7 +35,15 @@ export function queuingHosts(tables: Tables, job: Job): SiteName[] {
   const hosts = queuedTranchesOf(tables, job).map(({ host }) => host)
   const home =
     job.native && (hosts.length === 0 || job.native.ready.length > 0) ? [job.native.site] : []
-  return [...new Set([...home, ...hosts])].sort(compareBytes)
+  const copies = waitingCopies(job).map(({ host }) => host)
+  return [...new Set([...home, ...hosts, ...copies])].sort(compareBytes)
+}
+
+/** A copy that has the right to run counts as an ordinary queued tranche instead. */
+export function waitingCopies({ races = [] }: Job): (Copy & { readonly task: number })[] {
+  return races
+    .filter(({ stage }) => stage.kind !== 'granted')
+    .flatMap(({ task, copies }) => copies.map((copy) => ({ ...copy, task })))
 }
 
 export function queuedTranchesOf(tables: Tables, job: Job): QueuedTranche[] {

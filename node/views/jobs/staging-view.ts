@@ -16,7 +16,8 @@ export function transfersOf(tables: Tables, job: JobId): TransferRow[] {
   const rows = new Map<string, TransferRow>()
   for (const [id, staged] of Object.entries(get(tables, 'stagings', job) ?? {})) {
     const tranche = get(tables, 'homeTranches', id)
-    if (tranche?.state.kind !== 'live') continue
+    // The job does not wait for the transfers of its copies.
+    if (tranche?.state.kind !== 'live' || (tranche.copy && !tranche.copy.isGranted)) continue
     for (const from of ['home', 'urls'] as const) {
       const isUnpacking = staged.unpacking === 1 && from === (staged.urls ? 'urls' : 'home')
       if (!staged[from] && !isUnpacking) continue

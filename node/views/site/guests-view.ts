@@ -47,6 +47,7 @@ function guestOf(tables: Tables, tranches: readonly HostTranche[]): Guest | unde
     return record ? sum + record.amount - record.accepted : sum
   }, 0n)
   const rented = rentedTime({ view: viewOf(tables) }, first)
+  const copies = tranches.filter(({ gate }) => gate === 'closed').length
   const row: GuestRow = {
     home: contract.home,
     owner: document.user,
@@ -55,6 +56,7 @@ function guestOf(tables: Tables, tranches: readonly HostTranche[]): Guest | unde
     name: document.name,
     running: contract.running,
     waiting: Math.max(0, contract.outstanding - contract.running),
+    ...(copies > 0 && { copies }),
     cores: contract.running * contract.cores,
     sinceEpochMs: Math.min(...tranches.map(({ takenEpochMs }) => takenEpochMs)),
     ...(rented && { rental: { ...rented, cores: contract.outstanding * contract.cores } }),

@@ -145,6 +145,7 @@ export const startEstimate = named(
           'other_work',
           'long_queue',
           'blocked',
+          'starting',
         ],
         'The source of the estimate, or why there is none.',
       ),
@@ -168,6 +169,21 @@ export const startEstimate = named(
     },
     'When the next task starts. Present while the job is pending or queued and no task runs.',
   ),
+)
+
+export const queuedAt = list(
+  named(
+    'QueuedSite',
+    object({
+      site: string(),
+      tasks: string('The task numbers, such as `1-3,7`.'),
+      isCopy: flag(
+        'The tasks are also queued elsewhere, and run here only if they get cores first.',
+      ),
+      start: startEstimate,
+    }),
+  ),
+  'The sites at which tasks are queued, each with the expected start of the first.',
 )
 
 export const rental = named(
@@ -244,6 +260,7 @@ export const whyRow = named(
     ),
     taskPrice: optional(amount('Price of one task at its full walltime, which is also the cap.')),
     awardedTasks: optional(integer()),
+    copies: optional(integer('Number of tasks that got a copy in the queue of this site.')),
     rank: optional(integer()),
     nextEpochMs: optional(
       integer('For a rental: the next start at which the site has more capacity or another price.'),
@@ -264,7 +281,7 @@ const round = named(
     openedEpochMs: integer(),
     closedEpochMs: optional(integer()),
     policy: string(),
-    isRevision: flag('The round sought an earlier start for queued tasks, and awards nothing.'),
+    isRevision: flag('The round sought an earlier start for queued tasks, and awards only copies.'),
     rows: list(whyRow),
     unnamed: optional(
       list(
@@ -289,6 +306,7 @@ export const whyResponse = named(
     wait: optional(wait),
     scheduling: optional(scheduling),
     start: optional(startEstimate),
+    queuedAt: optional(queuedAt),
     // Only while the job is open.
     rental: optional(rental),
     givenBack: optional(list(givenBackRow)),

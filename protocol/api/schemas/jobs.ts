@@ -13,6 +13,7 @@ import {
   givenBackRow,
   obstacle,
   recalled,
+  queuedAt,
   rental,
   scheduling,
   startEstimate,
@@ -192,6 +193,9 @@ const contractRow = named(
     site: string(),
     slots: integer('Tasks that may be at the site at one time, running or queued.'),
     tasks: integer(),
+    copies: optional(
+      integer('Further tasks that were queued here, but belong to another site. They are free.'),
+    ),
     held: amount(),
     claimed: amount(),
     accepted: amount(),
@@ -405,6 +409,7 @@ export const jobDetail = named(
       ),
     ),
     contracts: list(contractRow),
+    queuedAt: optional(queuedAt),
     used: optional(
       object(
         {

@@ -1,7 +1,8 @@
 // Formats the expected start of a job for the command line and the console.
 
+import { clip } from '../../base/clip.ts'
 import { formatBytes, formatDuration, minuteMs, plural } from '../../base/units.ts'
-import type { StartEstimate } from '../jobs.ts'
+import type { JobDetail, StartEstimate, WhyRow } from '../jobs.ts'
 
 /** @param clockText formats a time in the reader's time zone */
 export function startText(
@@ -21,6 +22,7 @@ export function startText(
     earliest: `not before ${time}`,
     dependency: `after the jobs that it depends on${time && `, which should end by ${time}`}`,
     staging: 'after its inputs have been transferred',
+    starting: `now: it has its cores at ${site}`,
     placing: 'as soon as a site accepts it',
     overdue: `unknown: it is overdue at ${site}, and moves if another site can start it sooner`,
     other_work: `unknown: it waits for other jobs at ${site}, whose end times are not reported`,
@@ -29,6 +31,44 @@ export function startText(
   } satisfies Record<StartEstimate['basis'], string>
   // A newer home may send another basis.
   return Object.hasOwn(texts, basis) ? texts[basis]! : 'unknown'
+}
+
+/** Returns lines such as `b.example (copy): start unknown`, unless `start` says it all. */
+export function queuedSiteTexts(
+  {
+    queuedAt = [],
+    start: first,
+    tasks: { total },
+  }: Pick<JobDetail, 'queuedAt' | 'start' | 'tasks'>,
+  nowEpochMs: number,
+  clockText: (epochMs: number) => string,
+): string[] {
+  if (first && queuedAt.length < 2) return []
+  return queuedAt.map(({ site, tasks, isCopy, start: { basis, epochMs } }) => {
+    const numbers = `${/\D/.test(tasks) ? 'tasks' : 'task'} ${clip(tasks, 40)}`
+    const what = [isCopy && 'copy', total > 1 && numbers].filter(Boolean).join(' of ')
+    const start =
+      basis === 'staging'
+        ? 'receiving the inputs'
+        : epochMs === undefined
+          ? 'start unknown'
+          : epochMs < nowEpochMs + minuteMs / 2
+            ? 'starts at any moment'
+            : `starts at about ${clockText(epochMs)}`
+    return `${site}${what && ` (${what})`}: ${start}`
+  })
+}
+
+/** Explains the copies that a round has placed, if any. */
+export function copiesText(rows: readonly WhyRow[]): string | undefined {
+  const sites = rows.flatMap(({ site, copies }) =>
+    copies ? `${site} got ${copies === 1 ? 'a copy' : `copies of ${copies} tasks`}` : [],
+  )
+  if (sites.length === 0) return undefined
+  return (
+    `${sites.join(' and ')}: a waiting task runs at the site that has cores for it first, ` +
+    'and is cancelled at the others free of charge'
+  )
 }
 
 /** Formats a reason such as `needs 4 cores; b.example has 0 of 8 free`. */

@@ -214,6 +214,7 @@ function openTranche(
   change(turn, 'homeContracts', id, {
     outstanding: contract.outstanding + rangesSize(tasks),
     committed: contract.committed + rangesSize(tasks),
+    ...(copy && { ceded: (contract.ceded ?? 0) + 1 }),
     tranches: [...contract.tranches, tranche.id],
   })
   setTimer(turn, `lease/${tranche.id}`, now + self.market.awardWithinSeconds * 1000)

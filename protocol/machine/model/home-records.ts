@@ -272,6 +272,8 @@ export interface HomeContract {
   /** Number of tasks ever sent to the host, followed by the unsettled tranches. */
   readonly committed: number
   readonly tranches: readonly TrancheId[]
+  /** How many of the committed tasks are `ceded` in their tranches. It is only displayed. */
+  readonly ceded?: number
   readonly accepted: Microcredits
 }
 

@@ -147,7 +147,7 @@ function columnsOf(ask: Ask) {
   ]
 }
 
-function stateOf({ running, waiting, rental }: HostedJobRow): Rendered {
+function stateOf({ running, waiting, rental, copies }: HostedJobRow): Rendered {
   const counts = [
     running > 0 && `${grouped(running)} running`,
     waiting > 0 && `${grouped(waiting)} queued`,
@@ -159,6 +159,7 @@ function stateOf({ running, waiting, rental }: HostedJobRow): Rendered {
         label={rental && running === 0 ? 'Booked' : undefined}
       />
       {running + waiting > 1 && <div class="note">{counts.filter(Boolean).join(', ')}</div>}
+      {copies && <div class="note">copy; also queued elsewhere</div>}
       {rental && (
         <div class="note">
           rented {clockText(rental.startEpochMs)} to {clockText(rental.endEpochMs)}

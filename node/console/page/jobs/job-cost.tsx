@@ -20,8 +20,9 @@ const columns: readonly Column<ContractRow>[] = [
   {
     title: 'Contract',
     wide: true,
-    cell: ({ state, noticeSeconds: notice }) =>
+    cell: ({ state, copies, noticeSeconds: notice }) =>
       capitalized(plain(state)) +
+      (copies ? `; ${copies === 1 ? '1 copy' : `${copies} copies`} without charge` : '') +
       (notice === undefined ? '' : `; interruptible with ${formatDuration(notice)} notice`),
   },
 ]

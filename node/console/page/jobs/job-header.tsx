@@ -3,7 +3,12 @@
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { jobLabel, rerunText, shownState } from '../../../../protocol/api/shown-state.ts'
-import { freeSiteText, shortageText, startText } from '../../../../protocol/api/text/start-text.ts'
+import {
+  freeSiteText,
+  queuedSiteTexts,
+  shortageText,
+  startText,
+} from '../../../../protocol/api/text/start-text.ts'
 import { ReadOut } from '../shared/components.tsx'
 import { ActionMenu, Button, LinkButton, type MenuItem } from '../shared/controls.tsx'
 import { age, clockText, jobName, noteText, plain } from '../shared/format.ts'
@@ -92,6 +97,11 @@ export function JobHeader({ job, tab }: { job: JobDetail; tab: string }): Render
           <b>Expected start:</b> {plain(startText(job.start, Date.now(), clockText))}
         </p>
       )}
+      {queuedSiteTexts(job, Date.now(), clockText).map((text) => (
+        <p class="start" key={text}>
+          <b>Queued at</b> {plain(text)}
+        </p>
+      ))}
       {job.rerunOf !== undefined && (
         <p class="start">
           <b>Rerun of:</b>{' '}

@@ -5,7 +5,7 @@
 // Invariant: a forecast takes a bounded number of steps, and is reused for a time in proportion to
 // them, so its cost depends neither on the number of jobs nor on the number of requests.
 
-import type { JobId, SiteName } from '../../../../protocol/base/ids.ts'
+import type { JobId, SiteName, TrancheId } from '../../../../protocol/base/ids.ts'
 import { rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
@@ -31,7 +31,7 @@ export interface ForecastSource {
 
 export interface Forecast {
   readonly epochMs: number
-  /** The start of a job's next task. Infinity if it depends on work of unknown length. */
+  /** The next start of a job or a queued tranche. Infinity if it depends on work of unknown length. */
   readonly starts: Map<string, number>
   readonly ends: Map<string, number>
   steps: number
@@ -93,8 +93,8 @@ export function hostEstimate(
 ): { readonly basis: 'bid' | 'scheduler'; readonly epochMs: number } | undefined {
   const { start, open } = view.get('homeTranches', queued.tranche)!
   for (const task of rangesValues(open)) {
-    const { state, report } = view.get('homeTasks', taskKey(queued.job, task)) ?? {}
-    const epochMs = state === 'queued' && report?.expected_ms
+    const { state, report, tranche } = view.get('homeTasks', taskKey(queued.job, task)) ?? {}
+    const epochMs = state === 'queued' && tranche === queued.tranche && report?.expected_ms
     // The value is another site's, and must remain a valid date.
     if (epochMs && epochMs < queued.awardedEpochMs + 365 * dayMs)
       return { basis: 'scheduler', epochMs }
@@ -118,13 +118,13 @@ function takeSteps(forecast: Forecast, steps: number): boolean {
 
 function addRunning(turn: Turn, forecast: Forecast, sites: ReadonlyMap<SiteName, Site>): void {
   const { view, now } = turn
-  for (const { job, host, open } of view.where('homeTranches', hasOpenTasks)) {
+  for (const { id, job, host, open } of view.where('homeTranches', hasOpenTasks)) {
     const site = sites.get(host)
     if (!site || !takeSteps(forecast, rangesSize(open))) continue
     const task = taskOf(turn, job)
     for (const number of rangesValues(open)) {
       const known = view.get('homeTasks', taskKey(job, number))
-      if (known?.state !== 'running') continue
+      if (known?.state !== 'running' || known.tranche !== id) continue
       const since = known.runsSinceEpochMs ?? now
       const isSlow = now - since > 2 * task.ms + 10_000
       const end = Math.max(now, since + (isSlow ? task.walltimeSeconds * 1_000 : task.ms))
@@ -200,9 +200,10 @@ function place(
   forecast: Forecast,
   {
     job,
+    tranche,
     tasks: count,
     notBeforeEpochMs = 0,
-  }: { job: JobId; tasks: number; notBeforeEpochMs?: number },
+  }: { job: JobId; tranche?: TrancheId; tasks: number; notBeforeEpochMs?: number },
   sites: readonly Site[],
 ): void {
   const placed = Math.min(count, placedMax)
@@ -220,6 +221,7 @@ function place(
     )
     const start = Math.min(...times)
     starts.set(job, Math.min(start, starts.get(job) ?? Infinity))
+    if (tranche && done === 0) starts.set(tranche, start)
     end = start + task.ms
     if (start === Infinity) break
     const site = sites[times.indexOf(start)]!

@@ -1,30 +1,15 @@
 // Estimates when a job without running tasks starts, or determines why that is unknown.
 
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
-import type { JobSummary, StartEstimate } from '../../../../protocol/api/jobs.ts'
+import type { JobDetail, JobSummary, StartEstimate } from '../../../../protocol/api/jobs.ts'
 import { shownState } from '../../../../protocol/api/shown-state.ts'
-import type { Tables } from '../../../../protocol/base/tables.ts'
-import { overdueMs } from '../../../../protocol/machine/home/queue/backlog.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
-import type { QueuedTranche } from '../../../../protocol/machine/model/queue-records.ts'
-import { get, viewOf } from '../../../loop/tables.ts'
+import { get } from '../../../loop/tables.ts'
 import { jobSummary } from '../job-view.ts'
 import { queuedTranchesOf } from '../pending-reason.ts'
-import {
-  forecastOf,
-  hostEstimate,
-  waitsForCapacity,
-  type Forecast,
-  type ForecastSource,
-} from './forecast.ts'
+import { forecastOf, waitsForCapacity, type Forecast, type ForecastSource } from './forecast.ts'
+import { atHost, earliestStart, queuedSites, type Estimator } from './queued-sites.ts'
 import { withShortage } from './shortage.ts'
-
-/** All estimates of a response share one forecast, which is computed only if one of them needs it. */
-export interface Estimator {
-  readonly tables: Tables
-  readonly now: number
-  readonly forecast: () => Forecast
-}
 
 export function newEstimator(source: ForecastSource, now: number): Estimator {
   let known: Forecast | undefined
@@ -36,7 +21,7 @@ export function estimateStart(
   source: ForecastSource,
   job: Job,
   now: number,
-): { readonly start?: StartEstimate } {
+): Pick<JobDetail, 'start' | 'queuedAt'> {
   if (job.state.kind !== 'open' || job.rental) return {}
   const summary = jobSummary(source.tables, job)
   const state = shownState(summary)
@@ -45,13 +30,18 @@ export function estimateStart(
     const start = atHome(estimator, summary)
     return { start: waitsForCapacity(summary.wait) ? withShortage(source, job, start, now) : start }
   }
-  if (state !== 'queued') return {}
-  if (summary.wait?.reason === 'witnesses') return { start: { basis: 'blocked' } }
-  if (summary.staging) return { start: { basis: 'staging' } }
-  const [start] = queuedTranchesOf(source.tables, job)
-    .map((queued) => ({ ...atHost(estimator, queued), site: queued.host }))
-    .sort((a, b) => (a.epochMs ?? Number.MAX_VALUE) - (b.epochMs ?? Number.MAX_VALUE))
-  return start ? { start: withShortage(source, job, start, now) } : {}
+  if (state === 'queued' && summary.wait?.reason === 'witnesses')
+    return { start: { basis: 'blocked' } }
+  const queuedAt = queuedSites(estimator, job)
+  const sites = queuedAt.length > 0 ? { queuedAt } : {}
+  if (state !== 'queued') return sites
+  if (summary.staging) return { start: { basis: 'staging' }, ...sites }
+  const start = earliestStart(queuedAt)
+  if (!start) return {}
+  return {
+    start: start.basis === 'starting' ? start : withShortage(source, job, start, now),
+    ...sites,
+  }
 }
 
 /** Returns the estimates for `squeue --start`, which lists queued and unplaced tasks separately. */
@@ -74,17 +64,6 @@ export function batchStarts(
     if (epochMs < (starts.get(contract) ?? Infinity)) starts.set(contract, epochMs)
   }
   return starts.size > 0 ? { expectedStarts: Object.fromEntries(starts) } : {}
-}
-
-function atHost({ tables, now, forecast }: Estimator, queued: QueuedTranche): StartEstimate {
-  const stated = hostEstimate(viewOf(tables), queued)
-  const isCurrent = stated !== undefined && now < stated.epochMs + overdueMs
-  if (isCurrent && stated.basis === 'scheduler') return stated
-  const epochMs = forecast().starts.get(queued.job) ?? Infinity
-  // A bid is not updated when the tasks before it end early, or when others overtake it.
-  if (epochMs > now && epochMs < Infinity) return { basis: 'forecast', epochMs }
-  if (isCurrent) return stated
-  return { basis: stated ? 'overdue' : 'other_work' }
 }
 
 function atHome({ forecast }: Estimator, { job, wait }: JobSummary): StartEstimate {

@@ -50,6 +50,7 @@ export function whyRow(site: string, entry: AuctionEntry): WhyRow {
         ...(entry.bid.allocated && { allocated: entry.bid.allocated }),
         ...(entry.bid.notice_s !== undefined && { noticeSeconds: entry.bid.notice_s }),
         awardedTasks: entry.awarded,
+        ...(entry.copies && { copies: entry.copies }),
         ...(entry.rank > 0 && { rank: entry.rank }),
         ...(entry.bid.next_ms !== undefined && { nextEpochMs: entry.bid.next_ms }),
         ...entry.leftOut,

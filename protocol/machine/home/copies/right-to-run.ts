@@ -133,6 +133,7 @@ function awaitHold(turn: Turn, race: Race, known: HomeTask, ready: Copy | undefi
     change(turn, 'homeTranches', tranche.id, {
       ceded: addRanges(tranche.ceded ?? [], only(race.task)),
     })
+    countCeded(turn, tranche.contract, 1)
     const original = reserve(turn, race.original, race.original.taskCap - ready.taskCap)
     return grant(turn, { ...race, original }, ready)
   }
@@ -186,6 +187,11 @@ function grant(turn: Turn, race: Race, winner: Copy): Race {
   return { ...race, copies, stage: { kind: 'granted', winner: id, untilEpochMs } }
 }
 
+function countCeded(turn: Turn, contract: string, added: number): void {
+  const { ceded = 0 } = turn.view.get('homeContracts', contract)!
+  change(turn, 'homeContracts', contract, { ceded: ceded + added })
+}
+
 /** Makes a placement the one that may run the task and be paid for it. */
 function assign<T extends Placement>(turn: Turn, placement: T, task: number): T {
   const { view } = turn
@@ -196,6 +202,7 @@ function assign<T extends Placement>(turn: Turn, placement: T, task: number): T 
     ...(others.length > 0 && { ceded: others }),
     movedEpochMs: turn.now,
   })
+  if (rangesHave(ceded, task)) countCeded(turn, tranche.contract, -1)
   commitTask(turn, tranche, task)
   trackTranche(turn, tranche.id)
   scheduleStartCheck(turn, view.get('homeContracts', tranche.contract)!)

@@ -27,7 +27,7 @@ import { dispatcherOf, hasRefused } from './parking.ts'
 import { blockerAt, claimRound, dueAt, freeSlotsAt, type Host, type Pass } from './pass.ts'
 import type { Rank } from './priority.ts'
 import { recallableTasks, recallTasksAt } from './recalled-tasks.ts'
-import { mayChangeQueue } from './revision-bids.ts'
+import { mayChangeQueue, patientUntil } from './revision-bids.ts'
 
 /** The least expected wait that is worth a recall. */
 const gainMsMin = 60_000
@@ -93,10 +93,10 @@ export function revisableJobs(pass: Pass, classes: readonly JobClass[]): Revisab
     const job = view.get('jobs', queued.job)!
     const from = revisableFrom(turn, queued, job)
     dueAt(pass, from)
-    dueAt(pass, dueEpochMs + overdueMs)
+    dueAt(pass, patientUntil(queued) + overdueMs)
     if (from > now || job.state.kind !== 'open') continue
     // The user's pending tasks can take a free slot without a recall.
-    if (now < dueEpochMs + overdueMs && pending.has(`${user}/${cores}`)) continue
+    if (now < patientUntil(queued) + overdueMs && pending.has(`${user}/${cores}`)) continue
     if (view.get('openRounds', job.id) || runningAuction(turn, job)) continue
     const known = found.get(job.id) ?? { job, first: queued, tranches: [] }
     known.tranches.push(queued)
@@ -127,7 +127,7 @@ export function revise(pass: Pass, { job, first, tranches: all }: Revisable): vo
   pass.cost += others.length
   const mayRequeue =
     races.every(({ copies }) => copies.length === 0) &&
-    all.some((queued) => now >= queued.dueEpochMs + overdueMs && mayChangeQueue(turn, queued))
+    all.some((queued) => now >= patientUntil(queued) + overdueMs && mayChangeQueue(turn, queued))
   const unfilled = races.filter(({ task }) => wantsCopies(turn, job, task))
   const takesCopy = (host: Host): boolean =>
     acceptsCopyOf(turn, job, host.site) &&

@@ -3,7 +3,7 @@
 import { compareBytes, type SiteName } from '../../../base/ids.ts'
 import { rangesValues, rangesOf } from '../../../base/ranges.ts'
 import { formatDuration } from '../../../base/units.ts'
-import { knownStartSeconds } from '../../../rules/market/award.ts'
+import { clearGainSeconds, knownStartSeconds } from '../../../rules/market/award.ts'
 import type { Auction, Job } from '../../model/home-records.ts'
 import type { OpenRound, QueuedTranche } from '../../model/queue-records.ts'
 import { taskKey } from '../../model/tables.ts'
@@ -20,6 +20,11 @@ import { rememberCapacity, withinOrder } from './rounds.ts'
 /** Estimates the remaining wait. A delay, or a wait of unknown length, is expected to double. */
 function expectedWaitMs({ now }: Turn, queued: QueuedTranche): number {
   return Math.abs((isStartKnown(queued) ? queued.dueEpochMs : queued.awardedEpochMs) - now)
+}
+
+/** [AWARD-12] Returns when a queue with a known wait may replace the present one. */
+export function patientUntil(queued: QueuedTranche): number {
+  return isStartKnown(queued) ? queued.dueEpochMs : queued.awardedEpochMs + clearGainSeconds * 1_000
 }
 
 /** [RACE-2] A task leaves the queue of its home for another queue only if it cannot start there. */
@@ -69,7 +74,7 @@ function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auct
     const fault = whyNotStarted(turn, queued)
     const contract = view.get('homeContracts', view.get('homeTranches', queued.tranche)!.contract)!
     const endMs = waitMs + paceOf(turn, job, contract)
-    const isShorter = isLate && !hasCopies && mayChangeQueue(turn, queued)
+    const isShorter = now > patientUntil(queued) && !hasCopies && mayChangeQueue(turn, queued)
     for (const other of bids) {
       const { bid, startMs, taskMs } = other
       // Nothing bounds the wait of a late task, so it also moves to a slower site.

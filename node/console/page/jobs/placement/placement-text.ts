@@ -3,6 +3,7 @@
 
 import type { WhyResponse, WhyRow } from '../../../../../protocol/api/jobs.ts'
 import { revisionText } from '../../../../../protocol/api/text/scheduling-text.ts'
+import { copiesText } from '../../../../../protocol/api/text/start-text.ts'
 import { credits, grouped, plural } from '../../shared/format.ts'
 
 /** @param later the number of tasks that followed the first ones as slots became free */
@@ -10,6 +11,11 @@ export function describeRound(
   { rows, policy, closedEpochMs, isRevision }: WhyResponse['rounds'][number],
   later = 0,
 ): string {
+  const copies = copiesText(rows)
+  if (copies !== undefined) {
+    const sites = rows.filter(({ awardedTasks }) => awardedTasks).map(({ site }) => site)
+    return `${sites.length > 0 ? `The job was queued at ${sites.join(' and ')}. ` : ''}${copies}.`
+  }
   if (isRevision) return `The latest round ${revisionText}.`
   const bids = rows.filter(({ verdict }) => verdict === 'bid')
   if (closedEpochMs === undefined) {
