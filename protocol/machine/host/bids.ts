@@ -27,10 +27,10 @@ import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import type { BidderResponse, EventOf } from '../model/events.ts'
-import type { AnsweredCall, DecidedBy, OpenBid } from '../model/host-records.ts'
+import type { AnsweredCall, DecidedBy } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { RequestShape } from '../model/request-records.ts'
-import { openBidKey } from '../model/tables.ts'
+import { openBidKey, type CoreTables } from '../model/tables.ts'
 import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 import { accountOf } from './accounts.ts'
 import { authorityHeadroom } from './allocation-limits.ts'
@@ -331,7 +331,7 @@ function bid(
   sendBid(turn, turn.view.get('openBids', key)!)
 }
 
-function sendBid(turn: Turn, { home, note, bid }: OpenBid): void {
+function sendBid(turn: Turn, { home, note, bid }: CoreTables['openBids']): void {
   const tariff = turn.view.get('tariffNotes', bid.tariff) ?? ''
   const isKnown = bid.queue_seconds < unknownWaitSeconds
   send(turn, home, { kind: 'answer', note, tariff, wait_known: Number(isKnown) })

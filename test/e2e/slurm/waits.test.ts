@@ -82,6 +82,23 @@ t(
   },
 )
 
+t('status and why show the expected start at the home and of the copy at Slurm', async () => {
+  const { job } = JSON.parse(await gridnode('submit', '--json')) as { job: string }
+  await untilJob(
+    home,
+    job,
+    ({ queuedAt = [] }) => queuedAt.filter(({ start }) => start.epochMs).length === 2,
+  )
+  for (const command of ['status', 'why']) {
+    const { out } = await asAda(command, job)
+    assert.match(
+      out,
+      /home\.example: starts at about .*\n.*slurm\.example \(copy\): starts at about/,
+    )
+  }
+  await asAda('cancel', job)
+})
+
 t('[BID-16] idle cores that a wide job waits for are no free slot', async () => {
   await emptyCluster()
   await sbatch('-N1', '--exclusive', '-t', '5')

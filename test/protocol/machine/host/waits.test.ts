@@ -68,10 +68,15 @@ function clusters() {
       return [row.slots, row.queueSlots, row.startInSeconds]
     },
     /** Returns the site that gets the job. */
-    submit(change: Partial<JobDocument>, usual: { deadline_ms?: number } = {}) {
+    submit(change: Partial<JobDocument>, constraints: { deadline_ms?: number } = {}) {
       const nonce = String(world.nowMs++).padStart(32, '0')
       const job = jobWith({ ...small, nonce, place: 'anywhere', ...change })
-      dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job, usual })
+      dispatch(world, home, {
+        kind: 'jobSubmitted',
+        request: 'r',
+        job,
+        alter: { nonce, change: constraints },
+      })
       settle()
       return homeTranches(home).find((one) => one.job === job.id)?.host
     },
