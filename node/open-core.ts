@@ -237,6 +237,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),
       privateVariablesOf: ticketService.privateVariablesOf,
       outputBytesMax: resultBytesMax(config),
+      guestYieldSeconds: () => current.config.guestQueue.yieldSeconds,
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),
     },

@@ -73,7 +73,7 @@ export interface Config {
   readonly tariff: Self['tariff']
   readonly polling: Polling
   readonly guests: GuestRules | undefined
-  readonly guestQueue: { readonly acceptsCopies: boolean }
+  readonly guestQueue: { readonly acceptsCopies: boolean; readonly yieldSeconds: number }
   /** Undefined if the site offers no rentals. */
   readonly rentals: RentalRules | undefined
   /** `rentals.address`, which also applies to rentals that remain after `cores` is set to 0. */
@@ -362,7 +362,7 @@ function build(read: ConfigRead): Config {
     },
     polling: buildPolling(read.scheduler),
     guests: buildGuests(read),
-    guestQueue: { acceptsCopies: read.guests.copies },
+    guestQueue: { acceptsCopies: read.guests.copies, yieldSeconds: read.guests.yield_for },
     rentals: buildRentals(read),
     rentalAddress: read.rentals.address,
     prices: buildPrices(read),

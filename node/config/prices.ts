@@ -14,6 +14,7 @@ import {
   traitsOf,
   type SchedulerKind,
 } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { guestYieldSecondsDefault } from '../../protocol/rules/market/guest-rank.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import {
   defaultRowName,
@@ -155,6 +156,12 @@ export const guestsSection = v.object({
     'Maximum number of cores used by all guest jobs together. 0 means no limit.',
     fields.integer({ min: 0, max: 10_000_000 }),
     0,
+  ),
+  yield_for: key(
+    'Time for which a pending guest job yields to local jobs that are submitted after it. It then ' +
+      'gets the priority of a local job, if the scheduler permits that.',
+    fields.seconds({ min: 1, max: 365 * 86_400 }),
+    `${guestYieldSecondsDefault / 3_600}h`,
   ),
   copies: key(
     'Accept guest jobs that are also queued at other sites. Such a copy is cancelled without ' +

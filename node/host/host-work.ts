@@ -73,6 +73,7 @@ export interface HostParts {
   readonly taskSubmission: Pick<TaskSubmission, 'program' | 'tokenFor'>
   /** [OWNER-3] */
   readonly privateVariablesOf?: (job: JobId) => string
+  readonly guestYieldSeconds?: () => number
   readonly logger: Logger
   /** Maximum size of the outputs of one task. */
   readonly outputBytesMax: number
@@ -302,6 +303,7 @@ export async function submitTranche(
       origin: { job: work.job, project: document.project ?? '' },
       ...(assignedEpochMs !== undefined && { assignedEpochMs }),
       ...(tranche.home !== parts.site && { guest: true }),
+      queued: { epochMs: clock.now(), yieldSeconds: parts.guestYieldSeconds?.() },
       ...(tranche.gate && { gateSeconds }),
       ...(account && { account }),
       ...(contract.noticeSeconds !== undefined && { noticeSeconds: contract.noticeSeconds }),

@@ -144,6 +144,8 @@ export interface Submission {
    * request that, which all except LSF do.
    */
   readonly guest?: true
+  /** [GUEST-5] The time of the submission, and for how long a guest yields to later local jobs. */
+  readonly queued?: { readonly epochMs: number; readonly yieldSeconds: number | undefined }
   /** [COPY-2] Marks a copy: with its cores, its only task waits at most this long for `openGate`. */
   readonly gateSeconds?: number
   /**

@@ -55,6 +55,17 @@ function ownTests(): void {
     return { rig, driver: await started(ctx, await rig.open()) }
   }
 
+  t('[GUEST-5] a pending guest job gets the priority of local jobs', async (ctx) => {
+    const { rig, driver } = await open(ctx, { extraLines: ['requirements = false'] })
+    const queued = { epochMs: 0, yieldSeconds: 1 }
+    const guest = { ...submissionOf(rig, 'true'), guest: true as const, queued }
+    const { localId } = assert.accepted(await driver.submit(guest, never))
+    const priority = () => rig.cluster.command(['condor_q', localId, '-af', 'JobPrio'])
+    assert.equal(await priority(), '-100\n')
+    await driver.query(never)
+    assert.equal(await priority(), '0\n')
+  })
+
   t(
     'a task is reported as stopped after condor_rm, and as lost after condor_hold and release',
     async (ctx) => {
@@ -71,7 +82,7 @@ function ownTests(): void {
           await eventually(async () =>
             (await driver.query(never)).some(
               ({ tag, status }) =>
-                tag === submission.tag && status.kind === 'queued' && status.held === true,
+                tag === submission.tag && status.kind === 'queued' && !status.held,
             ),
           )
           await rig.cluster.command(['condor_release', localId])

@@ -33,6 +33,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['data.export_software', 'settings'],
   ['data.no_export', 'config_limits'],
   ['guests.copies', 'settings'],
+  ['guests.yield_for', 'settings'],
   ['platform', 'settings'],
   ['price.NAME.gpu_model', 'config_limits'],
   ['project.NAME.end', 'allocations'],

@@ -389,6 +389,13 @@ export interface SchedulerDialect {
    * the state of the tasks.
    */
   control(action: ControlAction, target: Target): readonly BatchCommand[]
+  /** The command for `hold` suspends a job that has started in the meantime. */
+  readonly holdSuspends?: true
+  /**
+   * [GUEST-5] Builds the commands that undo the lower priority of a guest job. They keep a priority
+   * that the administrator has configured, which is in `localArgv`, the command for a local job.
+   */
+  promote?(target: Target, localArgv: readonly string[]): readonly BatchCommand[]
   /** See `TaskEntry`. */
   readonly unbufferedVariable?: string
   /**

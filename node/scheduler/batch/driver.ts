@@ -55,6 +55,7 @@ import {
 import { outageAtStart } from './outage.ts'
 import { controlPacked } from './packing/control.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
+import { promoteGuests } from './promotion.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
 import { submitOrExplain, testRequest } from './rejections.ts'
 import {
@@ -70,10 +71,12 @@ import { submitCommandOf, type SubmitConfig } from './submit-tranche.ts'
 import { awaitScriptsStarted, isAlive, liveMetricsOf, type BatchTask } from './task-state.ts'
 import {
   cancelJobs,
+  inTurn,
   jobIdsOf,
   persistTranche,
   queryRows,
   restoreTranche,
+  resumeStarted,
   targetOf,
   unfinishedTasks,
   type Note,
@@ -275,6 +278,7 @@ export class BatchDriver implements Driver {
     const session = this.#ready(signal)
     const observations = await poll(this.#scheduler, session, signal)
     await this.#reservations?.sweep(session, signal)
+    await promoteGuests(this.#scheduler, session, signal)
     return observations
   }
 
@@ -354,7 +358,12 @@ export class BatchDriver implements Driver {
     return enterBatchTask(at, { submission, task, jobId, isPacked: !!tranche.packing }, signal)
   }
 
-  async control(
+  async control(...request: Parameters<Driver['control']>): ReturnType<Driver['control']> {
+    const tranche = this.#session?.tranches.get(request[0])
+    return tranche ? inTurn(tranche, () => this.#control(...request)) : this.#control(...request)
+  }
+
+  async #control(
     tag: string,
     taskIndexes: readonly number[] | 'all',
     action: ControlAction,
@@ -412,6 +421,9 @@ export class BatchDriver implements Driver {
       if (!rejection) continue
       if (file) await removeControlFiles(this.shell, bases, file, account, signal)
       return refuse(rejection)
+    }
+    if (action.kind === 'hold' && this.#dialect.holdSuspends) {
+      await resumeStarted(this.#scheduler, session, { tranche, jobId, positions }, signal)
     }
     this.#hint(session)
     return ok(undefined)

@@ -12,6 +12,7 @@ import { lockTasks } from './job-of-task.ts'
 import type { Outage } from './outage.ts'
 import { cancelPacked } from './packing/control.ts'
 import { unpackRows, type Packing } from './packing/rows.ts'
+import { indexRows } from './rows.ts'
 import { batchTasks, type BatchTask } from './task-state.ts'
 
 export interface Scheduler {
@@ -45,6 +46,10 @@ export interface Tranche {
   jobId: string | undefined
   /** Some jobs remain although their tasks have run elsewhere or finished. */
   hasIdleJobs: boolean
+  /** The next attempt to raise the priority of a guest job, if there has been one. */
+  promotionEpochMs?: number
+  /** Settles when the last call of `inTurn` has completed. */
+  turn?: Promise<unknown>
   /** The outcome of a submission was unknown, so the tranche may have several jobs. */
   isRepeated?: true
 }
@@ -122,6 +127,13 @@ export function persistTranche(
   }
   store.save({ sequence, submission, note })
   tranche.jobId = jobId
+}
+
+/** Runs the commands that depend on the job holds of a tranche one at a time. */
+export function inTurn<Result>(tranche: Tranche, work: () => Promise<Result>): Promise<Result> {
+  const result = (tranche.turn ?? Promise.resolve()).then(work)
+  tranche.turn = result.catch(() => undefined)
+  return result
 }
 
 export function isUnfinished({ jobId, tasks, hasIdleJobs }: Tranche): boolean {
@@ -221,6 +233,33 @@ export async function cancelJobs(
   }
   for (const command of dialect.cancel(targetOf(tranche, jobId, positions))) {
     dialect.readCancelled(await shell.run({ ...command, account }, signal))
+  }
+}
+
+/** Resumes those of the jobs that the command for a job hold has suspended. */
+export async function resumeStarted(
+  scheduler: Scheduler,
+  session: Session,
+  {
+    tranche,
+    jobId,
+    positions,
+  }: { readonly tranche: Tranche; readonly jobId: string; readonly positions: readonly number[] },
+  signal: AbortSignal,
+): Promise<void> {
+  const { tag, account } = tranche.submission
+  const rows = indexRows(
+    await queryRows(scheduler, session, signal, tag),
+    jobId,
+    tranche.tasks.length,
+  )
+  const started = positions.filter((position) => rows.get(position)?.phase === 'suspended')
+  if (started.length === 0) return
+  for (const command of scheduler.dialect.control(
+    { kind: 'resume' },
+    targetOf(tranche, jobId, started),
+  )) {
+    await scheduler.shell.run({ ...command, account }, signal)
   }
 }
 

@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Capacity } from '../capacity.ts'
 import type { Observation, Submission, TaskStatus } from '../driver.ts'
 import type { Handle } from '../processes/starter.ts'
+import { rankOf } from '../rank.ts'
 
 export interface Task {
   readonly tranche: Tranche
@@ -35,6 +36,8 @@ export type Gate =
 export interface Tranche {
   readonly sequence: number
   readonly submission: Submission
+  /** [GUEST-5] Lower ranks start first. */
+  readonly rankMs: number
   /** Identical for consecutive tranches that differ only in their task directories. */
   readonly pool: string
   readonly tasks: ReadonlyMap<number, Task>
@@ -60,12 +63,14 @@ export interface TaskQueue {
   tasksQueued: number
   readonly tranches: Map<string, Tranche>
   readonly running: Set<Task>
-  /** Tranches with queued tasks, in order of submission. */
+  /** Tranches with queued tasks, in order of rank. */
   waiting: Set<Tranche>
   /** Rentals with tasks that wait for their start. They are not part of the queue. */
   readonly booked: Set<Tranche>
   /** Most recently added tranche. */
   last: Tranche | undefined
+  /** The rank of the last local tranche. It does not fall if the clock is set back. */
+  localRankMs: number
 }
 
 export function emptyQueue(coresTotal: number, memoryBytesTotal: number): TaskQueue {
@@ -80,6 +85,7 @@ export function emptyQueue(coresTotal: number, memoryBytesTotal: number): TaskQu
     waiting: new Set(),
     booked: new Set(),
     last: undefined,
+    localRankMs: 0,
   }
 }
 
@@ -98,9 +104,11 @@ export function addTranche(
   const unfinished = submission.tasks.length
   const { last } = taskQueue
   const pool = last && areAlike(last.submission, submission) ? last.pool : submission.tag
+  if (!submission.guest) taskQueue.localRankMs = Math.max(taskQueue.localRankMs, rankOf(submission))
   const tranche: Tranche = {
     sequence,
     submission,
+    rankMs: submission.guest ? rankOf(submission) : taskQueue.localRankMs,
     pool,
     tasks,
     queued: new Set(),
@@ -158,12 +166,8 @@ export function enqueue(taskQueue: TaskQueue, task: Task): void {
   taskQueue.waiting = new Set(waiting)
 }
 
-/** Orders tranches by submission sequence, with guest jobs last. */
 function byPriority(a: Tranche, b: Tranche): number {
-  return (
-    Number(a.submission.guest ?? false) - Number(b.submission.guest ?? false) ||
-    a.sequence - b.sequence
-  )
+  return a.rankMs - b.rankMs || a.sequence - b.sequence
 }
 
 /** `pid` is undefined until the starter has reported it. */

@@ -156,6 +156,13 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       throw failure('qdel', result)
     },
     control: controlCommands,
+    // Without a reservation, smaller jobs overtake a job of any priority.
+    promote: ({ jobId }, localArgv) => [
+      ...(localArgv.includes('-R') ? [] : [{ argv: ['qalter', '-R', 'y', jobId] }]),
+      ...(localArgv.includes('-p')
+        ? []
+        : [{ argv: ['qalter', '-p', '0', jobId], asDaemon: true as const }]),
+    ],
     readControlled({ kind }, result) {
       const words = `${result.stdout}\n${result.stderr}`.trim()
       if (isUnreachable(words) && result.code !== 0) throw failure(kind, result)

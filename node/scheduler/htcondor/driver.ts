@@ -152,6 +152,10 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       throw failed('condor_rm', result)
     },
     control: controlCommands,
+    promote({ jobId }) {
+      const lowered = `ClusterId == ${jobId} && JobPrio == -100`
+      return [{ argv: ['condor_qedit', '-constraint', lowered, 'JobPrio', '0'] }]
+    },
     readControlled(_action, result) {
       if (result.code === 0 || isOver(result.stderr)) return undefined
       const message = result.stderr.trim().replaceAll('\n', '; ')
@@ -302,12 +306,22 @@ function isOver(stderr: string): boolean {
   return lines.length > 0 && lines.every((line) => over.test(line))
 }
 
+/** A job hold would kill a job that has started since the last query. */
+function idleConstraints({ jobId, positions }: Target): string[] {
+  const idle = `ClusterId == ${jobId} && JobStatus == 1`
+  if (positions === 'all') return [idle]
+  // HTCondor limits the depth of an expression.
+  return [...Map.groupBy(positions, (_, at) => Math.floor(at / 200)).values()].map(
+    (some) => `${idle} && (${some.map((position) => `ProcId == ${position}`).join(' || ')})`,
+  )
+}
+
 function controlCommands(action: ControlAction, target: Target): BatchCommand[] {
   const ids = operands(target)
   const command = (program: string): BatchCommand[] => [{ argv: [program, ...ids] }]
   switch (action.kind) {
     case 'hold':
-      return command('condor_hold')
+      return idleConstraints(target).map((one) => ({ argv: ['condor_hold', '-constraint', one] }))
     case 'release':
       return command('condor_release')
     case 'suspend':

@@ -158,6 +158,7 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       throw failure('bkill', result)
     },
     control: controlCommands,
+    holdSuspends: true,
     readControlled,
     async capacity(shell, signal) {
       const fields = config.gpus === true ? `${hostFields} ${hostGpuFields}` : hostFields

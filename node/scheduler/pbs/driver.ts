@@ -203,6 +203,7 @@ export function pbsCommon(
       if (result.code === 0 || isOver(result.stderr)) return
       throw failed('qdel', result)
     },
+    promote: (target, localArgv) => promotion([idOf(target)], localArgv),
     control(action, target) {
       // Arrays are held and released as a unit, and running subjobs continue. PBS rejects holds on
       // individual subjobs.
@@ -331,6 +332,12 @@ function readRows(result: RunResult): BatchRow[] {
   const rows = jobs && pbsRows(jobs)
   if (!rows) throw unreadable('qstat', result.stdout)
   return rows
+}
+
+export function promotion(ids: readonly string[], localArgv: readonly string[]): BatchCommand[] {
+  return localArgv.some((word) => word.startsWith('-p'))
+    ? []
+    : [{ argv: ['qalter', '-p', '0', ...ids] }]
 }
 
 /** `held` has the operands of qhold and qrls, and `running` those of the other commands. */

@@ -18,6 +18,7 @@ import { chunksOf, type Chunk } from '../driver.ts'
 import {
   beginArguments,
   controlCommands,
+  promotion,
   idOf,
   ownerArguments,
   pbsAbilities,
@@ -104,6 +105,7 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
       return rows
     },
     cancel: (target) => [{ argv: ['qdel', ...operands(target)] }],
+    promote: (target, localArgv) => promotion(operands(target), localArgv),
     control: (action, target) =>
       controlCommands(action, { held: operands(target), running: subjobs(target) }),
     // For an unknown job, qhold and qrls print nothing and only set the exit code.

@@ -163,6 +163,10 @@ export function slurmDialect(
       return preemptionFault({ config: text, partitions, ownPartition: partition }, terms)
     },
     control: controlCommands,
+    promote: ({ jobId }, localArgv) =>
+      localArgv.some((word) => /^--(nice|priority)/.test(word))
+        ? []
+        : [{ argv: ['scontrol', 'update', `JobId=${jobId}`, 'Nice=0'] }],
     unbufferedVariable: 'SLURM_UNBUFFEREDIO',
     async enter(shell, { jobId, position, directory }, signal) {
       // srun finds an array task only by the task's own job ID.

@@ -349,6 +349,12 @@ class Queue {
       return { stderr: 'You did not specify any jobs\n', code: 1 }
     }
     const queued = this.machine.tasks().filter((task) => this.inQueue(task))
+    if (options.operands.length === 0) {
+      const jobs = `jobs matching constraint (${valueOf(options, '-constraint')})`
+      return this.chosen(options, queued).filter(act).length > 0
+        ? { stdout: `All ${jobs} have been ${done}\n` }
+        : { stderr: `\nCouldn't find/${verb} all ${jobs}\n`, code: 1 }
+    }
     let [stdout, stderr] = ['', '']
     for (const id of options.operands) {
       const tasks = this.chosen(options, queued).filter((task) => isNamed(task, id))

@@ -4,10 +4,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { withGuestCores } from '../../../node/host/guest-cores.ts'
 import type { Driver, Submission } from '../../../node/scheduler/driver.ts'
+import { EmbeddedDriver } from '../../../node/scheduler/embedded/driver.ts'
 import { measuredDriver } from '../../../node/scheduler/measured-driver.ts'
 import { refuse } from '../../../protocol/base/outcome.ts'
 import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
-import { assert, suite, type Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { makeTag, never, statuses } from '../../suites/driver-rig.ts'
@@ -222,3 +223,39 @@ t('[RUN-19] a part waits for earlier ones while the queue is full', async (ctx) 
   await pass(driver, 60)
   assert.equal(await shown(driver, local), `${'exited '.repeat(11)}cancelled`)
 })
+
+suite('copies within the limit on guest cores')(
+  'a gate can be opened before the task is submitted',
+  async (ctx) => {
+    let others: [string, number][] = [['other', 1]]
+    const size = { cores: 2, memoryBytes: 2 ** 30, walltimeSecondsMax: 600, speedPermille: 1_000 }
+    const driver = withGuestCores(new EmbeddedDriver({ ...size, stateDirectory: ctx.tmp() }), {
+      stateDirectory: ctx.tmp(),
+      logger: { warn() {} },
+      coresMax: () => 1,
+      submittedCores: () => others,
+    })
+    await driver.start()
+    ctx.after(() => driver.stop())
+    const copy: Submission = {
+      tag: makeTag(),
+      jobName: '',
+      command: ['true'],
+      environment: {},
+      tasks: [{ taskIndex: 0, directory: ctx.tmp() }],
+      resources: { coresPerTask: 1, memoryBytesPerTask: 2 ** 26, walltimeSeconds: 600 },
+      guest: true,
+      gateSeconds: 60,
+    }
+    assert.equal(
+      assert.accepted(await driver.submit(copy, never)).localId,
+      'waiting for guest cores',
+    )
+    await driver.openGate(copy.tag, never)
+    others = []
+    const ended = await eventually(async () =>
+      (await statuses(driver, copy)).find((one) => one?.kind === 'ended'),
+    )
+    assert.equal([ended.how, ended.exitCode], ['exited', 0])
+  },
+)

@@ -77,7 +77,7 @@ function jobScripts(): Record<string, string> {
   }
   return {
     'job-slurm.sh': batchScript(rental, slurmScript, options),
-    'job-polling.sh': batchScript(submission, polling, options),
+    'job-polling.sh': batchScript({ ...submission, gateSeconds: 60 }, polling, options),
     'job-packed.sh': packedScript(submission, slurmScript, packing),
     'job-pod.sh': podScript(submission, 5),
     'supervisor.sh': supervisorProgram + firstTask({ ...settings, streams: '' }, task),

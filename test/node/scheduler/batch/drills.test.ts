@@ -24,6 +24,7 @@ import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
 import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
 import { torque } from '../../../fakes/pbs-commands/torque.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
+import { letGo, untilLetGo } from '../../../suites/driver-rig.ts'
 
 const never = new AbortController().signal
 
@@ -157,6 +158,41 @@ for (const scheduler of schedulers) {
     assert.equal((await endOf(again, submission)).exitCode, 4)
     assert.equal(readOutput(submission, 0).stdout, 'once\n')
     await again.stop()
+  })
+
+  // HTCondor has no queues.
+  if (scheduler.name !== 'htcondor')
+    test('the time limit of a copy covers its gate and its full walltime', async (ctx) => {
+      const queues = [{ name: 'work', walltimeSecondsMax: 660 }]
+      const { rig, driver } = await open(ctx, scheduler, { queues })
+      const over = await driver.submit({ ...make(rig, 'true'), gateSeconds: 61 }, never)
+      assert.equal(!over.ok && over.refusal.reason, 'tooLarge')
+      assert.accepted(await driver.submit({ ...make(rig, 'true'), gateSeconds: 60 }, never))
+      assert.equal(
+        rig.machine.tasks().map(({ job }) => job.walltimeSeconds),
+        [660],
+      )
+    })
+
+  test('a job hold does not affect a task that has started since the query', async (ctx) => {
+    const { rig, driver } = await open(ctx, scheduler)
+    const made = make(rig, 'sleep 8000', rig.machine.nodes.length)
+    const full = { ...made, resources: { ...made.resources, coresPerTask: rig.coresTotal } }
+    const late = make(rig, `echo begun; ${untilLetGo(driver)}`)
+    for (const one of [full, late]) assert.accepted(await driver.submit(one, never))
+    const run = driver.shell.run.bind(driver.shell)
+    driver.shell.run = async (command, signal) => {
+      if (/hold|bstop/.test(command.argv[0]!)) {
+        await driver.cancel(full.tag, 'all', never)
+        await eventually(() => readOutput(late, 0).stdout === 'begun\n')
+      }
+      return run(command, signal)
+    }
+    await driver.control(late.tag, 'all', { kind: 'hold' }, never)
+    const status = await statusOf(driver, late)
+    assert.ok(status?.kind === 'running' && !status.suspended, JSON.stringify(status))
+    letGo(late)
+    assert.equal((await endOf(driver, late)).exitCode, 0)
   })
 
   test('queries for the job if the output of its submission is ambiguous', async (ctx) => {

@@ -16,6 +16,7 @@ import { assert, suite } from '../../../harness.ts'
 const t = suite('preemption by the embedded executor')
 const kinds = {
   local: {},
+  copy: { gateSeconds: 60 },
   guest: { guest: true },
   spare: { guest: true, noticeSeconds: 60 },
 } as const satisfies Record<string, Partial<Submission>>
@@ -85,4 +86,8 @@ t('[SPARE-4] reserves the cores for the local task during the preemption grace p
   chosen[0]!.killEpochMs = 60_100
   assert.equal(tasksToPreempt(taskQueue, 200, 10), [])
   assert.equal(nextStarts(taskQueue, 200, 10), [])
+})
+
+t('[COPY-2] a copy behind a closed gate preempts nothing', () => {
+  assert.equal(preempted([spare('all', 8)], [plan('copy')('one', 1)]), [])
 })
