@@ -165,6 +165,7 @@ export function pbsCommon(
   | 'accountJobs'
   | 'readCancelled'
   | 'control'
+  | 'promote'
   | 'readControlled'
   | 'refuse'
 > {
