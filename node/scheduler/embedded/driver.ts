@@ -368,7 +368,7 @@ export class EmbeddedDriver implements Driver {
       // A previous daemon process started the task, so no exit event will arrive.
       setRunning(session.taskQueue, task, found.pid, found.startedEpochMs)
       session.watch.add(task.base)
-      adopt(session.launcher, task, found.startedEpochMs)
+      adopt(session.launcher, task, found)
       sampleRegularly(session, this.config)
     } else {
       truncateOutput(task.directory, outputBytesMaxOf(this.config), task.cut)

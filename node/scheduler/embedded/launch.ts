@@ -15,6 +15,7 @@ import { readHalt, recordHaltReason, type HaltReason, type Limits } from '../pro
 import { imageEntry } from '../processes/image-command.ts'
 import { copyInputs } from '../processes/input-check.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
+import { ageMs } from '../processes/process-table.ts'
 import {
   sandboxArguments,
   streamArguments,
@@ -240,10 +241,16 @@ export function preempt(launcher: Launcher): boolean {
 }
 
 /** Continues the limits of a task that a previous daemon process started, and its preemption. */
-export function adopt(launcher: Launcher, task: Task, startedEpochMs: number): void {
+export function adopt(
+  launcher: Launcher,
+  task: Task,
+  { startedEpochMs, born }: Readonly<Record<'startedEpochMs' | 'born', number>>,
+): void {
   const halted = readHalt(task.base)
   if (halted?.isPreemption) notePreempted(task, halted.epochMs)
-  launcher.starter.adopt(limitsOf(launcher, task, clock.now() - startedEpochMs))
+  // The start is a file time, which a wrong clock may have dated long before the supervisor's birth.
+  const ranMs = Math.max(0, Math.min(clock.now() - startedEpochMs, ageMs(born)))
+  launcher.starter.adopt(limitsOf(launcher, task, ranMs))
 }
 
 function notePreempted(task: Task, epochMs: number): void {

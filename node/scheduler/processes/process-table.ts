@@ -2,6 +2,7 @@
 // start time in clock ticks since boot, so that a reused ID is never mistaken for it.
 
 import { closeSync, openSync, readdirSync, readFileSync, readSync, statSync } from 'node:fs'
+import { uptime } from 'node:os'
 
 export interface ProcessInfo {
   readonly pid: number
@@ -17,6 +18,11 @@ export interface ProcessInfo {
 /** Linux page size on the supported platforms (x86-64, and arm64 as distributions configure it). */
 const pageBytes = 4096
 const tickMs = 10
+
+/** Returns the age of a process, regardless of the system clock. */
+export function ageMs(born: number): number {
+  return Math.round(uptime() * 1_000) - born * tickMs
+}
 /** Reused, because `readFileSync` allocates 64 KiB for every file in /proc. */
 const statBuffer = Buffer.alloc(2_048)
 

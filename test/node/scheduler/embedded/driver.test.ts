@@ -2,7 +2,15 @@
 // guarantees.
 
 import { spawn } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import type { EndedTask, Submission } from '../../../../node/scheduler/driver.ts'
 import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
@@ -190,6 +198,23 @@ t('enforces the walltime and keeps the result while the daemon is down', async (
     break
   }
 })
+
+t(
+  'a task that started while the clock was behind keeps its walltime after a restart',
+  async (ctx) => {
+    const { open, submission, records } = bench(ctx)
+    const first = await open()
+    const given = submission('touch started; until [ -e go ]; do sleep 0.1; done; sleep 1')
+    const { directory } = given.tasks[0]!
+    await first.submit(given, never)
+    await eventually(() => existsSync(join(directory, 'started')))
+    await first.stop()
+    utimesSync(join(records, `${tag}.0.start`), 1e9, 1e9)
+    const second = await open()
+    writeFileSync(join(directory, 'go'), '')
+    assert.equal((await ended(second))[0]?.how, 'exited')
+  },
+)
 
 t('cancels a task that was started before the daemon restarted', async (ctx) => {
   const { open, submission, records } = bench(ctx)
