@@ -214,7 +214,7 @@ export interface Auction {
    * round closes without a follow-up round.
    */
   readonly hasMoreSites?: boolean
-  /** [RECALL-1] Set if the round is for tasks that are queued at hosts. It awards nothing. */
+  /** [RECALL-1] Set if the round is for tasks that are queued at hosts. It awards only copies. */
   readonly isRevision?: true
   /** Present in a follow-up round: the sites that the preceding rounds called without an award. */
   readonly passedOver?: readonly SiteName[]

@@ -526,7 +526,7 @@ t('[JOB-7] an array whose awards always fail backs off, and expires', () => {
 })
 
 t(
-  '[AWARD-11] [RECALL-1] the balanced policy places, or later moves, a task to a site with a far shorter wait',
+  '[AWARD-11] [RACE-2] without copies, a far shorter queue wins a new task, but none that has a place at home',
   () => {
     const withQueues = (policy: 'balanced' | 'cheapest') => {
       const [world, home, host] = federation(2)
@@ -559,8 +559,8 @@ t(
     const [queued] = submitAll(world, home)
     drain(false)
     pass(world, 605_000)
-    obeyRecall(world, home, queued!)
-    assert.equal(placements(home, job), [`${home.name} 0`, `${host.name} 0`])
+    assert.equal(view(home).get('trancheOrders', queued!.id), undefined)
+    assert.equal(placements(home, job), [`${home.name} 0`])
   },
 )
 
