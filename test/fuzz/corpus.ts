@@ -23,6 +23,7 @@ import { identityOf } from '../sim/site/identity.ts'
 import { mutateDocument } from './mutate-value.ts'
 import { mutateText } from './mutate.ts'
 import type { Pool } from './pool.ts'
+import { racingEvents } from './racing.ts'
 import { walk, type TestEvent } from './traffic.ts'
 
 /** A snapshot of a site's records. */
@@ -78,6 +79,8 @@ export function mutated(text: string, random: Random, pool: Pool): string {
 
 /** The walk with rentals and interruptible jobs. It has its own quota of every kind of message. */
 const rentalsSeed = 4
+/** The same for the walk with copies. */
+const copiesSeed = 5
 const perKindMax = 40
 const momentsMax = 36
 const perKindOccasionsMax = 8
@@ -106,25 +109,30 @@ function record(): Corpus {
   const occasions: (Occasion & { kind: string })[] = []
   const heard = new Map<string, number>()
   let last: readonly Site[] = []
-  for (const seed of [1, 2, 3, rentalsSeed]) {
+  for (const seed of [1, 2, 3, rentalsSeed, copiesSeed]) {
     let steps = 0
     const hasRentals = seed === rentalsSeed
-    if (hasRentals) heard.clear()
-    const [size, turns] = hasRentals ? [3, 12] : [seed === 1 ? 3 : 4, 30]
+    const hasQuota = hasRentals || seed === copiesSeed
+    if (hasQuota) heard.clear()
+    const [size, turns] = hasQuota ? [3, 12] : [seed === 1 ? 3 : 4, 30]
     const { world, sites } = walk(size, turns, seededRandom(seed, 'corpus walk'), {
       hasRentals,
       said(from, to, encoded, nowMs) {
-        const kind = encoded.startsWith('{') ? (JSON.parse(encoded) as Message).kind : 'gossip'
-        if (kind !== 'gossip') keep(hasRentals ? `rentals ${kind}` : kind, encoded, from.name)
+        const kind = kindOf(encoded)
+        if (kind !== 'gossip') keep(hasQuota ? `${seed} ${kind}` : kind, encoded, from.name)
         const rare = kind === 'gossip' ? 0 : Math.max(5, 400 / (1 + (heard.get(kind) ?? 0)))
         heard.set(kind, (heard.get(kind) ?? 0) + 1)
         const known = occasions.filter(({ kind: other }) => other === kind).length
-        if (known < perKindOccasionsMax * (seed / 3) && random.bernoulli(rare)) {
+        if (
+          known < perKindOccasionsMax * (seed / 3) &&
+          (copyFields.includes(kind) || random.bernoulli(rare))
+        ) {
           occasions.push({ kind, moment: momentOf(to, nowMs), from: from.name, encoded })
         }
         return [encoded]
       },
-      happens(_site, testEvent) {
+      happens(site, testEvent) {
+        if (seed === copiesSeed) return racingEvents(site, testEvent)
         const known = events.get(testEvent.kind) ?? []
         events.set(testEvent.kind, known)
         if (known.length < perKindMax || random.bernoulli(20)) {
@@ -140,7 +148,7 @@ function record(): Corpus {
         moments.push(momentOf(site, nowMs))
       },
     })
-    if (!hasRentals) last = sites
+    if (!hasQuota) last = sites
     for (const site of sites) moments.push(momentOf(site, world.nowMs))
   }
   for (const message of rareMessages(last)) {
@@ -155,6 +163,16 @@ function record(): Corpus {
       sites: last,
       moments: [...occasions.map(({ moment }) => moment), ...moments],
     },
+  )
+}
+
+/** Messages with these fields are rare, so each counts as a kind of its own. */
+export const copyFields = ['"copy":1', '"at_gate":1', '"start":1']
+
+function kindOf(encoded: string): string {
+  if (!encoded.startsWith('{')) return 'gossip'
+  return (
+    copyFields.find((field) => encoded.includes(field)) ?? (JSON.parse(encoded) as Message).kind
   )
 }
 

@@ -5,6 +5,7 @@
 import { assert, isQuick, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
 import { allTargets } from './all-targets.ts'
+import { copyFields, corpus } from './corpus.ts'
 import { bytesKept, bytesKeptAtMost, keptBytesMax } from './memory.ts'
 import { fuzz, saved } from './target.ts'
 
@@ -39,5 +40,14 @@ for (const target of targets) {
     assert.ok(kept < keptBytesMax, `${kept} bytes are kept`)
   })
 }
+
+t('the corpus has the messages of copies, with the states of their recipients', () => {
+  for (const field of copyFields) {
+    assert.ok(
+      corpus().occasions.some(({ encoded }) => encoded.includes(field)),
+      field,
+    )
+  }
+})
 
 t.after(() => void process.stdout.write(`${casesTried} changed inputs\n`))

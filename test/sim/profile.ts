@@ -80,6 +80,8 @@ export interface Profile {
   readonly platforms?: true
   /** Several users fill the sites, and homes order their jobs by these rules. */
   readonly queues?: QueueRules
+  /** Native jobs fill the sites, so that tasks get copies. */
+  readonly races?: true
   /** Number of pool accounts at each site. */
   readonly poolAccounts?: number
   /** Number of rentals that users attempt, in addition to `jobs`. */
@@ -125,7 +127,7 @@ export const noFaults: Faults = {
 
 export const kindNames: readonly string[] = [...kinds, ...askedKinds]
   .map(({ name }) => name)
-  .concat(rentalKinds, 'takeovers', 'silences', 'queues')
+  .concat(rentalKinds, 'takeovers', 'silences', 'copies', 'queues')
 
 /** Overrides of the seed's profile. The names match the command-line options. */
 export interface Overrides {
@@ -186,6 +188,7 @@ function withoutFaults(faults: Faults, names: readonly string[]): Faults {
 export function profileOf(seed: number, overrides: Overrides = {}): Profile {
   if (rentalKinds.includes(overrides.kind ?? '')) return withRentals(seed, overrides)
   if (overrides.kind === 'takeovers') return withTakeovers(seed, overrides)
+  if (overrides.kind === 'copies') return withCopies(seed, overrides)
   if (overrides.kind === 'silences') return withSilences(seed, overrides)
   if (overrides.kind === 'queues') return withQueues(seed, overrides)
   const random = seededRandom(seed, 'profile')
@@ -327,6 +330,31 @@ function withTakeovers(seed: number, overrides: Overrides): Profile {
     command: commandFor(seed, overrides),
     sites: base.sites.map((site) => ({ isEmbedded: random.bernoulli(500), ...site })),
     faults: withoutFaults(faults, overrides.without ?? []),
+  }
+}
+
+/** Omits the faults and commands that rerun a task for another reason than a lapse or a loss. */
+function withCopies(seed: number, overrides: Overrides): Profile {
+  const random = seededRandom(seed, 'copies')
+  const kind = random.pick(['calm', 'lossy', 'crashes', 'partitions', 'schedulers'])
+  const omitted = ['late', 'links', 'bidder', 'verbs', 'waits', 'collectFails', 'leaveAfterMs']
+  const without = [...omitted, 'grantEveryMs', ...(overrides.without ?? [])]
+  const sites = random.pick([2, 3, 3, 4])
+  const base = profileOf(seed, { sites, jobs: 10, length: 3, ...overrides, kind, without })
+  return {
+    ...base,
+    name: `copies ${kind}`,
+    command: commandFor(seed, overrides),
+    races: true,
+    queueAheadPermille: 8_000,
+    leaseSeconds: random.pick([10, 40]),
+    sites: base.sites.map((site) => ({
+      ...site,
+      size: { ...site.size, cores: 16, memoryMib: 32_768 },
+      speedPermille: 1_000,
+      creditLimit: microcredits(plenty),
+      ...(random.bernoulli(800) && !without.includes('gates') && { gates: 'all' }),
+    })),
   }
 }
 

@@ -14,6 +14,7 @@ import { letGo, startVerbs, withWait } from './actors/job-control.ts'
 import { startLeaving } from './actors/leaving.ts'
 import { remaining, startLying } from './actors/liars.ts'
 import { startOperators } from './actors/operators.ts'
+import { startRaces } from './actors/races.ts'
 import { interruptibleFor, startRenters } from './actors/rentals.ts'
 import { checkSources } from './actors/sources.ts'
 import { withToken } from './actors/tokens.ts'
@@ -21,6 +22,7 @@ import { drawJob, parentJob } from './actors/users.ts'
 import { checkSpent } from './allowances.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkReports } from './checks/check-reports.ts'
+import { watchCopies, type CopyOutcomes } from './checks/copies.ts'
 import { checkDefects } from './checks/defects.ts'
 import { checkInvariants } from './checks/invariants.ts'
 import { checkSite, requireThat } from './checks/oracle.ts'
@@ -45,7 +47,7 @@ export interface Run {
   readonly world: World
   readonly hash: string
   readonly virtualMs: number
-  readonly outcomes: Outcomes | undefined
+  readonly outcomes: Outcomes | CopyOutcomes | undefined
 }
 
 /**
@@ -53,7 +55,7 @@ export interface Run {
  */
 export function run(profile: Profile, options: WorldOptions = {}): Run {
   const world = createWorld(profile, options)
-  let outcomes: Outcomes | undefined
+  let outcomes: Run['outcomes']
   try {
     world.enrol()
     world.time.runUntil(startEpochMs + enrolledMs)
@@ -71,6 +73,8 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     const plan = planFaults({ ...world, log: (text) => world.log(text) })
     world.point = (machine, what) => plan.point(machine, what)
     startHostility(world)
+    startRaces(world)
+    const checkCopies = profile.races && watchCopies(world)
     world.time.runUntil(end)
     plan.heal()
     heal(world)
@@ -78,7 +82,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     rest(world)
     if (profile.linkedToAll !== undefined) meet(world)
     checkDeadlines(world)
-    outcomes = checkRentals(world)
+    outcomes = checkCopies?.() ?? checkRentals(world)
     checkBooks(world)
     if (profile.name === 'defects') checkDefects(world)
     const left = remaining(world.machines)
@@ -118,7 +122,8 @@ function startUsers(world: World): void {
   for (let index = 0; index < profile.jobs; index++) {
     const random = seededRandom(profile.seed, `user ${index}`)
     // A queue forms only if most jobs have the same home.
-    const machine = random.pick(profile.queues && index % 4 > 0 ? machines.slice(0, 1) : machines)
+    const isAtFirst = (profile.queues ?? profile.races) && index % 4 > 0
+    const machine = random.pick(isAtFirst ? machines.slice(0, 1) : machines)
     const signed = drawJob(profile, index)
     const at = random.int(random.bernoulli(500) ? 15_000 : profile.minutes * 40_000)
     let id = signed.id

@@ -11,7 +11,7 @@ export function summaryOf(message: Message): string {
     case 'announce':
       return `announce of ${field(message.note, 'tasks')} tasks`
     case 'documents':
-      return `documents of ${short(message.tranche)}: tasks ${message.document.tasks}`
+      return `documents of ${short(message.tranche)}: tasks ${message.document.tasks}${message.copy ? ', a copy' : ''}`
     case 'documents_wanted':
       return `documents_wanted ${short(message.tranche)}`
     case 'contract_closed':
@@ -21,13 +21,18 @@ export function summaryOf(message: Message): string {
         .map(
           ({ tranche, phase, tasks }) =>
             `${short(tranche)} ${phase} [${tasks
-              .map(({ task, state, how }) => `${task} ${state} ${how}`.trim())
+              .map(({ task, state, how, at_gate }) =>
+                `${task} ${at_gate ? 'at its gate' : state} ${how}`.trim(),
+              )
               .join(', ')}]`,
         )
         .join('; ')}`
     case 'acks':
       return `acks ${message.acks
-        .map(({ tranche, directive, taken }) => `${short(tranche)} ${directive} taken [${taken}]`)
+        .map(
+          ({ tranche, directive, taken, start }) =>
+            `${short(tranche)} ${start ? 'start' : directive} taken [${taken}]`,
+        )
         .join('; ')}`
     default:
       return message.kind

@@ -53,7 +53,8 @@ export function startVerbs(world: World): void {
 }
 
 export function letGo(world: World): void {
-  if ((world.profile.verbs ?? 0) === 0 && (world.profile.waitsPermille ?? 0) === 0) return
+  const { verbs, waitsPermille, races } = world.profile
+  if (!verbs && !waitsPermille && !races) return
   for (const ms of lettingGoMs) {
     world.time.after(ms, () => {
       for (const { site, signed, answered } of world.jobs.values()) {
@@ -67,7 +68,7 @@ export function letGo(world: World): void {
 
 type Wish = Pick<JobRequest, 'verb'> & Partial<JobRequest>
 
-function askFor(world: World, machine: Machine, job: SignedJob, wish: Wish): void {
+export function askFor(world: World, machine: Machine, job: SignedJob, wish: Wish): void {
   const { site } = machine.identity
   const asked: JobRequest = {
     job: job.id,

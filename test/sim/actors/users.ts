@@ -18,6 +18,7 @@ import { paidFrom } from './authorities.ts'
 import { drawnDefectJob } from './defective-hosts.ts'
 import { drawnPlatform } from './platforms.ts'
 import { drawnQueueJob } from './queue-workload.ts'
+import { drawnRacingJob } from './racing-jobs.ts'
 import { drawnData } from './sources.ts'
 import { drawnToken, tokens } from './tokens.ts'
 
@@ -80,6 +81,7 @@ export function drawJob(profile: Profile, index: number): SignedJob {
     ...drawnPlatform(profile, index),
     ...drawnDefectJob(profile, index),
     ...drawnQueueJob(profile, index),
+    ...drawnRacingJob(profile, index),
     ...drawnToken(profile, index, { ...paidFrom(profile, index), ...drawnOwner(profile, index) }),
   })
 }

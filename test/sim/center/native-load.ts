@@ -46,7 +46,7 @@ export function loadOf(
   { seed, size }: RunOptions,
 ): MixedLoad {
   const hours = (daysBefore + size + daysAfter) * 24
-  const workloads = readWorkloads({ ...window, hours, ranks: [] }, () => undefined)
+  const workloads = readWorkloads({ ...window, hours, ranks: [], hasUsers: true }, () => undefined)
   const random = seededRandom(seed, 'grid jobs')
   const chosen = workloads
     .flatMap(({ jobs }) => jobs)

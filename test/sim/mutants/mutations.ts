@@ -440,6 +440,33 @@ export const mutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'grant-before-hold',
+    says: 'a copy gets the right to run before its original is reported as held',
+    edits: [
+      {
+        file: 'protocol/machine/home/copies/right-to-run.ts',
+        find: '  if (hasOpenCommands(turn, known)) return race\n',
+        replace: '',
+      },
+      {
+        file: 'protocol/machine/home/copies/right-to-run.ts',
+        find: " && known.report?.halt === 'held'",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'reserve-every-copy',
+    says: 'each copy reserves its own cost',
+    edits: [
+      {
+        file: 'protocol/machine/home/copies/races.ts',
+        find: 'copy === highest ? copy : reserve(turn, copy, 0n)',
+        replace: 'copy === highest ? copy : reserve(turn, copy, copy.taskCap)',
+      },
+    ],
+  },
+  {
     name: 'spare-price-for-all',
     says: 'a job that is not interruptible gets the interruptible price',
     edits: [

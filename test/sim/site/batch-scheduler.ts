@@ -61,6 +61,7 @@ export interface Started {
   readonly task: number
   readonly startedEpochMs: number
   endedEpochMs?: number
+  how?: Ended['how']
   isPreempted?: true
   readonly node?: string | undefined
   readonly failure?: Defect['kind'] | undefined
@@ -98,6 +99,8 @@ export interface BatchScheduler {
   readonly reservations?: ReadonlyMap<TrancheId, Claim>
   /** Preempts the youngest interruptible task, as for a local user who bypasses the daemon. */
   preempt?(): void
+  /** Native jobs take every core that is or becomes free, and all end after this time. */
+  fill?(milliseconds: number): void
   /** Loses all running tasks, as when their machine fails. */
   loseRunning?(): void
   /** Whether no task is queued or running. */
@@ -195,7 +198,7 @@ export function batchScheduler(options: {
     } else {
       waiting.splice(waiting.indexOf(task), 1)
     }
-    if (task.started) task.started.endedEpochMs = endedEpochMs
+    if (task.started) Object.assign(task.started, { endedEpochMs, how })
     // A rented machine is the only task of its tranche.
     reservations.delete(submission.tag)
     const times = { startedEpochMs, endedEpochMs }
@@ -218,8 +221,11 @@ export function batchScheduler(options: {
   const opensMs = time.now() + (options.maintenanceMs ?? 0)
   if (options.maintenanceMs) time.after(options.maintenanceMs, () => startMore())
 
+  let fullUntilMs = 0
+  const isFull = (): boolean => time.now() < fullUntilMs
+
   const startMore = (): void => {
-    if (time.now() < opensMs) return
+    if (time.now() < opensMs || isFull()) return
     for (const task of waiting.slice()) {
       const { submission, status } = task
       if (status.kind === 'queued' && status.held) continue
@@ -404,6 +410,10 @@ export function batchScheduler(options: {
     gates,
     reservations,
     preempt: () => void preempt(),
+    fill(milliseconds) {
+      fullUntilMs = time.now() + milliseconds
+      time.after(milliseconds, startMore)
+    },
     calendar() {
       const owners = new Map([...reservations].map(([tag, claim]) => [claim, tag]))
       const uses = claims().map((claim) => ({
@@ -487,11 +497,11 @@ export function batchScheduler(options: {
     capacity: (nowEpochMs) => ({
       observedEpochMs: nowEpochMs,
       coresTotal: size.cores,
-      coresFree,
+      coresFree: isFull() ? 0 : coresFree,
       memoryMibTotal: size.memoryMib,
       memoryMibFree: memoryFree,
       tasksQueued: waiting.length,
-      tasksRunning: allocated.size,
+      tasksRunning: allocated.size + (isFull() ? coresFree : 0),
       coresPerTaskMax: size.cores,
       memoryMibPerTaskMax: size.memoryMib,
       walltimeSecondsMax: size.walltimeSecondsMax,

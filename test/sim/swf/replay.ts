@@ -45,13 +45,16 @@ const ways = ['isolated', 'federation', 'omniscient'] as const
 export type Windows = Pick<ReplayOptions, 'paths' | 'hours' | 'fromSeconds' | 'ranks'>
 
 /** Returns the window of each log, and a line that describes it. */
-export function readWorkloads(options: Windows, say: (line: string) => void): Workload[] {
+export function readWorkloads(
+  options: Windows & { readonly hasUsers?: boolean },
+  say: (line: string) => void,
+): Workload[] {
   const { paths, hours } = options
   return paths.map((path, site) => {
     const log = readSwf(path)
     const fromSeconds = options.fromSeconds[site] ?? windowAt(log, hours, options.ranks[site] ?? 0)
     const name = basename(path).replace(/(-cln)?\.swf(\.gz)?$/, '')
-    const window = { fromSeconds, hours }
+    const window = { fromSeconds, hours, hasUsers: options.hasUsers }
     const one = workload(log, { name, site, window })
     say(
       `${name}: ${one.processors} processors, ${one.jobs.length} jobs in ${hours} h from ` +

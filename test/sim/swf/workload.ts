@@ -39,6 +39,8 @@ export interface Workload {
 export interface Window {
   readonly fromSeconds: number
   readonly hours: number
+  /** Whether the jobs keep their users from the log. */
+  readonly hasUsers?: boolean | undefined
 }
 
 /**
@@ -56,6 +58,7 @@ export function workload(
     if (job.cores > log.processors) continue
     jobs.push({
       site,
+      ...(window.hasUsers && { user: `user${job.user ?? 0}` }),
       submitMs: Math.round((job.submitSeconds - fromSeconds) * 1_000),
       cores: job.cores,
       runMs: Math.round(job.runSeconds * 1_000),
