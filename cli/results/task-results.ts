@@ -21,6 +21,7 @@ import { deliveredFiles, runOf } from './delivered-files.ts'
 import { mergeResults, type MergeOutcome } from './merge-results.ts'
 import type { MergeTask } from './merge-state.ts'
 import { missNotes } from './misses/find-misses.ts'
+import { openOutdated } from './misses/outdated-files.ts'
 import { sharedChangeNotes } from './misses/shared-changes.ts'
 import { endRecordName, openRecords, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
@@ -102,14 +103,16 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   return { ...outcome, notes: [...notes, ...outcome.notes] }
 }
 
-function checkNotes({ terminal }: Context, one: Task, tree: ResultTree): string[] {
+function checkNotes(context: Context, one: Task, tree: ResultTree): string[] {
+  const { terminal } = context
   const { record, row, task } = one
   const { lookups, given } = tree
   const { startedEpochMs, site } = row.taskRows.find((other) => other.task === task)!
   if (lookups) {
+    const outdated = openOutdated(context).get(row.job)?.[task]
     const own = { record, task, sent: given ?? one.sent, tree }
     return [
-      ...missNotes({ ...lookups, ...(given && { given }) }, { ...one, startedEpochMs }),
+      ...missNotes({ ...lookups, ...(given && { given }) }, { ...one, startedEpochMs, outdated }),
       ...(row.array ? sharedChangeNotes(openRecords(terminal), own) : []),
     ]
   }

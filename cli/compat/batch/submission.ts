@@ -104,6 +104,8 @@ interface Deferred {
   readonly variables: JobOptions
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
   check(planned: JobShare): void
+  /** Receives the final plan, and returns the one that is sent. */
+  adjust?(planned: JobShare): JobShare
 }
 
 export type PreparedBatch = Awaited<ReturnType<typeof prepareOnce>>
@@ -115,6 +117,20 @@ export async function prepareBatch(
   deferred: Deferred,
 ): Promise<PreparedBatch> {
   return prepareOnce(context, batch, await inputsOf(context, batch), deferred)
+}
+
+/** Selects the files that `prepareBatch` would upload now. */
+export async function planBatch(
+  context: Context,
+  batch: BatchJob,
+  deferred: Deferred,
+): Promise<JobShare> {
+  const inputs = await inputsOf(context, batch)
+  try {
+    return (await planOnce(context, batch, inputs, deferred)).planned
+  } finally {
+    inputs.data?.localImage?.close()
+  }
 }
 
 async function inputsOf(context: Context, batch: BatchJob): Promise<JobInputs> {
@@ -168,7 +184,7 @@ async function submitWithRetries(
   }
 }
 
-async function prepareOnce(
+async function planOnce(
   context: Context,
   batch: BatchJob,
   inputs: JobInputs & Partial<HomePlan>,
@@ -176,7 +192,7 @@ async function prepareOnce(
 ) {
   const { terminal } = context
   const directory = realpathSync(batch.directory)
-  const { data, policy, asOwner, afterJobs = [] } = inputs
+  const { data, policy, asOwner } = inputs
   const epochMs = terminal.nowEpochMs()
   const hasHome = (asOwner ?? deferred) !== undefined
   const isChecked = !data && !batch.hasNoDirectory && mayBeChecked(context, policy, inputs.options)
@@ -202,6 +218,18 @@ async function prepareOnce(
   const { planned, ...check } = isChecked
     ? withCheck(context, unchecked, { ...batch, policy, hasHome, epochMs })
     : { planned: unchecked }
+  return { planned: deferred?.adjust?.(planned) ?? planned, check, directory }
+}
+
+async function prepareOnce(
+  context: Context,
+  batch: BatchJob,
+  inputs: JobInputs & Partial<HomePlan>,
+  deferred?: Deferred,
+) {
+  const { terminal } = context
+  const { data, asOwner, afterJobs = [] } = inputs
+  const { planned, check, directory } = await planOnce(context, batch, inputs, deferred)
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   const line = liveLine(terminal)

@@ -11,6 +11,7 @@ import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
 import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
+import { openOutdated } from '../../results/misses/outdated-files.ts'
 import { expiredJobs, openRecords, type JobRecord } from '../../results/records.ts'
 import { markDiscardedRun, outputFilesOf } from '../../results/write-streams.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
@@ -151,7 +152,8 @@ async function check(
   const { row, task, isFinished, isSuspect, failures = 0 } = watch
   const lookups = job && (await lookupsOf(context, watch))
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
-  const misses = lookups ? findMisses(lookups, { ...job, startedEpochMs }) : []
+  const start = { startedEpochMs, outdated: openOutdated(context).get(row.job)?.[task] }
+  const misses = lookups ? findMisses(lookups, { ...job, ...start }) : []
   // A running task may be about to create what it has not found, so its miss must last.
   const isDecided = isFinished || (isSuspect && misses.length > 0)
   const key = job?.record.snapshot?.key
@@ -164,7 +166,7 @@ async function check(
   }
   const inputs = await sendMissed(context, job.record, {
     misses,
-    missesWith: (given) => findMisses({ ...lookups, given }, { ...job, startedEpochMs }),
+    missesWith: (given) => findMisses({ ...lookups, given }, { ...job, ...start }),
     repaired: job.repairs.get(row.job),
     outputs: currentOutputs(job.record, watch),
   }).catch(failures < failuresMax ? unlessRefused : () => undefined)

@@ -1,9 +1,8 @@
 // [NATIVE-4] Sends tasks that wait in the home's scheduler to sites that can start them now. The
-// snapshot is taken only here, so the job sees its files as they are when it starts.
+// snapshot is taken at that moment, so the job sees its files as they are when it starts.
 //
 // Invariant: the daemon gets a task only after the scheduler has confirmed that it is held.
 
-import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import {
   addRanges,
@@ -17,29 +16,20 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
-import { updateNative, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import { nativeJobs, updateNative, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
-import { signedConstraints } from '../../submit/constraints.ts'
-import type { JobShare } from '../../submit/share/job-share.ts'
-import { obstacleText } from '../../submit/share/share-text.ts'
-import { withheldLines } from '../../submit/variables.ts'
-import { prepareBatch, type PreparedBatch } from '../batch/submission.ts'
+import type { PreparedBatch } from '../batch/submission.ts'
 import { knownMisses, scriptKey } from '../missed-files/memory.ts'
+import { adoptSnapshot, storeSnapshot, uploadJob, type PlannedJob } from './copies/snapshot.ts'
 import { openNativeRecords, type TravelPlan } from './native-records.ts'
 import { placeholderLock } from './parents-and-end.ts'
 
-export interface Departure {
-  readonly context: Context
+export interface Departure extends PlannedJob {
   readonly scheduler: OwnerScheduler
-  readonly work: NativeWork
-  readonly plan: TravelPlan
 }
 
 const trialTasksMin = 8
@@ -64,22 +54,39 @@ export async function depart(
 ): Promise<{ readonly tasks: number; readonly request: Request }> {
   const { context, work } = departure
   await requireMovable(departure)
-  const isFixed = work.isSent || work.away !== ''
-  const prepared = isFixed && sent ? undefined : await prepare(departure)
+  const prepared = work.isSent && sent ? undefined : await uploadJob(departure)
   const request = prepared ? requestOf(prepared) : sent!
   const ready = taskRanges(work.ready)
-  const slots = Math.min(tasksThatMayLeave(departure), await slotsFor(context, request, ready))
+  const slots = Math.min(tasksThatMayLeave(departure), await slotsFor(departure, request, ready))
   // The scheduler starts the first tasks next, so the last ones leave.
   const wanted = takeRanges(ready, Math.max(0, rangesSize(ready) - slots)).rest
-  const tasks = wanted.length > 0 ? await hold(departure, wanted) : emptyRanges
-  if (tasks.length === 0) return { tasks: 0, request }
-  await lowerThrottle(departure, rangesSize(tasks))
-  const notes = prepared && !isFixed && (await replace(departure, prepared))
-  const defaulted = prepared ? defaultedLimits(prepared.options) : []
-  await updateNative(context, work.job, {
-    leave: { tasks: formatRanges(tasks), defaulted, ...notes },
+  if (wanted.length === 0) return { tasks: 0, request }
+  const left = await withHolds(context, async () => {
+    // A task may have left for its copy during the upload.
+    const current = (await nativeJobs(context)).work.find(({ job }) => job === work.job)
+    if (current?.away !== work.away || current.isSent !== work.isSent) return 0
+    const tasks = await hold(departure, wanted)
+    if (tasks.length === 0) return 0
+    const stored = work.isSent ? undefined : await storeSnapshot(departure, prepared!)
+    if (stored) adoptSnapshot(context, stored.snapshot)
+    await updateNative(context, work.job, {
+      leave: { tasks: formatRanges(tasks), ...stored?.notes },
+    })
+    return rangesSize(tasks)
   })
-  return { tasks: rangesSize(tasks), request }
+  return { tasks: left ?? 0, request }
+}
+
+/**
+ * Excludes the release of a task between its hold and the report to the daemon. Returns undefined
+ * after a timeout.
+ */
+export async function withHolds<Result>(
+  context: Context,
+  step: () => Promise<Result>,
+): Promise<Result | undefined> {
+  const release = await openRecords(context.terminal).lock('holds')
+  return release && step().finally(release)
 }
 
 function throttleOf({ batch }: TravelPlan): number | undefined {
@@ -88,7 +95,7 @@ function throttleOf({ batch }: TravelPlan): number | undefined {
 }
 
 /** The scheduler keeps one task of the array's limit. */
-export function tasksThatMayLeave({ context, work, plan }: Omit<Departure, 'scheduler'>): number {
+export function tasksThatMayLeave({ context, work, plan }: PlannedJob): number {
   const underLimit =
     (throttleOf(plan) ?? Infinity) - work.unfinishedAway - Math.max(1, work.running)
   // [MISS-4] All tasks of an untried script would otherwise be charged for the same miss.
@@ -97,7 +104,7 @@ export function tasksThatMayLeave({ context, work, plan }: Omit<Departure, 'sche
     plan.env['GRIDNODE_BATCH_CHECK'] !== 'off' &&
     !knownMisses(context, scriptKey(plan.batch))
   if (!isUntried) return underLimit
-  if (!work.isSent && work.away === '') return Math.min(1, underLimit)
+  if (!work.isSent) return Math.min(1, underLimit)
   const isChecking = context.terminal.nowEpochMs() - work.progressEpochMs < trialMsMax
   return work.unfinishedAway > 0 && isChecking ? 0 : underLimit
 }
@@ -117,9 +124,10 @@ async function lowerThrottle(
 }
 
 /** [NATIVE-10] */
-async function requireMovable({ context, scheduler, work, plan }: Departure): Promise<void> {
+export async function requireMovable(departure: Departure): Promise<void> {
+  const { scheduler, work, plan } = departure
   const { dialect, shell, signal } = scheduler
-  if (openNativeRecords(context).jobs.get(work.job)?.isChanged) {
+  if (await isChanged(departure)) {
     throw failure('not_portable', 'it was changed in the scheduler after its submission')
   }
   if (throttleOf(plan) !== undefined && !dialect.throttle) {
@@ -132,31 +140,26 @@ async function requireMovable({ context, scheduler, work, plan }: Departure): Pr
   throw failure('not_portable', `job ${dependent} depends on it, ${why}`)
 }
 
-async function prepare({ context, plan }: Departure): Promise<PreparedBatch> {
-  const { batch, env, cwd } = plan
-  const silent = { ...context.terminal.err, write: async () => undefined }
-  const terminal = { ...context.terminal, env, cwd, err: silent }
-  // The scheduler has applied these, and its partitions are not queues of the daemon.
-  const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
-  const array = options.array && { array: { ...options.array, atOnce: 0 } }
-  return prepareBatch(
-    { ...context, terminal },
-    { ...batch, options: { ...options, ...array, place: 'remote' }, waits: true },
-    { variables: plan.variables, check: requireNoWarning },
-  )
-}
-
-/** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
-function requireNoWarning({ draft }: JobShare): void {
-  const [first] = draft.warnings
-  if (first) throw failure('not_portable', obstacleText(draft, first))
+/** gridnode's commands mark a job that they change. The scheduler's own do not. */
+async function isChanged({ context, scheduler, work }: Departure): Promise<boolean> {
+  const { dialect, shell, signal } = scheduler
+  const { jobs, settings } = openNativeRecords(context)
+  if (jobs.get(work.job)?.isChanged) return true
+  const current = [...new Set(await dialect.settings?.(shell, work, signal))]
+  const first = settings.get(work.job)
+  if (!first && current.length > 0) settings.put(work.job, current)
+  return first !== undefined && current.some((one) => !first.includes(one))
 }
 
 function requestOf({ document, constraints }: PreparedBatch): Request {
   return { document: { ...document, script: '', args: [], environment: [] }, constraints }
 }
 
-async function slotsFor(context: Context, request: Request, ready: Ranges): Promise<number> {
+async function slotsFor(
+  { context, work }: Departure,
+  request: Request,
+  ready: Ranges,
+): Promise<number> {
   const job = unshape({ ...request.document, tasks: formatRanges(ready) })
   const constraints = unshape(request.constraints ?? {})
   const quote: QuoteResponse = await context
@@ -165,11 +168,12 @@ async function slotsFor(context: Context, request: Request, ready: Ranges): Prom
   if (quote.plans.length === 0 && rangesSize(ready) === 1) return 0
   return quote.sites
     .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
+    .filter(({ site }) => !work.uncertainSites.includes(site))
     .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
 }
 
-/** Returns those of the tasks that are now held and have not started. */
-async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
+/** Returns those of the tasks that are now held and have not started. Call it in `withHolds`. */
+export async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
   const { context, scheduler, work } = departure
   const { dialect, shell, signal, observeJobs } = scheduler
   const { job, id, user, array, taskIndices, submittedEpochMs } = work
@@ -201,35 +205,9 @@ async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
   const target = { id, taskIndices, tasks: array ? tasks : undefined }
   await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
   const confirmed = await inState(tasks, ['held'])
+  if (confirmed.length === 0) return confirmed
   // The hold suffices if the scheduler rejects this.
-  if (confirmed.length > 0)
-    await dialect.defer?.(shell, { ...target, tasks: array ? confirmed : undefined }, true, signal)
+  await dialect.defer?.(shell, { ...target, tasks: array ? confirmed : undefined }, true, signal)
+  await lowerThrottle(departure, rangesSize(confirmed))
   return confirmed
-}
-
-/** Stores the record for the copy-back, and returns the notes that replace the registered job. */
-async function replace(
-  { context, work, plan }: Departure,
-  { record, listing, note, constraints, user, options, rescan }: PreparedBatch,
-): Promise<{ readonly job: string; readonly alter?: string }> {
-  const [row] = await rowsOf(context, [work.job])
-  const { number, firstTaskNumber } = row ?? {}
-  // Nothing was printed at submission, when the job was expected to get all variables.
-  const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
-  const own = { ...record, job: work.job, number, firstTaskNumber, umask: plan.umask, omissions }
-  const records = openRecords(context.terminal)
-  records.put(own, listing)
-  records.scheduleRescan({ ...rescan, job: work.job }, false)
-  const signing = { job: work.job, user, constraints, isSilent: true }
-  const alter = await signedConstraints(context, signing)
-  return { job: note, ...(alter !== undefined && { alter }) }
-}
-
-function defaultedLimits(options: JobOptions): DefaultedLimits {
-  const { walltimeSeconds, memoryMib, memoryMibPerCore, chunks } = options
-  const hasMemory = (memoryMib ?? memoryMibPerCore ?? chunks?.[0]?.memoryMib ?? 0) > 0
-  return [
-    ...(walltimeSeconds === undefined ? (['walltime'] as const) : []),
-    ...(hasMemory ? [] : (['memory'] as const)),
-  ]
 }

@@ -3,14 +3,16 @@
 //
 // Invariant: tasks are listed as held before the scheduler holds them, and until it no longer does.
 
+import type { TreeListing } from '../../../protocol/api/batch.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import type { NativeRegistration } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { openTable, type Table } from '../../base/state-table.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import type { JobRecord } from '../../results/records.ts'
+import type { JobRecord, PendingRescan } from '../../results/records.ts'
 import type { BatchJob } from '../batch/submission.ts'
+import type { FileVersions } from './copies/file-versions.ts'
 
 /** A job as it was submitted, so that it can be sent to another site later. */
 export interface TravelPlan {
@@ -33,6 +35,15 @@ export interface NativeRecord {
   readonly isChanged?: true
   /** The generated script, if the scheduler has no copy of it. */
   readonly scriptPath?: string
+}
+
+/** The files that were last uploaded for a job, and what their copy-back would need. */
+export interface Snapshot {
+  readonly idAtHosts: string
+  readonly files: FileVersions
+  readonly record: JobRecord
+  readonly listing: TreeListing
+  readonly rescan: PendingRescan
 }
 
 /** What a job waits for that its scheduler cannot express. */
@@ -69,6 +80,9 @@ export interface OutputNames extends Pick<JobRecord, 'dialect' | 'name' | 'strea
 export interface NativeRecords {
   /** By job id: the unfinished jobs. */
   readonly jobs: Table<NativeRecord>
+  /** By job id, for unfinished jobs. `settings` are those in the scheduler before the first snapshot. */
+  readonly snapshots: Table<Snapshot>
+  readonly settings: Table<readonly string[]>
   /** By job id: the placeholders in the scheduler. */
   readonly held: Table<HeldTasks>
   /** By job id: the jobs that are ineligible until their parents have ended. */
@@ -84,6 +98,8 @@ const outputsMax = 20_000
 export function openNativeRecords(context: Context): NativeRecords {
   return {
     jobs: openTable(context, 'native'),
+    snapshots: openTable(context, 'native-snapshots'),
+    settings: openTable(context, 'native-settings'),
     held: openTable(context, 'native-held'),
     awaiting: openTable(context, 'native-awaiting'),
     outputs: openTable(context, 'native-outputs', outputsMax),

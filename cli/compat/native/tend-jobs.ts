@@ -1,12 +1,13 @@
 // Looks after the user's jobs in the home's scheduler, from the user's background process: executes
-// control commands, reports what the daemon cannot see, lets waiting tasks leave, and removes their
-// placeholders.
+// control commands, reports what the daemon cannot see, has copies of waiting tasks queued, lets them
+// leave, and removes their placeholders.
 //
 // Invariant: each step can be repeated, and a job that has not left needs none of them in order to run.
 
 import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import {
   addRanges,
+  commonRanges,
   formatRanges,
   rangesSize,
   rangesValues,
@@ -34,7 +35,8 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
 import { reviewDependents } from './awaited-parents.ts'
-import { depart, tasksThatMayLeave, type Request } from './departure.ts'
+import { leaveForCopy, reviewCopies } from './copies/queue-copies.ts'
+import { depart, tasksThatMayLeave, withHolds, type Request } from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
@@ -45,6 +47,10 @@ const pauseMsMin = 1_000
 const pauseMsMax = 3_000
 /** [NATIVE-5] An auction takes a few seconds. */
 const unplacedMsMax = 20_000
+/** [NATIVE-5] Longer than two backfill cycles of Slurm. */
+const queuedMsMax = 75_000
+/** [NATIVE-12] A task that starts within this time is not worth a snapshot. */
+const copyAfterMs = 10_000
 const retryMsMin = 15_000
 const retryMsMax = 10 * 60_000
 const hiddenPollMs = 10_000
@@ -59,6 +65,11 @@ interface Attempts {
   pauseMs: number
   request?: Request
   missingEpochMs?: number | undefined
+  /** The earliest times of the next request for copies, and of the next check of the queued ones. */
+  copyEpochMs?: number
+  reviewEpochMs?: number
+  /** The tasks that have been queued at other sites since this time. */
+  queued?: { readonly tasks: Ranges; readonly epochMs: number }
 }
 
 interface Tending {
@@ -88,13 +99,15 @@ export function nativeCompanion(context: Context): Companion {
   }
   return {
     isNeeded,
-    // A large snapshot must not delay a cancellation.
+    // A large snapshot must not delay a cancellation, or a copy that occupies cores.
     run: async (signal) =>
       void (await Promise.all([
         repeat(() => control(tending), signal),
         repeat(async () => {
           while (!signal.aborted) await serveOutput(context, signal)
         }, signal),
+        repeat(() => serveGates(tending), signal),
+        repeat(() => takeAllBack(tending), signal),
         repeat(() => exclusively(context, 'departures', () => move(tending)), signal),
       ])),
   }
@@ -166,13 +179,69 @@ async function move(tending: Tending): Promise<void> {
   const scheduler = await openOwnerScheduler(context, listed.scheduler)
   for (const job of held) {
     const tasks = records.held.get(job)
-    const work = listed.work.find((one) => one.job === job)
     if (!tasks) records.held.remove(job)
-    else if (open.has(job)) await takeBack(tending, scheduler, { job, held: tasks, work })
-    else await exclusively(context, placeholderLock, () => settle(tending, scheduler, job, tasks))
+    else if (!open.has(job))
+      await exclusively(context, placeholderLock, () => settle(tending, scheduler, job, tasks))
   }
   await departAll(tending, scheduler, listed)
+  await copyAll(tending, scheduler, listed)
   await noteStarts(tending, scheduler, listed.work)
+}
+
+/** [NATIVE-13] */
+async function serveGates(tending: Tending): Promise<void> {
+  const { context, records } = tending
+  if (records.snapshots.keys().length === 0) return
+  const listed = await nativeJobs(context)
+  for (const work of listed.work.filter(({ copies }) => copies.atGate !== '')) {
+    const plan = records.jobs.get(work.job)?.plan
+    if (!plan) continue
+    const scheduler = await openOwnerScheduler(context, listed.scheduler)
+    await leaveForCopy({ context, scheduler, work, plan }).catch((error: unknown) =>
+      noteFailure(tending, work.job, error),
+    )
+  }
+}
+
+/** [NATIVE-12] */
+async function copyAll(
+  tending: Tending,
+  scheduler: OwnerScheduler,
+  listed: NativeJobs,
+): Promise<void> {
+  const { context, records } = tending
+  const { terminal } = context
+  const needsReview = ({ job, copies }: NativeWork): boolean => {
+    if (copies.atGate !== '' || !(copies.isDue || copies.isQueued)) return false
+    const [known, now] = [attemptsOf(tending, job), terminal.nowEpochMs()]
+    known.copyEpochMs ??= now + copyAfterMs
+    if (now < known.copyEpochMs) return false
+    return copies.isDue || now >= (known.reviewEpochMs ?? 0) || !!records.jobs.get(job)?.isChanged
+  }
+  const roundEndEpochMs = terminal.nowEpochMs() + unplacedMsMax
+  for (const { job } of listed.work.filter(needsReview)) {
+    const now = terminal.nowEpochMs()
+    if (now > roundEndEpochMs) return
+    // The job may have started or left during the uploads of others.
+    const work = (await nativeJobs(context)).work.find((one) => one.job === job)
+    const plan = records.jobs.get(job)?.plan
+    if (!work || !plan || plan.beginEpochMs > now || !needsReview(work)) continue
+    if (tasksThatMayLeave({ context, work, plan }) <= 0) continue
+    const known = attemptsOf(tending, job)
+    const waitedMs = now - known.copyEpochMs!
+    known.reviewEpochMs = now + Math.min(retryMsMax, retryMsMin + waitedMs)
+    await reviewCopies({ context, scheduler, work, plan }).catch((error: unknown) => {
+      known.copyEpochMs = now + known.pauseMs
+      return noteFailure(tending, job, error)
+    })
+  }
+}
+
+/** Keeps the job at its home, unless a later attempt may succeed. */
+async function noteFailure(tending: Tending, job: string, error: unknown): Promise<void> {
+  postpone(tending, job)
+  if (!(error instanceof CommandFailure) || passingCodes.includes(error.code)) return
+  await updateNative(tending.context, job, { stays: asDetail(error.message) })
 }
 
 /** [NATIVE-7] To the scheduler, a placeholder never starts. */
@@ -208,6 +277,8 @@ async function close({ context, records, attempts }: Tending, job: string): Prom
     // A job that the daemon has lost may still need its script.
     if (row) removeScript(record?.scriptPath)
     if (row) records.awaiting.remove(job)
+    records.snapshots.remove(job)
+    records.settings.remove(job)
     return records.jobs.remove(job)
   }
   await register(context, job, record).catch((error: unknown) => {
@@ -220,6 +291,34 @@ async function close({ context, records, attempts }: Tending, job: string): Prom
 
 function unlessRefused(error: unknown): void {
   if (!(error instanceof CommandFailure) || error.code === 'unreachable') throw error
+}
+
+async function takeAllBack(tending: Tending): Promise<void> {
+  const { context, records } = tending
+  if (records.held.keys().length === 0) return
+  await withHolds(context, async () => {
+    const listed = await nativeJobs(context)
+    const scheduler = await openOwnerScheduler(context, listed.scheduler)
+    const open = new Set(listed.open)
+    for (const job of records.held.keys().filter((one) => open.has(one))) {
+      const held = records.held.get(job)
+      const work = listed.work.find((one) => one.job === job)
+      if (work) await recallStalled(tending, work)
+      if (held) await takeBack(tending, scheduler, { job, held, work })
+    }
+  })
+}
+
+/** [NATIVE-5] Only this process can release a task at its home, so it also decides on the return. */
+async function recallStalled(tending: Tending, { job, queuedAway }: NativeWork): Promise<void> {
+  const known = attemptsOf(tending, job)
+  const now = tending.context.terminal.nowEpochMs()
+  const still = commonRanges(known.queued?.tasks ?? [], taskRanges(queuedAway))
+  if (still.length > 0 && now - known.queued!.epochMs < queuedMsMax) return
+  known.queued = { tasks: taskRanges(queuedAway), epochMs: now }
+  if (still.length === 0) return
+  postpone(tending, job)
+  await updateNative(tending.context, job, { stalled: formatRanges(still) })
 }
 
 /** [NATIVE-5] Releases the placeholders of tasks that the daemon does not have, or has returned. */
@@ -321,11 +420,14 @@ async function departAll(
   const roundEndEpochMs = terminal.nowEpochMs() + unplacedMsMax
   for (const work of due) {
     if (coresFree <= 0 || terminal.nowEpochMs() > roundEndEpochMs) return
-    const plan = records.jobs.get(work.job)?.plan
+    const usable = others.filter(
+      (one) => one.coresFree > 0 && !work.uncertainSites.includes(one.site),
+    )
+    const plan = usable.length > 0 && records.jobs.get(work.job)?.plan
     if (!plan || plan.beginEpochMs > terminal.nowEpochMs()) continue
     if (tasksThatMayLeave({ context, work, plan }) <= 0) continue
     const { cores } = sizeOf(plan.batch.options)
-    if (!others.some((offer) => offer.coresFree >= cores)) continue
+    if (!usable.some((offer) => offer.coresFree >= cores)) continue
     const known = attemptsOf(tending, work.job)
     try {
       const { tasks, request } = await depart({ context, scheduler, work, plan }, known.request)
@@ -334,9 +436,7 @@ async function departAll(
       if (tasks === 0) postpone(tending, work.job)
       else await awaitAward(context, work.job)
     } catch (error) {
-      postpone(tending, work.job)
-      if (!(error instanceof CommandFailure) || passingCodes.includes(error.code)) continue
-      await updateNative(context, work.job, { stays: asDetail(error.message) })
+      await noteFailure(tending, work.job, error)
     }
   }
 }

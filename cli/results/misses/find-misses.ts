@@ -21,6 +21,7 @@ import { readableEntries } from '../../submit/share/select-files.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import type { JobRecord } from '../records.ts'
 import { weightOf, type Surroundings, type Weight } from './harmless-paths.ts'
+import { usedOutdated, type Outdated } from './outdated-files.ts'
 
 export interface Miss extends Lookup {
   /** False if it counts only because the task has failed. */
@@ -33,6 +34,7 @@ export interface SentJob {
   readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'>
   readonly sent: TreeListing
   readonly startedEpochMs?: number | undefined
+  readonly outdated?: Outdated | undefined
   readonly rules: PathRules
 }
 
@@ -56,6 +58,8 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const { record, sent, rules } = job
   const { exitCode, given } = lookups
   const entries = inOwnHome(lookups.entries, job)
+  const changed = job.outdated && usedOutdated(entries, job.outdated, record.snapshot?.matched)
+  if (changed) return [{ kind: 'read', path: changed, named: changed, isCertain: true }]
   const { links = [], searched = [] } = record.snapshot ?? {}
   const layers = record.covered ?? []
   // A file that was sent but not given has been deleted by a parent job.
@@ -154,11 +158,12 @@ function isLocalToNode(path: string, { record, home }: Check): boolean {
 }
 
 /** A file that has appeared since the snapshot may be the result of another task, or of a parent. */
-function isOlder(path: string, { record, rules, startedEpochMs }: Check): boolean {
+function isOlder(path: string, { record, rules, startedEpochMs, outdated }: Check): boolean {
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
   if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return false
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
-  return createdMs < ((record.after && startedEpochMs) ?? record.snapshot?.epochMs ?? Infinity)
+  const { epochMs = Infinity } = outdated ?? record.snapshot ?? {}
+  return createdMs < ((record.after && startedEpochMs) ?? epochMs)
 }
 
 /** What is absent from a directory that was sent whole, the user has excluded or is private. */
@@ -202,6 +207,7 @@ export function missText(
   if (kind === 'traced')
     return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
   const shown = (one: string): string => shownPath(one, job.rules.home)
+  if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'unwritable') {
     if (!isCertain) return `failed, and could not write ${shown(path)}`
     const word = shownPath(dirname(path), job.rules.home, shellWord)

@@ -7,6 +7,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { beginTurn } from '../../../protocol/machine/model/turn.ts'
 import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import {
   nativeRegistrationShape,
@@ -18,7 +19,8 @@ import { viewerOf, type Caller } from '../../http/caller.ts'
 import { count, json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
-import { get } from '../../loop/tables.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
 import { taskLookups } from '../../views/jobs/failures/task-lookups.ts'
 import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
@@ -79,7 +81,11 @@ export const nativeJobEndpoints = [
     async (node, { user = '' }, caller) => {
       return ok({
         scheduler: node.info().scheduler,
-        ...nativeJobsOf(node.tables, user, ownedBy(node, caller)),
+        ...nativeJobsOf(
+          beginTurn(node.self, viewOf(node.tables), clock.now()),
+          user,
+          ownedBy(node, caller),
+        ),
       })
     },
   ),
@@ -137,7 +143,7 @@ export const nativeJobEndpoints = [
       const trees = await storeOutputs(node, job, outputs).catch(stagingRefusal)
       if (!Array.isArray(trees)) return trees
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
-      const notes = await admitReplacement(parts, job.id, update.leave ?? {})
+      const notes = await admitReplacement(parts, job.id, update.leave ?? update.copy ?? {})
       if (!notes.ok) return notes
       const event = { kind: 'nativeUpdated', job: job.id, update, trees, ...notes.value } as const
       const response = await node.watchers.request(node.loop, event)

@@ -5,6 +5,7 @@ import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
+import { hasFixedInputs } from '../../../protocol/machine/home/native/copies.ts'
 import { noMemberText } from '../../../protocol/machine/links/directory.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
@@ -170,8 +171,9 @@ export async function admitReplacement(
   const constraints =
     alter === undefined ? ok(undefined) : readConstraints(parts, { ...job.value, id }, alter)
   if (!constraints.ok) return constraints
-  const { native, state, contracts } = get(parts.loop.tables, 'jobs', id)!
-  if (!native || state.kind !== 'open' || contracts.length > 0) {
+  const view = viewOf(parts.loop.tables)
+  const known = view.get('jobs', id)!
+  if (!known.native || known.state.kind !== 'open' || hasFixedInputs({ view }, known)) {
     return refused('conflict', `the inputs of job ${id} can no longer be replaced`)
   }
   const inputs = parseHash(document.inputs)

@@ -59,8 +59,17 @@ function opened() {
   return match($0, /<\/[^<>]*>$/) ? substr($0, RSTART + 1, RLENGTH - 2) : ""
 }
 
+# The job's variable lists the names of the files that may have changed at its home [NATIVE-14].
+function watch(path,  name) {
+  name = path
+  sub(/.*\//, "", name)
+  gsub(/[0-9]+/, "0", name)
+  if (index(watched, ",/" name ",")) note("read", path)
+}
+
 # Tasks that read a file and then rewrite it would see each other's changes on a shared file system.
 function use(flags,  path) {
+  if (index(watched, "/") && flags !~ /O_(WRONLY|TRUNC|DIRECTORY)/) watch(opened())
   if (flags ~ /O_(APPEND|DIRECTORY|PATH|EXCL)/ || (path = opened()) == "" || path ~ unshared) return
   if (flags ~ /O_RDONLY/) { if (reads < 20000 && !(path in read)) { read[path] = 1; reads++ } }
   else if ((path in read) || (flags ~ /O_RDWR/ && flags !~ /O_TRUNC/)) note("updated", path)
@@ -72,6 +81,7 @@ function start(text) {
   isProgram[$1] = text ~ /^"[^"]*\/(s?bin\/[^"\/]*|[^"]*[.](py|R|pl|jl))", / && text !~ /^"[^"]*[\/.](ba|da|k|z|t?c)?sh", /
 }
 
+BEGIN { watched = ENVIRON["GRIDNODE_RECORD_LOOKUPS"] "," }
 BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(/|$)|/[.]gridnode" }
 
 {

@@ -13,6 +13,8 @@ import {
 
 /** qacct reads its entire file for each call, and accepts one user. */
 const usersPerRound = 16
+const settingLines =
+  /^(job_name|job_args|cwd|merge|env_list|std\w+_path_list|hard[ _]resource_list|parallel environment):.*/gm
 
 export const gridEngineNative: NativeDialect = {
   environment: { LC_ALL: 'C', TZ: 'UTC0' },
@@ -52,6 +54,12 @@ export const gridEngineNative: NativeDialect = {
     // qmod exits with 0 even if it had no effect.
     const isRefused = result.code !== 0 || /denied|not restartable|can not be applied/i.test(output)
     return isRefused ? output : undefined
+  },
+  async settings(shell, { id }, signal) {
+    const result = await shell.run({ argv: ['qstat', '-j', String(id)] }, signal)
+    if (result.code === 0) return [result.stdout.match(settingLines)?.join('\n') ?? '']
+    if (/do not exist/.test(result.stdout + result.stderr)) return []
+    throw failed('qstat', result)
   },
   // A job that depends on another starts however that one has ended.
   settle: cancelPlaceholders,

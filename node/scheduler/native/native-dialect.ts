@@ -59,6 +59,11 @@ export interface NativeDialect {
     command: NativeCommand,
     signal: AbortSignal,
   ): Promise<string | undefined>
+  /**
+   * Returns what the owner can change of the job's pending tasks, as opaque values. They do not
+   * depend on holds or on the progress of other tasks.
+   */
+  settings?(shell: NativeShell, job: NativeName, signal: AbortSignal): Promise<string[]>
   /** Why the tasks of an array cannot have placeholders. */
   readonly whyArraysStay?: string
   /**

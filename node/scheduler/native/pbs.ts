@@ -9,6 +9,7 @@ import {
   parseIndexes,
   parsePbsJson,
   pbsRows,
+  resourceAt,
   textAt,
   type PbsJob,
 } from '../pbs/output.ts'
@@ -49,6 +50,14 @@ export const pbsNative: NativeDialect = {
     return first
   },
   whyArraysStay: 'PBS cannot hold single tasks of an array',
+  async settings(shell, job, signal) {
+    const names = ['walltime', 'select', 'ncpus', 'mem']
+    return (await status(shell, [], [job], signal))
+      .filter(({ attributes }) => textAt(attributes, 'job_state') === 'Q')
+      .map(({ attributes }) =>
+        names.map((name) => resourceAt(attributes, 'Resource_List', name)).join('|'),
+      )
+  },
   async dependentOf(shell, job, signal) {
     const [own] = await status(shell, [], [job], signal)
     return dependentIn((own && textAt(own.attributes, 'depend')) ?? '')

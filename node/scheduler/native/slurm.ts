@@ -26,6 +26,11 @@ const listFields = ['ArrayJobID', 'ArrayTaskID', 'UserName', 'State', 'StartTime
   .concat('exit_code', 'PriorityLong', 'NodeList', 'HetJobOffset', 'JobID', 'Reason')
   .map((field) => `${field}:|`)
   .join(',')
+/** Slurm itself revises the numbers of CPUs and nodes of a pending job. */
+const settingFields = ['Name', 'TimeLimit', 'NumTasks', 'cpus-per-task', 'MinMemory', 'Feature']
+  .concat('tres-per-node', 'ReqNodes', 'Reservation', 'Licenses', 'WorkDir')
+  .map((field) => `${field}:|`)
+  .join(',')
 const historyFields = 'JobID,User,State,ExitCode,Start,End,NodeList,TotalCPU,MaxRSS,JobIDRaw'
 const sacct = ['sacct', '--allusers', '-nP', '--noconvert', `--format=${historyFields}`, '-j']
 /** Another site could not start the job either. */
@@ -71,6 +76,12 @@ export const slurmNative: NativeDialect = {
       signal: ['scancel', '--full', `--signal=${command.signal}`, name],
     }[command.verb]
     return errorOf(shell, argv, signal)
+  },
+  async settings(shell, { id }, signal) {
+    const argv = ['squeue', '--all', '-h', '-t', 'pending', '-j', String(id), '-O', settingFields]
+    const result = await shell.run({ argv }, signal)
+    if (result.code !== 0 && finishedText.test(result.stderr)) return []
+    return requireSuccess('squeue', result).split('\n').filter(Boolean)
   },
   throttle: (shell, id, tasks, signal) =>
     runOrThrow(shell, ['scontrol', 'update', `JobId=${id}`, `ArrayTaskThrottle=${tasks}`], signal),

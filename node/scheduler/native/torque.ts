@@ -46,6 +46,14 @@ export const torqueNative: NativeDialect = {
     const error = await errorOf(shell, [...program, '-t', formatRanges(tasks), `${id}[]`], signal)
     return error ?? (left === '' ? undefined : `Torque has not created the tasks ${left} yet`)
   },
+  async settings(shell, job, signal) {
+    const names = ['walltime', 'nodes', 'procs', 'mem', 'pmem']
+    return (await status(shell, selectionOf([job]), signal))
+      .filter((one) => numberOf(one) === job.id && valueAt(one, 'job_state') === 'Q')
+      .map((one) =>
+        names.map((name) => valueAt(valueAt(one, 'Resource_List') ?? '', name)).join('|'),
+      )
+  },
   async dependentOf(shell, job, signal) {
     // A dependency on an array is listed only in the job that waits.
     const parent = new RegExp(`:${job.id}(?!\\d)`)

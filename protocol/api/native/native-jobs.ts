@@ -24,7 +24,12 @@ export interface NativeWork {
   readonly unfinishedAway: number
   /** When tasks last left or made progress. */
   readonly progressEpochMs: number
-  /** A site has received the job, so its inputs can no longer be replaced. */
+  /** The tasks that have left, and wait in the scheduler of another site. */
+  readonly queuedAway: string
+  /** [NATIVE-4] The sites for whose free slots the tasks do not leave. */
+  readonly uncertainSites: readonly string[]
+  readonly copies: NativeCopies
+  /** A task has left, so the job's inputs can no longer be replaced. */
   readonly isSent: boolean
   /** The daemon cannot see the job in the scheduler. */
   readonly isHidden: boolean
@@ -34,6 +39,19 @@ export interface NativeWork {
     readonly signal: string
     readonly tasks: string
   }[]
+}
+
+/** [NATIVE-12] */
+export interface NativeCopies {
+  /** The id of the signed job that copies get. Absent if they need a new snapshot. */
+  readonly snapshot?: string
+  /** The daemon would call for copies now. */
+  readonly isDue: boolean
+  readonly isQueued: boolean
+  /** The tasks with a copy that has cores, and will keep them long enough for a hold. */
+  readonly atGate: string
+  /** The hosts of the copies record lookups, and a task can run again after a miss. */
+  readonly isChecked: boolean
 }
 
 export interface NativeTask {

@@ -32,6 +32,15 @@ export interface NativeJob {
   readonly defaulted?: DefaultedLimits
   /** The id that hosts derive from the signed job with its inputs. */
   readonly idAtHosts?: JobId
+  /** [NATIVE-14] The job's files have changed since then. */
+  readonly isStale?: boolean
+  /** The number of times that the job has received inputs. */
+  readonly snapshots?: number
+  /** [NATIVE-12] The rounds for copies of these inputs, and the time of the last. */
+  readonly copyRounds?: { readonly count: number; readonly epochMs: number }
+  /** [NATIVE-5] The tasks that are being recalled to the scheduler, and whether any has returned. */
+  readonly returning?: Ranges
+  readonly hasStalled?: true
   /** [ALLOW-4] Absent if local work is free. `taskCap` is reserved for each task in `here`. */
   readonly price?: {
     readonly rates: Rates

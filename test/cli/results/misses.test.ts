@@ -50,7 +50,11 @@ function scene(ctx: Context, epochMs = Infinity) {
     entries: parseLookups(`${lines.replaceAll('~', home).replaceAll(', ', '\n')}\n`),
     exitCode,
   })
+  const added = [`${root}/new.dat`, `${home}/tools/new.py`]
+  const outdated = { epochMs, paths: [`${home}/part/sent`, ...added], entries: added, matches: [] }
   return {
+    outdatedIn: (lines: string) =>
+      findMisses(lookups(lines, 0), { ...job, outdated })[0]?.path.replace(home, '~'),
     /** Returns the paths that count after the exit codes 0, 1 and 127. */
     misses: (lines: string) =>
       [0, 1, 127].map((code) =>
@@ -61,6 +65,19 @@ function scene(ctx: Context, epochMs = Infinity) {
     notes: (lines: string, exitCode = 0) => missNotes(lookups(lines, exitCode), job),
   }
 }
+
+t('[NATIVE-14] a change during the wait counts if the task could have seen it', (ctx) => {
+  const { outdatedIn } = scene(ctx, 0)
+  for (const [lines, path] of [
+    ['read ~/link/sent', '~/part/sent'],
+    ['missing ~/job/./new.dat', '~/job/new.dat'],
+    ['globbed ~/job', '~/job/new.dat'],
+    ['imported ~/tools', '~/tools/new.py'],
+    ['imported ~/job, read ~/job/in, globbed ~/tools, listed ~/part', undefined],
+  ]) {
+    assert.equal(outdatedIn(lines!), path, lines)
+  }
+})
 
 t('[MISS-3] a path counts if the task would have found it at its home', (ctx) => {
   const { misses } = scene(ctx)

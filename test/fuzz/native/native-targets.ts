@@ -12,8 +12,12 @@ import { parseHistory, parseLog, parseQueue } from '../../../node/scheduler/nati
 import { torqueListed } from '../../../node/scheduler/native/torque.ts'
 import { parsePbsJson } from '../../../node/scheduler/pbs/output.ts'
 import { parseData } from '../../../node/scheduler/pbs/torque-output.ts'
+import { decode } from '../../../protocol/base/encoding.ts'
 import { shaped, unshape } from '../../../protocol/base/shape.ts'
-import { nativeRowShape } from '../../../protocol/rules/jobs/native/native-job.ts'
+import {
+  nativeRowShape,
+  nativeUpdateShape,
+} from '../../../protocol/rules/jobs/native/native-job.ts'
 import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
@@ -99,6 +103,23 @@ export const nativeTargets: readonly Target[] = [
       ),
     (input) => htcondorListed(input, now),
   ),
+  {
+    name: "reports of a job's owner",
+    cost: 1,
+    seeds: () => [
+      '{"copy":{"defaulted":["memory"],"job":"x"},"withdraw":"stale"}',
+      '{"leave":{"at_gate":1,"tasks":"1-3"},"stalled":"4,6"}',
+    ],
+    check(input) {
+      const value = decode(input, { bytesMax: 100_000 })
+      const update = value.ok ? shaped(nativeUpdateShape, value.value) : value
+      if (update.ok)
+        requireThat(
+          shaped(nativeUpdateShape, unshape(update.value)).ok,
+          'a report that can be sent again',
+        )
+    },
+  },
   {
     name: 'dependencies on a job that has left',
     cost: 1,

@@ -69,6 +69,12 @@ t(
   },
 )
 
+t('[NATIVE-14] only the reading of files with watched names is recorded', async (ctx) => {
+  const script = 'touch run12.log run3.log run.log; cat run12.log run.log; echo >>run3.log'
+  const { code, lines } = start(ctx, script, { GRIDNODE_RECORD_LOOKUPS: '1,/x,/run0.log' })
+  assert.equal([await code, lines()], [0, ['read /job/run12.log']])
+})
+
 t('[MISS-1] the command keeps its streams, descriptors, variables and signals', async (ctx) => {
   const { child, code, cwd } = start(
     ctx,

@@ -28,6 +28,7 @@ import type { EventOf } from '../../model/events.ts'
 import type { HomeTask } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
+import { dropCopies } from '../copies/right-to-run.ts'
 import { noteUsed } from '../queue/priority.ts'
 import { changeJob, documentOf, isOver } from '../records.ts'
 import { cancelTasks } from '../requests.ts'
@@ -59,6 +60,7 @@ export function applyRows(turn: Turn, id: JobId, rows: readonly NativeRow[]): vo
     if (row.state === 'cancelled') withdrawn = addRanges(withdrawn, commonRanges(tasks, away))
     const own = commonRanges(tasks, here)
     ready = row.state === 'ready' ? addRanges(ready, own) : subtractRanges(ready, own)
+    if (row.state === 'blocked') dropCopies(turn, id, own)
     if (isEndedRow(row)) ended = addRanges(ended, own)
     for (const task of rangesValues(own)) {
       const stored = turn.view.get('homeTasks', taskKey(id, task))!

@@ -1,5 +1,5 @@
-// Handles the reports of the process that looks after a user's native jobs: tasks leave the home's
-// scheduler for other sites, return to it, or have been controlled.
+// Handles the reports of the process that looks after a user's native jobs: tasks get copies, leave
+// the home's scheduler for other sites, return to it, or have been controlled.
 
 import { limits } from '../../../base/limits.ts'
 import {
@@ -8,6 +8,7 @@ import {
   parseRanges,
   rangesValues,
   subtractRanges,
+  type Ranges,
 } from '../../../base/ranges.ts'
 import type { Checked } from '../../../rules/jobs/data/lookups.ts'
 import { emptyJobControl } from '../../model/control-records.ts'
@@ -16,6 +17,7 @@ import type { Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { answer, change, type Turn } from '../../model/turn.ts'
 import { checkCheckpoint, checkSubmitConstraints } from '../constraints.ts'
+import { dropCopies } from '../copies/right-to-run.ts'
 import { acceptsMiss, noteOwnerAbsent } from '../failures/file-check.ts'
 import { setJobPieces } from '../locality/site-pieces.ts'
 import { wakeJob } from '../queue/classes.ts'
@@ -23,8 +25,11 @@ import { changeJob, documentOf, tasksOf } from '../records.ts'
 import { onChecked } from '../results.ts'
 import { countQueues } from '../users/queues.ts'
 import { noteExecuted } from './commands.ts'
+import { discardSnapshot, hasFixedInputs, tasksAtGate, withdrawCopies } from './copies.ts'
+import { callForCopies } from './copy-rounds.ts'
 import { changeNative, takeHome } from './native-tasks.ts'
 import { applyRows } from './observation.ts'
+import { recallStalled } from './stalled-tasks.ts'
 
 type Update = EventOf<'nativeUpdated'>
 
@@ -35,9 +40,15 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
     answer(turn, request, { kind: 'refused', code, detail })
   if (job && update.checked) return respondToCheck(turn, event, update.checked)
   if (!job?.native) return refuse('not_found', `job ${event.job} is not in this site's scheduler`)
-  const error = update.leave && whyNoDeparture(turn, job, event)
+  const error = (update.leave ?? update.copy) && whyNoDeparture(turn, job, event)
   if (error !== undefined) return refuse('state', error)
-  if (update.leave) depart(turn, job, event)
+  if (update.withdraw === 'stale') discardSnapshot(turn, job.id)
+  if (update.withdraw ?? update.stays) withdrawCopies(turn, job.id)
+  if (update.leave ?? update.copy) applyNotes(turn, job, event)
+  if (update.leave) depart(turn, job, update.leave)
+  else if (update.copy) callForCopies(turn, job.id)
+  if (update.stalled && job.state.kind === 'open')
+    recallStalled(turn, job.id, tasksIn(update.stalled))
   if (update.executed) noteExecuted(turn, job.id, update.executed)
   if (update.stays !== undefined) changeNative(turn, job.id, { staysBecause: update.stays })
   if (update.recall && job.state.kind === 'open') {
@@ -72,8 +83,7 @@ function respondToCheck(turn: Turn, { request, job }: Update, checked: Checked):
 function whyNoDeparture(turn: Turn, job: Job, { signed, alter }: Update): string | undefined {
   if (job.state.kind !== 'open') return `job ${job.id} is no longer open`
   if (!signed) return job.native!.idAtHosts ? undefined : `job ${job.id} has no inputs yet`
-  // The results of all tasks are compared with the same inputs.
-  if (job.contracts.length > 0) return `the inputs of job ${job.id} can no longer be replaced`
+  if (hasFixedInputs(turn, job)) return `the inputs of job ${job.id} can no longer be replaced`
   const before = documentOf(turn, job.id)
   const { document } = signed
   const isSame = (['user', 'key', 'tasks', 'array', 'project'] as const).every(
@@ -90,25 +100,45 @@ function whyNoDeparture(turn: Turn, job: Job, { signed, alter }: Update): string
   )
 }
 
-/** [NATIVE-4] */
-function depart(turn: Turn, { id }: Job, { update, signed, alter, pieces }: Update): void {
+function tasksIn(text: string): Ranges {
+  return parseRanges(text, { last: limits.taskNumberMax }) ?? []
+}
+
+function applyNotes(
+  turn: Turn,
+  { id, native }: Job,
+  { update, signed, alter, pieces }: Update,
+): void {
   const { view } = turn
   const ready = tasksOf(documentOf(turn, id))
   const control = view.get('jobOrders', id) ?? { ...emptyJobControl, ready }
   view.put('jobOrders', id, { ...control, changed: { ...alter?.change, ...control.changed } })
   if (signed) {
     const { note, document, sid } = signed
+    const { defaulted = [] } = (update.leave ?? update.copy)!
+    discardSnapshot(turn, id)
     view.put('jobNotes', id, { note, document })
     changeJob(turn, id, { sid, inputBytes: document.inputs_bytes })
-    changeNative(turn, id, { idAtHosts: signed.id, defaulted: update.leave!.defaulted })
+    const snapshots = (native!.snapshots ?? 0) + 1
+    changeNative(turn, id, { idAtHosts: signed.id, defaulted, snapshots, isStale: false })
     setJobPieces(turn, id, pieces)
     // The size of the signed job counts toward its owner's share.
     countQueues(turn)
   }
-  const { native, waiting } = view.get('jobs', id)!
-  const named = parseRanges(update.leave!.tasks, { last: limits.taskNumberMax }) ?? []
+}
+
+/** [NATIVE-4] [NATIVE-13] The owner's process releases the tasks that do not leave. */
+function depart(turn: Turn, { id }: Job, leave: NonNullable<Update['update']['leave']>): void {
+  const { view } = turn
+  const held = tasksIn(leave.tasks)
+  // The files of their copies have not been compared.
+  if (!leave.at_gate) dropCopies(turn, id, held)
+  const job = view.get('jobs', id)!
+  const { native, waiting } = job
+  const named = leave.at_gate ? commonRanges(held, tasksAtGate(turn, job)) : held
   // A command that is on its way to the scheduler would miss the tasks.
   const tasks = native!.commands.length > 0 ? [] : commonRanges(native!.here, named)
+  if (tasks.length === 0) return
   for (const task of rangesValues(tasks)) {
     const { isNative: _, report: __, ...known } = view.get('homeTasks', taskKey(id, task))!
     view.put('homeTasks', taskKey(id, task), { ...known, state: 'waiting', detail: '' })

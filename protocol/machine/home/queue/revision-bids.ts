@@ -11,6 +11,7 @@ import { change, type Turn } from '../../model/turn.ts'
 import { withinConstraints } from '../constraints.ts'
 import { acceptsCopyOf, lastRaces } from '../copies/eligibility.ts'
 import { placeCopies } from '../copies/place-copies.ts'
+import { copiedTasks } from '../native/copies.ts'
 import { closeContract, openContracts } from '../records.ts'
 import { noteReturnedTasks } from '../refusals.ts'
 import { isStartKnown, paceOf } from '../sharing.ts'
@@ -40,6 +41,10 @@ export function closeRevision(turn: Turn, { id }: Job, key: string): boolean {
   const round = turn.view.get('openRounds', id)
   const races = round ? lastRaces(turn, turn.view.get('jobs', id)!) : []
   placeCopies(turn, id, key, rangesOf(races.map(({ task }) => task)))
+  // [NATIVE-12]
+  if (round?.revises?.tranches.length === 0) {
+    placeCopies(turn, id, key, copiedTasks(turn.view.get('jobs', id)!))
+  }
   const [job, auction] = [turn.view.get('jobs', id)!, turn.view.get('auctions', key)!]
   if (round) rememberCapacity(turn, round, auction)
   const hasRecalled = round && job.state.kind === 'open' && recallForBids(turn, job, round, auction)

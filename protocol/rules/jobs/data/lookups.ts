@@ -22,6 +22,7 @@ const pathLengthMax = 4_096
  * the recorder had. `incomplete`: the record has reached a limit. The last two have the path `/`.
  * `home`: the task's HOME. `updated`: a file was read, and then rewritten. `claimed`: a directory was
  * created by a command that fails if it exists. `globbed`: a directory was read, probably by a shell.
+ * `read`: a file with a watched name was opened for reading.
  */
 export const lookupKinds = [
   'missing',
@@ -35,6 +36,7 @@ export const lookupKinds = [
   'updated',
   'claimed',
   'globbed',
+  'read',
 ] as const
 
 export interface Lookup {
@@ -81,6 +83,20 @@ export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Chec
 
 export function checkVariable(check: Check): { readonly name: string; readonly value: string } {
   return { name: lookupsVariable, value: ['1', ...checkOptions.filter((one) => check[one])].join() }
+}
+
+/** [NATIVE-14] Returns undefined if a file's name cannot be watched. `reduce.awk` has the same rule. */
+export function watchedNameOf(name: string): string | undefined {
+  return /^[\w.+=@:-]{1,60}$/.test(name) ? name.replaceAll(/\d+/g, '0') : undefined
+}
+
+/** Adds the names of the files whose reading is recorded, if the variables ask for a record. */
+export function withWatchedNames<
+  Variable extends { readonly name: string; readonly value?: string },
+>(variables: readonly Variable[], names: readonly string[]): Variable[] {
+  return variables.map((one) =>
+    one.name === lookupsVariable ? { ...one, value: [one.value, ...names].join(',/') } : one,
+  )
 }
 
 export function asksForLookups(job: JobDocument): boolean {

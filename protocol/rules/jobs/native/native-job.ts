@@ -84,19 +84,32 @@ const taskOutputShape = record({
 })
 export type TaskOutput = Shaped<typeof taskOutputShape>
 
+/** All are absent if the job keeps its inputs. */
+const snapshotFields = {
+  /** The signed job with its inputs, and its signed constraints. */
+  job: optional(text({ bytesMax: jobNoteBytesMax })),
+  alter: optional(text({ bytesMax: 65_536 })),
+  /** [NATIVE-6] The limits that the script does not set. */
+  defaulted: optional(defaultedLimits),
+}
+
 /** What the owner's process reports. The fields are independent of each other. */
 export const nativeUpdateShape = record({
   /** [NATIVE-4] These tasks are held in the scheduler, and may run at other sites. */
   leave: optional(
     record({
       tasks: ranges,
-      /** The signed job with its inputs, and its signed constraints. */
-      job: optional(text({ bytesMax: jobNoteBytesMax })),
-      alter: optional(text({ bytesMax: 65_536 })),
-      /** [NATIVE-6] The limits that the script does not set. */
-      defaulted: defaultedLimits,
+      ...snapshotFields,
+      /** [NATIVE-13] 1: they leave only for their copies. */
+      at_gate: optional(integer({ min: 1, max: 1 })),
     }),
   ),
+  /** [NATIVE-12] Asks for copies of the pending tasks. It is ignored with `leave`. */
+  copy: optional(record(snapshotFields)),
+  /** Cancels the copies. `stale`: the files have changed. `unheld`: the tasks could not be held. */
+  withdraw: optional(oneOf('stale', 'unheld')),
+  /** [NATIVE-5] These tasks return to the scheduler, unless they have started. */
+  stalled: optional(ranges),
   /** [NATIVE-5] 1: the tasks that no site has taken return to the scheduler. */
   recall: optional(integer({ min: 1, max: 1 })),
   stays: optional(detail),

@@ -1,0 +1,141 @@
+// Takes the snapshot with which a native job can run at other sites, and compares it with the job's
+// current files.
+//
+// Invariant: a snapshot gives its job no copy-back record. Only `adoptSnapshot` does, when a task leaves.
+
+import { resolve } from 'node:path'
+import type { NativeWork } from '../../../../protocol/api/native/native-jobs.ts'
+import { withWatchedNames } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import type { DefaultedLimits } from '../../../../protocol/rules/jobs/native/native-job.ts'
+import type { JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../../base/command.ts'
+import { failure } from '../../../base/failure.ts'
+import { openOutdated } from '../../../results/misses/outdated-files.ts'
+import { rowsOf } from '../../../results/open-jobs.ts'
+import { openRecords } from '../../../results/records.ts'
+import { streamFiles } from '../../../results/stream-files.ts'
+import { signedConstraints } from '../../../submit/constraints.ts'
+import { resolveLinks } from '../../../submit/local-paths.ts'
+import type { JobShare } from '../../../submit/share/job-share.ts'
+import { obstacleText } from '../../../submit/share/share-text.ts'
+import { withheldLines } from '../../../submit/variables.ts'
+import { planBatch, prepareBatch, type PreparedBatch } from '../../batch/submission.ts'
+import { openNativeRecords, type Snapshot, type TravelPlan } from '../native-records.ts'
+import {
+  compareFiles,
+  fileVersionsOf,
+  type Comparison,
+  type FileVersions,
+  type Surroundings,
+} from './file-versions.ts'
+
+export interface PlannedJob {
+  readonly context: Context
+  readonly work: NativeWork
+  readonly plan: TravelPlan
+}
+
+export type Uploaded = PreparedBatch & { readonly files: FileVersions }
+
+const defaultOutputs = /\/(slurm-[\d_]+\.out|[^/]+\.p?[oe]\d+([.-]\d+)?)$/
+
+/** @throws CommandFailure if the job cannot run at another site */
+export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
+  const { context, batch, deferred } = asSubmitted(job)
+  let files: FileVersions | undefined
+  const adjust = (planned: JobShare): JobShare => {
+    files = fileVersionsOf(planned, surroundingsOf(job), job.work.submittedEpochMs)
+    const environment = withWatchedNames(planned.options.environment ?? [], files.watched)
+    return { ...planned, options: { ...planned.options, environment } }
+  }
+  const prepared = await prepareBatch(context, batch, { ...deferred, adjust })
+  return { ...prepared, files: files! }
+}
+
+/** @throws CommandFailure if the job can no longer run at another site */
+export async function compareSnapshot(job: PlannedJob, snapshot: Snapshot): Promise<Comparison> {
+  const { context, batch, deferred } = asSubmitted(job)
+  const isChecked = snapshot.record.snapshot !== undefined && job.work.copies.isChecked
+  const planned = await planBatch(context, batch, deferred)
+  return compareFiles(snapshot.files, planned, {
+    ...surroundingsOf(job),
+    isChecked,
+    isFixed: job.work.isSent,
+  })
+}
+
+/** Stores the snapshot, and returns the notes that replace the registered job. */
+export async function storeSnapshot(
+  { context, work, plan }: PlannedJob,
+  { record, listing, note, constraints, user, options, rescan, files }: Uploaded,
+) {
+  const { job } = work
+  const [row] = await rowsOf(context, [job])
+  const { number, firstTaskNumber } = row ?? {}
+  // Nothing was printed at submission, when the job was expected to get all variables.
+  const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
+  const snapshot: Snapshot = {
+    idAtHosts: record.job,
+    record: { ...record, job, number, firstTaskNumber, umask: plan.umask, omissions },
+    listing,
+    rescan: { ...rescan, job },
+    files,
+  }
+  openNativeRecords(context).snapshots.put(job, snapshot)
+  const alter = await signedConstraints(context, { job, user, constraints, isSilent: true })
+  const defaulted = defaultedLimits(options)
+  return { snapshot, notes: { job: note, defaulted, ...(alter !== undefined && { alter }) } }
+}
+
+/** Stores the record for the copy-back. */
+export function adoptSnapshot(context: Context, { record, listing, rescan }: Snapshot): void {
+  const records = openRecords(context.terminal)
+  records.put(record, listing)
+  records.scheduleRescan(rescan, false)
+  openOutdated(context).remove(record.job)
+}
+
+function asSubmitted({ context, plan }: PlannedJob) {
+  const { batch, env, cwd, variables } = plan
+  const silent = { ...context.terminal.err, write: async () => undefined }
+  const terminal = { ...context.terminal, env, cwd, err: silent }
+  // The scheduler has applied these, and its partitions are not queues of the daemon.
+  const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
+  const array = options.array && { array: { ...options.array, atOnce: 0 } }
+  return {
+    context: { ...context, terminal },
+    batch: { ...batch, options: { ...options, ...array, place: 'remote' as const }, waits: true },
+    deferred: { variables, check: requireNoWarning },
+  }
+}
+
+/** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
+function requireNoWarning({ draft }: JobShare): void {
+  const [first] = draft.warnings
+  if (first) throw failure('not_portable', obstacleText(draft, first))
+}
+
+/** Output files have a default name, or that of this job's with another job ID. */
+function surroundingsOf({ context, work }: PlannedJob): Surroundings {
+  const { jobs, outputs } = openNativeRecords(context)
+  const names = outputs.get(work.job)
+  const filesOf = (number: number): string[] =>
+    Object.values(names ? streamFiles(names, { ...names, number, job: '', taskRows: [] }, 0) : {})
+  const forAnyJob = (path: string): string => path.replaceAll(/\d+(?=[^/]*$)/g, '0')
+  const patterns = filesOf(1)
+    .filter((name) => !filesOf(2).includes(name))
+    .map((name) => forAnyJob(resolveLinks(resolve(names!.directory, name)).real))
+  return {
+    hasSiblings: work.array || jobs.keys().length > 1,
+    isOutput: (path) => defaultOutputs.test(path) || patterns.includes(forAnyJob(path)),
+  }
+}
+
+function defaultedLimits(options: JobOptions): DefaultedLimits {
+  const { walltimeSeconds, memoryMib, memoryMibPerCore, chunks } = options
+  const hasMemory = (memoryMib ?? memoryMibPerCore ?? chunks?.[0]?.memoryMib ?? 0) > 0
+  return [
+    ...(walltimeSeconds === undefined ? (['walltime'] as const) : []),
+    ...(hasMemory ? [] : (['memory'] as const)),
+  ]
+}

@@ -1,0 +1,74 @@
+// [NATIVE-12] Decides which tasks in the home's scheduler may have copies, and withdraws the others'.
+// copy-rounds.ts calls for them.
+
+import type { JobId } from '../../../base/ids.ts'
+import { emptyRanges, rangesOf, rangesSize, type Ranges } from '../../../base/ranges.ts'
+import type { Job } from '../../model/home-records.ts'
+import type { Race } from '../../model/race-records.ts'
+import { taskKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+import { copyLimits } from '../copies/eligibility.ts'
+import { setRace } from '../copies/races.ts'
+import { dropCopies } from '../copies/right-to-run.ts'
+import { changeNative } from './native-tasks.ts'
+
+/** The results of all tasks at other sites are compared with the same inputs. */
+export function hasFixedInputs({ view }: Pick<Turn, 'view'>, { id, native }: Job): boolean {
+  return native!.away.length > 0 || view.get('jobOrders', id)?.changed.inputs !== undefined
+}
+
+/** Returns the races of the tasks that are still in the scheduler. */
+export function nativeRaces({ races = [] }: Job): Race[] {
+  return races.filter(({ original, stage }) => original.tranche === '' && stage.kind !== 'granted')
+}
+
+/** Returns the tasks that wait only for resources, if they are few and may leave. */
+export function lastReadyTasks({ native }: Job): Ranges {
+  if (!native || native.staysBecause !== undefined || native.commands.length > 0) return emptyRanges
+  return rangesSize(native.ready) <= copyLimits.tasksPerJob ? native.ready : emptyRanges
+}
+
+/** Returns the id of the signed job, if copies may get it. */
+export function snapshotOf({ native }: Job): JobId | undefined {
+  return native?.isStale ? undefined : native?.idAtHosts
+}
+
+/** Returns the tasks that a round may give copies. */
+export function copiedTasks(job: Job): Ranges {
+  return snapshotOf(job) ? lastReadyTasks(job) : emptyRanges
+}
+
+/** Returns the tasks whose copies will wait at their gates for at least this long. */
+export function tasksAtGate({ now }: Turn, job: Job, marginMs = 0): Ranges {
+  const waits = ({ stage }: Race): boolean =>
+    stage.kind === 'holding' && now + marginMs < stage.untilEpochMs
+  return tasksOfRaces(nativeRaces(job).filter(waits))
+}
+
+export function withdrawCopies(turn: Turn, id: JobId): void {
+  dropCopies(turn, id, tasksOfRaces(nativeRaces(turn.view.get('jobs', id)!)))
+}
+
+/** [NATIVE-14] Cancels the copies of the present inputs. Their hosts may get copies of the next. */
+export function discardSnapshot(turn: Turn, id: JobId): void {
+  withdrawCopies(turn, id)
+  for (const { task } of nativeRaces(turn.view.get('jobs', id)!)) setRace(turn, id, task, undefined)
+  changeNative(turn, id, { isStale: true, copyRounds: { count: 0, epochMs: 0 } })
+}
+
+/** Cancels the copies of the tasks that their owner has held, or that must stay. Idempotent. */
+export function reviewNativeCopies(turn: Turn, id: JobId): void {
+  const job = turn.view.get('jobs', id)
+  if (!job?.native || !job.races) return
+  const stays = job.native.staysBecause !== undefined
+  // In the stage `holding`, the hold may be the one for the copy.
+  const isHeld = ({ task, stage }: Race): boolean =>
+    stage.kind === 'queued' &&
+    turn.view.get('homeTasks', taskKey(id, task))!.report?.halt === 'held'
+  const lost = nativeRaces(job).filter((race) => race.copies.length > 0 && (stays || isHeld(race)))
+  if (lost.length > 0) dropCopies(turn, id, tasksOfRaces(lost))
+}
+
+function tasksOfRaces(races: readonly Race[]): Ranges {
+  return rangesOf(races.map(({ task }) => task))
+}

@@ -1,0 +1,60 @@
+// Tests which changes to a job's directory make the snapshot of its copies useless.
+
+import { execFileSync } from 'node:child_process'
+import type { Context } from '../../../../cli/base/command.ts'
+import { compareFiles, fileVersionsOf } from '../../../../cli/compat/native/copies/file-versions.ts'
+import { planJobShare } from '../../../../cli/submit/share/job-share.ts'
+import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
+import { assert, suite } from '../../../harness.ts'
+import { shareBench } from '../../submit/share/share-bench.ts'
+
+const t = suite('changes to the files of a queued job')
+
+const script = '#!/bin/sh\nsolve input later *.dat >>table\n'
+const policy: SharePolicy = {
+  site: 'a.example' as SharePolicy['site'],
+  homeAccess: 'view',
+  account: 'root',
+  isOffered: true,
+  noExport: [],
+  exportedSoftware: [],
+}
+const usual = { hasSiblings: true, isChecked: true, isFixed: false }
+
+for (const [change, circumstances, expected] of [
+  ['echo >>input', {}, 'stale'],
+  ['touch later', {}, 'stale'],
+  ['touch b.dat', {}, 'stale'],
+  ['echo >>INCAR', {}, 'stale'],
+  ['rm INCAR', { isFixed: true }, 'stale'],
+  ['echo >>tool', {}, 'stale'],
+  ['ln -sf input link', {}, 'stale'],
+  ['echo >>run1.log; mkdir run2', {}, 'usable'],
+  ['echo >>run1.log', { isChecked: false }, 'stale'],
+  ['touch new', { hasSiblings: false }, 'stale'],
+  ['touch new', { isChecked: false, isFixed: true }, 'usable'],
+  ['echo >>table', {}, 'usable'],
+  ['touch slurm-2.out', { isChecked: false }, 'usable'],
+] as const) {
+  t(`[NATIVE-14] ${change} ${JSON.stringify(circumstances)}: ${expected}`, async (ctx) => {
+    const { cwd, env } = (await shareBench(ctx, {})).rig
+    const shell = (text: string) => execFileSync('sh', ['-ec', text], { cwd })
+    shell(
+      'touch -d @1 INCAR table; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link',
+    )
+    const context = { terminal: { cwd, env, nowEpochMs: () => 0 } } as unknown as Context
+    const job = {
+      script,
+      args: [],
+      directory: cwd,
+      options: {},
+      inheritsEnvironment: false,
+      policy,
+    }
+    const plan = () => planJobShare(context, { ...job, sends: 'directory' })
+    const around = { ...usual, ...circumstances, isOutput: (path: string) => path.endsWith('.out') }
+    const before = fileVersionsOf(await plan(), around, 2_000)
+    shell(change)
+    assert.equal(compareFiles(before, await plan(), around).kind, expected)
+  })
+}
