@@ -71,7 +71,7 @@ export async function convertRecords(store: Store, times: Times): Promise<void> 
     omitFields(store, 'hostTasks', ['metrics', 'expected_ms', 'node', 'setup_failed']),
     omitFields(store, 'ledgerContracts', ['archivedHoldIndex']),
     omitFields(store, 'jobUsage', ['summed']),
-    omitFields(store, 'homeContracts', ['prices', 'charged']),
+    omitFields(store, 'homeContracts', ['prices', 'charged', 'ceded']),
     omitFields(store, 'jobs', ['resultsWait']),
     deleteWhere(store, 'timers', (key) =>
       /^(archive|calendar|dispatch|doubt|ledger|request)\//.test(key),

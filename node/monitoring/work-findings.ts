@@ -78,8 +78,10 @@ export function checkLeases({
 }: HealthFacts & { readonly peers: readonly PeerRow[] }): Found | undefined {
   const view = viewOf(tables)
   const closed = new Set(peers.filter((row) => row.closed).map(({ site }) => site))
-  const hosts = [...view.entries('homeTranches')].flatMap(([, { host, state, ended }]) =>
-    state.kind === 'lapsed' && !ended && !closed.has(host) ? [host] : [],
+  const hosts = [...view.entries('homeTranches')].flatMap(([, { host, state, ended, copy }]) =>
+    state.kind === 'lapsed' && (!copy || copy.isGranted) && !ended && !closed.has(host)
+      ? [host]
+      : [],
   )
   if (hosts.length > 0) {
     const sites = [...new Set(hosts)].slice(0, 3).join(', ')

@@ -8,6 +8,7 @@ import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { unknownWaitSeconds } from '../../../../protocol/rules/market/queue-wait.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
+import { request } from '../control/requests.ts'
 import {
   capacity,
   carry,
@@ -75,7 +76,7 @@ function clusters() {
         kind: 'jobSubmitted',
         request: 'r',
         job,
-        alter: { nonce, change: constraints },
+        alter: request({ verb: 'alter', change: constraints }),
       })
       settle()
       return homeTranches(home).find((one) => one.job === job.id)?.host
