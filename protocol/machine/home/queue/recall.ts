@@ -14,6 +14,7 @@ import {
   lastRaces,
   mayTry,
   wantsCopies,
+  acceptsCopies,
   acceptsCopyOf,
 } from '../copies/eligibility.ts'
 import { reservedByCopies } from '../copies/races.ts'
@@ -52,10 +53,16 @@ function queuedTranches({ view }: Turn): QueuedTranche[] {
 }
 
 /** Returns when the expected wait is next long enough for a recall, which may be now. */
-function revisableFrom({ now }: Turn, queued: QueuedTranche, job: Job): number {
-  const from = Math.max(now, queued.reviseEpochMs)
+function revisableFrom(turn: Turn, queued: QueuedTranche, job: Job): number {
+  const from = Math.max(turn.now, queued.reviseEpochMs)
   if (queued.dueEpochMs - from >= gainMsMin) return from
-  return Math.max(from, queued.dueEpochMs + (job.done > 0 ? tailGainMsMin : overdueMs))
+  // Other jobs may have taken the free slot of the bid, and a copy gives up no position.
+  const isDoubtful =
+    job.total === 1 && hasOtherLoad(turn, queued.host) && acceptsCopies(turn, queued.host)
+  return Math.max(
+    from,
+    queued.dueEpochMs + (job.done > 0 || isDoubtful ? tailGainMsMin : overdueMs),
+  )
 }
 
 /**

@@ -139,6 +139,18 @@ t('[RACE-3] the policy, the budget and the host can each rule out a copy', () =>
   }
 })
 
+t('[RECALL-1] a job gets copies after 30 s if other jobs have taken its free slot', () => {
+  const { world, home, job } = race()
+  setCapacity(world, home, { coresFree: 4 })
+  const next = jobWith({ ...job.document, name: 'next' })
+  const copies = () => view(home).get('jobs', next.id)!.races?.[0]!.copies.length
+  submitJob(world, home, next)
+  submitStaged(world)
+  assert.equal(copies(), undefined)
+  pass(world, 35_000)
+  assert.equal(copies(), 2)
+})
+
 t('[RACE-3] a free slot at a third host replaces a copy', () => {
   const { world, sites, states } = race({}, [{}, {}, {}])
   pass(world, 150_000)
