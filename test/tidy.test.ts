@@ -2,7 +2,7 @@
 // violating snippet, so that no rule is ineffective.
 
 import { spawnSync } from 'node:child_process'
-import { readFileSync, statSync } from 'node:fs'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from './harness.ts'
 import { orders } from './import-rules.ts'
@@ -31,6 +31,17 @@ tree('is formatted (npm run format)', () => {
 // The linter needs all types anyway, and includes the compiler.
 tree('type-checks and lints', () => {
   program('oxlint', ['--type-check', '--format', 'unix'])
+})
+
+/** Lower this number after splitting such a function. */
+const longFunctionsMax = 67
+
+tree('has no additional function of more than 100 lines', ({ tmp }) => {
+  const config = join(tmp(), 'oxlintrc.json')
+  const rules = { 'max-lines-per-function': ['warn', { max: 100 }] }
+  writeFileSync(config, JSON.stringify({ categories: { correctness: 'off' }, rules }))
+  const options = ['--config', config, '--format', 'unix', `--max-warnings=${longFunctionsMax}`]
+  program('oxlint', [...options, 'protocol', 'node', 'cli'])
 })
 
 tree('has one lock file, which matches package.json', () => {
