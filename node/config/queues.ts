@@ -108,7 +108,8 @@ export const queuesSections = {
       'normal',
     ),
     age_weight: key(
-      'Priority points that a job gains per hour of waiting, for at most one week.',
+      'Priority points that a job gains per hour of waiting, for at most one week. A job whose ' +
+        'points for waiting, times its cores (at most 16), reach 1,000 is placed ahead of its turn.',
       fields.integer({ min: 0, max: 1_000_000 }),
       10,
     ),

@@ -6,6 +6,7 @@ import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { RentalRules } from '../../protocol/rules/market/bookings.ts'
 import type { Strategy } from './actors/strategies.ts'
 import { askedKinds, kinds, rentalKinds, type Faults } from './kinds.ts'
+import { hasStream, queueRulesOf, queueSiteOf } from './queue-settings.ts'
 import { seededRandom } from './random.ts'
 import type { Outcome, Size } from './site/batch-scheduler.ts'
 import type { Cluster, Defect } from './site/defects.ts'
@@ -383,7 +384,7 @@ function withQueues(seed: number, overrides: Overrides): Profile {
   const base = profileOf(seed, { jobs: 24, length: 3, ...others })
   const { bidderFails: _, linkedToAll: __, ...profile } = base
   const random = seededRandom(profile.seed, 'queues')
-  const closed = random.bernoulli(500) ? 1 : undefined
+  const closed = random.bernoulli(500) && !hasStream(seed) ? 1 : undefined
   return {
     ...profile,
     name: `queues ${profile.name}`,
@@ -395,27 +396,13 @@ function withQueues(seed: number, overrides: Overrides): Profile {
       const cores = random.pick([2, 4])
       return {
         ...site,
-        size: { ...site.size, cores, memoryMib: cores * 2_048 },
+        size: { ...site.size, ...queueSiteOf(seed, { at, cores }) },
         creditLimit: microcredits(plenty),
         ...(at === closed && { maintenanceMs: 13 * 60_000 }),
       }
     }),
     faults: { ...profile.faults, grantEveryMs: 0 },
-    queues: {
-      byDefault: 'normal',
-      queues: [],
-      owners: new Map([
-        ['ada', 0],
-        ['bob', 100],
-        ['cat', 200],
-      ]),
-      agePoints: 0,
-      fairPoints: random.pick([0, 0, 10_000]),
-      fairHalfLifeSeconds: 3_600,
-      urgent: 0,
-      urgentSeconds: 600,
-      offsetMinutes: 0,
-    },
+    queues: queueRulesOf(seed, random.pick([0, 0, 10_000])),
   }
 }
 

@@ -22,12 +22,12 @@ import { drawJob, parentJob } from './actors/users.ts'
 import { checkSpent } from './allowances.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkReports } from './checks/check-reports.ts'
-import { watchCopies, type CopyOutcomes } from './checks/copies.ts'
+import { watchCopies } from './checks/copies.ts'
 import { checkDefects } from './checks/defects.ts'
 import { checkInvariants } from './checks/invariants.ts'
 import { checkSite, requireThat } from './checks/oracle.ts'
 import { watchQueues } from './checks/queue.ts'
-import { checkRentals, watchRentals, type Outcomes } from './checks/rentals.ts'
+import { checkRentals, watchRentals } from './checks/rentals.ts'
 import { checkTokenPayments } from './checks/token-budgets.ts'
 import { planFaults } from './faults.ts'
 import { commandFor, type Profile } from './profile.ts'
@@ -47,7 +47,7 @@ export interface Run {
   readonly world: World
   readonly hash: string
   readonly virtualMs: number
-  readonly outcomes: Outcomes | CopyOutcomes | undefined
+  readonly outcomes: Readonly<Record<string, number>> | undefined
 }
 
 /**
@@ -64,7 +64,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     startUsers(world)
     startRenters(world)
     watchRentals(world)
-    watchQueues(world)
+    const queueCounts = watchQueues(world)
     startOperators(world)
     startAuthorities(world)
     startArchivists(world)
@@ -82,7 +82,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     rest(world)
     if (profile.linkedToAll !== undefined) meet(world)
     checkDeadlines(world)
-    outcomes = checkCopies?.() ?? checkRentals(world)
+    outcomes = checkCopies?.() ?? checkRentals(world) ?? queueCounts
     checkBooks(world)
     if (profile.name === 'defects') checkDefects(world)
     const left = remaining(world.machines)

@@ -120,3 +120,12 @@ t('--help prints the usage', () => {
     assert.ok(ran.stdout.includes(word), word)
   }
 })
+
+t("the simulator's counts are summed over the runs of a campaign", async () => {
+  const args = ['-e', "console.log('outcomes: 3 comparisons, 0 exempt for a failed site')"]
+  const run = () => ({ args, env: {} })
+  const campaign = { name: 'counts', weight: 1, leastSeconds: 0, oneCore: true, what: '', run }
+  const { lines } = await soaked([campaign], 0.001)
+  const runs = Number(/counts: (\d+) run/.exec(lines.join('\n'))![1])
+  assert.equal(lines.slice(-2), [`  ${3 * runs} comparisons`, '  0 exempt for a failed site'])
+})

@@ -69,6 +69,7 @@ async function runCampaign(
   const failures: Failure[] = []
   say(`${name}: ${(seconds / 60).toFixed(1)} minutes, from seed ${seed} on`)
   let [turns, summary, isSkipped] = [0, '', false]
+  const outcomes = new Map<string, number>()
   const goOn = async (): Promise<void> => {
     do {
       const turn = turns++
@@ -77,6 +78,8 @@ async function runCampaign(
       const ended = await runOnce(campaign.run(own, left, turn), `${name}-${own}`, left, options)
       if (signal.aborted) break
       summary = ended.summary
+      for (const [what, count] of ended.outcomes)
+        outcomes.set(what, (outcomes.get(what) ?? 0) + count)
       isSkipped ||= ended.isSkipped
       for (const command of ended.commands) {
         failures.push({ campaign: name, command, log: ended.log })
@@ -89,6 +92,7 @@ async function runCampaign(
   const runs = turns === 1 ? '1 run' : `${turns} runs`
   const last = summary === '' ? '' : `; the last: ${summary}`
   say(`${name}: ${runs}, ${failures.length} failed, ${over().toFixed(0)} s${last}`)
+  for (const [what, count] of outcomes) say(`  ${count} ${what}`)
   return failures
 }
 
@@ -98,6 +102,8 @@ interface Ended {
   readonly isSkipped: boolean
   /** The campaign's own summary; empty if it prints none. */
   readonly summary: string
+  /** The simulator's counts, such as the exemptions from its checks. */
+  readonly outcomes: readonly (readonly [what: string, count: number])[]
   readonly log: string
 }
 
@@ -137,9 +143,14 @@ async function runOnce(
   const text = readFileSync(log, 'utf8')
   if (code === 0) rmSync(log)
   const said = /^(\d+ (seeds|cases)\b.*| *skipped: .*)$/m.exec(text)?.[0]
+  const counts = /^outcomes: (.*)$/m.exec(text)?.[1] ?? ''
   return {
     commands: code === 0 ? [] : commandsOf(run, text),
     isSkipped: /^#test-result \{"passed":0,.*"skipped":\[\{/m.test(text),
+    outcomes: [...counts.matchAll(/(\d+) ([^,]+)/g)].map(([, count, what]) => [
+      what!,
+      Number(count),
+    ]),
     summary: (said ?? '').trim(),
     log: relative(root, log),
   }

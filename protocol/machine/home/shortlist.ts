@@ -187,11 +187,14 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
   const tasks = tasksToSpread(turn, auctionRequest)
   // Periodic retries stay narrow, because the same sites would refuse or lose again.
   const isWide = job?.round === 0 || passedOver !== undefined
-  const chosen = sitesToFill(ranked, limit, {
+  const best = sitesToFill(ranked, limit, {
     job: document,
     tasks: isWide ? tasks : 0,
     budgetLeft,
   })
+  // [QUEUE-14] The job needs the home's bid for its place there, whichever sites look better.
+  const needsHome = job && turn.view.get('openRounds', job.id)?.limits[turn.self.site]?.isAssured
+  const chosen = [...best, ...ranked.filter((one) => needsHome && one.own && !best.includes(one))]
   const others = ranked.filter((one) => !chosen.includes(one))
   for (const { offer } of others) {
     const detail = `only the ${chosen.length} most promising sites were called`

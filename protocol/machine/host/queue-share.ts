@@ -35,6 +35,7 @@ export function queueShareOf(turn: Turn, home: SiteName, queue: string | undefin
   return {
     coresWaiting: homes === 1 ? backlog : Math.min(backlog, own.waiting),
     homes,
+    isOwn: home === self.site,
     isExceeded: home !== self.site && isOverShare(own, [...loads.values()], cores),
   }
 }

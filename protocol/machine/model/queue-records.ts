@@ -20,6 +20,7 @@ export interface PriorityInputs {
   readonly project?: string | undefined
   readonly queue?: string | undefined
   readonly priority: number
+  readonly cores: number
 }
 
 /** A job with eligible tasks. The jobs of a class form a doubly linked list, oldest first. */
@@ -100,6 +101,8 @@ export interface SiteLimit {
   /** Maximum number of free slots; unlimited if absent. */
   readonly slots?: number
   readonly mayQueue: boolean
+  /** [QUEUE-13] [QUEUE-14] Set if one task may be queued beyond its user's share. */
+  readonly isAssured?: true
 }
 
 /** A round whose bids may still reserve slots. */
@@ -149,6 +152,8 @@ export interface ShareUse {
   readonly characters: number
   /** Moving average of the run time of a user's tasks. */
   readonly taskSeconds?: number
+  /** [QUEUE-13] The user's latest job that was placed as a starving one. */
+  readonly promoted?: { readonly job: JobId; readonly epochMs: number }
 }
 
 export interface Dispatcher {
@@ -163,6 +168,8 @@ export interface Dispatcher {
   readonly retriesUntilEpochMs: number
   /** [QUEUE-7] The urgent job that blocks other jobs, if any. */
   readonly urgent?: JobId | undefined
+  /** [QUEUE-14] Since when the site's scheduler has had jobs that the daemon did not submit. */
+  readonly nativeSinceEpochMs?: number | undefined
 }
 
 /** [RECALL-5] Decayed numbers of promised starts, in thousandths. */

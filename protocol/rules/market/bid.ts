@@ -169,6 +169,8 @@ export interface QueueShare {
   /** Number of homes with waiting tasks, including the caller. */
   readonly homes: number
   readonly isExceeded: boolean
+  /** Set for the host's own jobs, whose depth is not reduced by guests. */
+  readonly isOwn?: boolean
 }
 
 export interface BidCapacity {
@@ -250,12 +252,11 @@ export function checkCall(call: Announcement, host: HostState): Outcome<undefine
  * [BID-9] Checks whether a task may be queued beyond the host's queue slots. Every task must be able
  * to queue somewhere, or smaller tasks would starve it, and every home, or other homes would.
  */
-function mayWait(host: HostState, { coresWaiting, homes }: QueueShare): boolean {
+function mayWait(host: HostState, { coresWaiting, homes, isOwn }: QueueShare): boolean {
   const waiting = host.coresReserved - host.coresFree
   const max = backlogFactorMax * host.coresTotal
-  return (
-    host.queueCores > 0 && (coresWaiting <= 0 || (waiting <= max && coresWaiting * homes <= max))
-  )
+  const fits = isOwn ? coresWaiting <= max : waiting <= max && coresWaiting * homes <= max
+  return host.queueCores > 0 && (coresWaiting <= 0 || fits)
 }
 
 function capacityFor(call: Announcement, host: HostState): BidCapacity {

@@ -1,12 +1,17 @@
 // Draws the jobs of the kind `queues`: single jobs of several widths and arrays, by three users.
+// Some need a GPU.
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Profile } from '../profile.ts'
+import { hasStream } from '../queue-settings.ts'
 import { seededRandom } from '../random.ts'
 
 /** Every site that is large enough can run these jobs, so that the checks know what fits. */
-export function drawnQueueJob({ queues, seed }: Profile, index: number): Partial<JobDocument> {
+export function drawnQueueJob(
+  { queues, seed, sites }: Profile,
+  index: number,
+): Partial<JobDocument> {
   if (!queues) return {}
   const random = seededRandom(seed, `queue job ${index}`)
   const tasks = random.bernoulli(750) ? 1 : random.between(3, 12)
@@ -21,6 +26,8 @@ export function drawnQueueJob({ queues, seed }: Profile, index: number): Partial
     requirements: '',
     place: 'anywhere',
     budget: microcredits(1_000_000_000n),
-    start_within_seconds: 900,
+    // A job that expired would escape the check for starvation.
+    start_within_seconds: hasStream(seed) ? 1_200 : 900,
+    ...(sites.some(({ size }) => size.gpus) && random.bernoulli(350) && { gpus: 1 }),
   }
 }

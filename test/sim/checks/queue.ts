@@ -6,10 +6,13 @@ import { parseRanges, rangesHave, rangesSize } from '../../../protocol/base/rang
 import type { Write } from '../../../protocol/base/tables.ts'
 import type { Auction, HomeTranche, Job } from '../../../protocol/machine/model/home-records.ts'
 import { auctionKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { remaining } from '../actors/liars.ts'
 import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { requireThat } from './oracle.ts'
+import { expectedOrder, type ExpectedOrder } from './queue-order.ts'
+import { fitsSite, watchStarvation } from './starvation.ts'
 
 /** A round that was open when a job became pending, or that the job lost, is over by then. */
 const roundMs = 12_000
@@ -20,6 +23,8 @@ const idleMsMax = 5 * 60_000
 const sampleMs = 10_000
 
 interface HomeState {
+  readonly counts: Record<string, number>
+  readonly order: ExpectedOrder
   process: Machine['process']
   readonly tranches: Set<string>
   /** By job: since when it has been pending without an award or a round. */
@@ -34,13 +39,20 @@ function rows<K extends keyof CoreTables>({ disk }: Machine, table: K): CoreTabl
   return [...disk.records(table).keys()].map((key) => disk.get(table, key) as CoreTables[K])
 }
 
-export function watchQueues(world: World): void {
-  if (!world.profile.queues) return
+/** Returns counts that grow during the run: how often a job was passed, and under which exemption. */
+export function watchQueues(world: World): Record<string, number> | undefined {
+  if (!world.profile.queues) return undefined
+  const names = ['jobs passed', ...Object.keys(exemptions).map((name) => `exempt for ${name}`)]
+  const counts = Object.fromEntries(names.map((name) => [name, 0]))
   for (const machine of world.machines) {
     watchRecalls(machine)
-    if (!machine.lie) watchOrder(world, machine)
+    if (!machine.lie) watchOrder(world, machine, counts)
   }
+  // The delay outlasts the faults, and a bid is useless if it arrives after the window.
+  if (2 * world.profile.faults.delayMsMax > world.profile.windowMs) return counts
   watchIdleSites(world)
+  watchStarvation(world, counts)
+  return counts
 }
 
 /** [RECALL-4] No user requeues a task in these runs, so every such command is a recall. */
@@ -59,8 +71,10 @@ function watchRecalls({ scheduler, identity }: Machine): void {
   }
 }
 
-function watchOrder(world: World, home: Machine): void {
+function watchOrder(world: World, home: Machine, counts: HomeState['counts']): void {
   const state: HomeState = {
+    counts,
+    order: expectedOrder(world, home, roundMs),
     process: undefined,
     tranches: new Set(),
     unservedSince: new Map(),
@@ -88,8 +102,11 @@ function checkOrder(world: World, home: Machine, state: HomeState, writes: reado
     if (table === 'auctions') noteRound(state, value as Auction, now)
     if (table !== 'homeTranches') continue
     const tranche = value as HomeTranche
-    if (!state.tranches.has(key) && tranche.state.kind === 'awarded') awards.push(tranche)
+    const isNew = !state.tranches.has(key)
     state.tranches.add(key)
+    // A copy belongs to a task that is already placed.
+    if (tranche.copy) continue
+    if (isNew && tranche.state.kind === 'awarded') awards.push(tranche)
     const isDeclined =
       tranche.state.kind === 'settled' &&
       tranche.state.how !== 'accepted' &&
@@ -97,6 +114,7 @@ function checkOrder(world: World, home: Machine, state: HomeState, writes: reado
     if (isDeclined || tranche.state.kind === 'lapsed') state.failedAt.set(tranche.job, now)
   }
   for (const { job } of awards) if (state.unservedSince.has(job)) restart(state, job, now)
+  state.order.update(writes)
   for (const award of awards) checkAward(world, home, state, award)
 }
 
@@ -115,49 +133,69 @@ function noteRound(state: HomeState, { job, entries }: Auction, now: number): vo
   }
 }
 
+/** An award, and a pending job that precedes the winner and fits the host. */
+interface Overtaking {
+  readonly world: World
+  readonly home: Machine
+  readonly host: Machine
+  readonly state: HomeState
+  readonly job: Job
+  readonly wanted: JobDocument
+  readonly slot: JobDocument
+  /** The longest wait of the user's tasks in the host's queue, if there are any. */
+  readonly queuedMs: number | undefined
+}
+
+const exemptions: Record<string, (one: Overtaking) => boolean> = {
+  'a failed site': ({ world, state, host }) => hasJustFailed(world, state, host.identity.site),
+  // A job whose tasks were returned waits by backoff, and avoids the site that returned them.
+  'returned tasks': ({ job }) =>
+    !!job.refusedBy || (job.contracts.length > 0 && job.idleRounds > 0),
+  'a failed award': ({ world, state, job }) => hasJustFailed(world, state, job.id),
+  // A dishonest host may ignore the job's award, and bid the same slot again.
+  'an ignored award': ({ home, host, job }) =>
+    !!host.lie &&
+    rows(home, 'homeTranches').some(
+      (one) =>
+        one.job === job.id && one.host === host.identity.site && one.state.kind === 'awarded',
+    ),
+  // The host's scheduler holds back the user's tasks, so other users may pass.
+  'overdue tasks': ({ queuedMs = 0 }) => queuedMs > overdueMs,
+  'a place in the queue': (one) => one.queuedMs !== undefined && !fitsSlot(one),
+}
+
+function hasJustFailed({ time }: World, { failedAt }: HomeState, name: string): boolean {
+  return time.now() - (failedAt.get(name) ?? -Infinity) < retryMs
+}
+
+function fitsSlot({ wanted, slot }: Overtaking): boolean {
+  const fields = ['cores', 'memory_mib', 'walltime_seconds', 'gpus'] as const
+  return fields.every((field) => (wanted[field] ?? 0) <= (slot[field] ?? 0))
+}
+
 function checkAward(world: World, home: Machine, state: HomeState, award: HomeTranche): void {
-  const now = world.time.now()
+  const { counts, order } = state
   const host = world.machines.find(({ identity }) => identity.site === award.host)!
-  if (now - (state.failedAt.get(award.host) ?? -Infinity) < retryMs) return
-  // After a reconnection, only an open contract can use a site whose offer has not arrived.
-  const offer = home.process?.loop.tables.get('offers')?.get(award.host)
-  if (!offer || (offer as CoreTables['offers']).expiresEpochMs <= now + home.skewMs) return
   const winner = home.disk.get('jobs', award.job) as Job
   const slot = world.jobs.get(winner.id)!.signed.document
   for (const [id, since] of state.unservedSince) {
     const job = home.disk.get('jobs', id) as Job | undefined
-    const wanted = world.jobs.get(job?.id ?? winner.id)!.signed.document
-    if (!job || !goesFirst(world, job, winner) || wanted.cores > host.profile.size.cores) continue
-    // A job whose tasks were returned waits by backoff, and avoids the site that returned them.
-    if (job.refusedBy || (job.contracts.length > 0 && job.idleRounds > 0)) continue
-    if (now - (state.failedAt.get(id) ?? -Infinity) < retryMs) continue
-    // A dishonest host may ignore the job's award, and bid the same slot again.
-    const isIgnored = (one: HomeTranche): boolean =>
-      one.job === id && one.host === award.host && one.state.kind === 'awarded'
-    if (host.lie && rows(home, 'homeTranches').some(isIgnored)) continue
+    if (!job || !order.goesFirst(job, winner)) continue
+    const wanted = world.jobs.get(job.id)!.signed.document
+    // [QUEUE-8] Tasks with and without GPUs have separate orders.
+    if (!fitsSite(wanted, host) || !wanted.gpus !== !slot.gpus) continue
+    counts['jobs passed']!++
     const queuedMs = longestQueuedMs(world, home, job.user, award.host)
-    // The host's scheduler holds back the user's tasks, so other users may pass.
-    if ((queuedMs ?? 0) > overdueMs) continue
+    const overtaking = { world, home, host, state, job, wanted, slot, queuedMs }
+    const exemption = Object.keys(exemptions).find((name) => exemptions[name]!(overtaking))
+    if (exemption) {
+      counts[`exempt for ${exemption}`]!++
+      continue
+    }
     const what = `${home.identity.site} places ${winner.id} at ${award.host}, while ${id} waits`
-    const fits =
-      wanted.cores <= slot.cores &&
-      wanted.memory_mib <= slot.memory_mib &&
-      wanted.walltime_seconds <= slot.walltime_seconds
-    requireThat(!fits || now - since < roundMs, 'order', () => `${what} and fits the same slot`)
+    const isInTurn = !fitsSlot(overtaking) || world.time.now() - since < roundMs
+    requireThat(isInTurn, 'order', () => `${what} and fits the same slot`)
     if (queuedMs !== undefined) continue
-    // [QUEUE-8] The job may wait behind another wide job, which narrower tasks are allowed to pass.
-    const isBehindWideJob = rows(home, 'jobs').some((other) => {
-      if (rangesSize(other.waiting) === 0 || goesFirst(world, job, other)) return false
-      const { cores } = world.jobs.get(other.id)!.signed.document
-      if (cores <= slot.cores || cores > wanted.cores) return false
-      return [...(home.process?.loop.tables.get('queuedTranches')?.values() ?? [])].some((one) => {
-        const { user, host: site, dueEpochMs } = one as CoreTables['queuedTranches']
-        return (
-          user === other.user && site === award.host && now + home.skewMs < dueEpochMs + overdueMs
-        )
-      })
-    })
-    if (isBehindWideJob) continue
     const key = `${id} ${award.host}`
     const cores = (state.overtaken.get(key) ?? 0) + rangesSize(award.tasks) * slot.cores
     state.overtaken.set(key, cores)
@@ -167,13 +205,6 @@ function checkAward(world: World, home: Machine, state: HomeState, award: HomeTr
       () => `${what}; later jobs have taken ${cores} cores there, and it has no place in the queue`,
     )
   }
-}
-
-/** With fair share, the order is known only among the jobs of one user. */
-function goesFirst({ profile }: World, one: Job, other: Job): boolean {
-  const { owners, fairPoints } = profile.queues!
-  if (one.user === other.user) return one.submittedEpochMs < other.submittedEpochMs
-  return fairPoints === 0 && owners.get(one.user)! > owners.get(other.user)!
 }
 
 function longestQueuedMs(
@@ -192,9 +223,6 @@ function longestQueuedMs(
 
 /** Once the faults have ended, no task waits for long beside a site that could start it. */
 function watchIdleSites(world: World): void {
-  const { windowMs, faults } = world.profile
-  // The delay outlasts the faults, and a bid is useless if it arrives after the window.
-  if (2 * faults.delayMsMax > windowMs) return
   let idleMs = new Map<string, number>()
   const sample = (): void => {
     world.time.after(sampleMs, sample)
@@ -204,7 +232,7 @@ function watchIdleSites(world: World): void {
     idleMs = new Map()
     for (const host of honest) {
       const { site } = host.identity
-      const { coresFree, tasksQueued } = host.scheduler.capacity(world.time.now())
+      const { coresFree, tasksQueued, more } = host.scheduler.capacity(world.time.now())
       const isDrained = host.draining || host.disk.has('drained', 'own')
       if (tasksQueued > 0 || host.profile.maintenanceMs || isDrained) continue
       const available = coresFree - coresBidToLiars(host)
@@ -215,7 +243,8 @@ function watchIdleSites(world: World): void {
           const latest = home.disk.get('auctions', auctionKey(id, round)) as Auction | undefined
           const ageMs = world.time.now() + home.skewMs - (latest?.closedEpochMs ?? 0)
           const isPaused = latest?.entries[site]?.kind === 'late' && ageMs < retryMs
-          if ((world.jobs.get(id)?.signed.document.cores ?? Infinity) > available) continue
+          const { cores = Infinity, gpus = 0 } = world.jobs.get(id)?.signed.document ?? {}
+          if (cores > available || gpus > (more?.gpusFree ?? 0)) continue
           const ms = (before.get(`${id} ${site}`) ?? 0) + (isPaused ? 0 : sampleMs)
           idleMs.set(`${id} ${site}`, ms)
           requireThat(

@@ -50,7 +50,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/home/queue/priority.ts',
-        find: 'b.tier - a.tier || b.points - a.points || ',
+        find: 'b.points - a.points || ',
         replace: '',
       },
     ],
@@ -61,7 +61,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/home/queue/refill.ts',
-        find: '.filter((one) => !yields(pass, jobClass, one))',
+        find: '.filter((one) => !yields(pass, jobClass, rank, one))',
         replace: '',
       },
     ],
@@ -75,6 +75,28 @@ export const mutants: readonly Mutant[] = [
         find: 'Math.max(queued === 0 ? 1 : 0, fitting)',
         replace:
           'Math.max(task.cores === 1 && queued === 0 ? 1 : 0, task.cores === 1 ? fitting : 0)',
+      },
+    ],
+  },
+  {
+    name: 'never-promote',
+    says: 'a job stays behind jobs with more points, however long it waits',
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/priority.ts',
+        find: 'if (agePoints === 0) return false',
+        replace: 'return false',
+      },
+    ],
+  },
+  {
+    name: 'ignore-usage',
+    says: 'fair share does not affect the order of users',
+    edits: [
+      {
+        file: 'protocol/machine/home/queue/priority.ts',
+        find: 'rules.fairPoints === 0 ?',
+        replace: 'true ?',
       },
     ],
   },

@@ -35,7 +35,11 @@ export type Decision =
   | { readonly kind: 'lapse' | 'expire'; readonly note: string }
   | { readonly kind: 'skip' }
   | { readonly kind: 'backOff' }
-  | { readonly kind: 'defer'; readonly fullSites: readonly SiteName[] }
+  | {
+      readonly kind: 'defer'
+      readonly contender: Contender
+      readonly fullSites: readonly SiteName[]
+    }
   | { readonly kind: 'call'; readonly contender: Contender; readonly prospects: Prospects }
   | { readonly kind: 'contend'; readonly contender: Contender }
   | { readonly kind: 'park'; readonly contender: Contender | undefined; readonly why: Why }
@@ -80,14 +84,15 @@ function decideByOffers(pass: Pass, visit: Visit, job: Job): Decision {
   const { occasion, rank } = visit
   const isWoken = occasion !== 'parked'
   const jobClass = isWoken ? { ...visit.jobClass, excluded: {} } : visit.jobClass
-  const contender: Contender = { jobClass, job, isActive: false, verdicts: new Map() }
+  const contender: Contender = { jobClass, job, rank, isActive: false, verdicts: new Map() }
   const isPlanned = jobClass.isExclusive && wantsPlan(turn, job)
   const prospects = isPlanned ? allSites : prospectsOf(pass, contender, occasion)
   // A round without prospects records why each site is excluded.
   const wantsRound = prospects.kind === 'call' || (prospects.kind === 'none' && isWoken)
   if (wantsRound) {
     const fullSites = sitesOutOfTurn(pass, visit, prospects)
-    if (fullSites.length > 0) return { kind: 'defer', fullSites }
+    if (fullSites.length > 0)
+      return { kind: 'defer', contender: { ...contender, isActive: true }, fullSites }
     const mayOpen = turn.now >= jobClass.notBeforeEpochMs && pass.rounds < roundsOpenMax
     if (mayOpen) return { kind: 'call', contender, prospects }
   }

@@ -14,6 +14,7 @@ import { trackTranche } from './backlog.ts'
 import { classify, classifyAll, jobsOf, wakeJob } from './classes.ts'
 import { expireOverdue } from './expiry.ts'
 import { explainNewJob } from './explain.ts'
+import { trackNativeLoad } from './home-place.ts'
 import { changeDispatcher, dispatcherOf, wakeAll, wakeByChanges } from './parking.ts'
 import {
   beginPass,
@@ -61,6 +62,7 @@ export function dispatch(turn: Turn): void {
   const { view, now } = turn
   placeMarked(turn)
   wakeByChanges(turn)
+  trackNativeLoad(turn)
   for (const [id] of view.changes('homeTranches')) trackTranche(turn, id as TrancheId)
   classifyChanged(turn)
   const isDue = (['jobs', 'jobClasses', 'openRounds', 'dispatcher'] as const).some(

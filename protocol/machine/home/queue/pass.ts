@@ -21,6 +21,7 @@ import { compareRanks, ranker, type Rank } from './priority.ts'
 export interface Contender {
   readonly jobClass: JobClass
   readonly job: Job
+  readonly rank: Rank
   /** Set if it calls for bids as soon as the open rounds have closed. */
   readonly isActive: boolean
   judge?: ReturnType<typeof siteJudge>
@@ -53,6 +54,8 @@ export interface Host {
   /** Number of contenders that `blockerAt` has examined. */
   examined: number
   readonly blockers: ByPartition<Blocker>
+  /** By `partition/user`: the job that takes the user's next place in the queue. */
+  readonly nextOfUser: Map<string, JobId>
   hasActiveContender: boolean
 }
 
@@ -120,6 +123,7 @@ function hostOf(turn: Turn, stored: StoredOffer): Host {
     firstCallers: {},
     examined: 0,
     blockers: {},
+    nextOfUser: new Map(),
     hasActiveContender: false,
   }
 }
@@ -210,23 +214,32 @@ export function storeVerdicts({ turn }: Pass, { jobClass, verdicts }: Contender)
  * [QUEUE-8] Returns a job with more points that is entitled to the site's queue slots before a task
  * of this size. Also adds the demand of the active contenders to the site's claims.
  */
-export function blockerAt(pass: Pass, host: Host, size: TaskSize): JobId | undefined {
+export function blockerAt(
+  pass: Pass,
+  host: Host,
+  size: TaskSize & { readonly user: string },
+): JobId | undefined {
   for (; host.examined < pass.contenders.length; host.examined++) {
     const contender = pass.contenders[host.examined]!
     const { jobClass, job, isActive } = contender
     const partition = partitionOf(jobClass)
     const claim = isActive ? allTasks : claimOf(pass, host, contender)
     const isStronger = claim !== undefined && !covers(host.blockers[partition], claim)
-    if (!isActive && !isStronger) continue
+    const userKey = `${partition}/${jobClass.user}`
+    const isNext = claim?.kind === 'wide' && !host.nextOfUser.has(userKey)
+    if (!isActive && !isStronger && !isNext) continue
     if (jobClass.declinedBy?.includes(host.site) || !isEligible(pass, contender, host)) continue
     if (isActive) {
       host.hasActiveContender = true
       host.claimedCores += jobClass.jobs * rangesSize(job.waiting) * jobClass.cores
     }
+    if (isNext) host.nextOfUser.set(userKey, job.id)
     if (isStronger) host.blockers[partition] = { ...claim, job: job.id }
   }
   const blocker = host.blockers[partitionOf(size)]
-  return blocker && keepsOut(blocker, size.cores) ? blocker.job : undefined
+  if (blocker && keepsOut(blocker, size.cores)) return blocker.job
+  // The user's own narrow tasks would otherwise keep the user's share of the queue full.
+  return host.nextOfUser.get(`${partitionOf(size)}/${size.user}`)
 }
 
 function keepsOut(claim: Claim, cores: number): boolean {
@@ -249,7 +262,10 @@ function claimOf(pass: Pass, host: Host, { jobClass, job }: Contender): Claim | 
   const overdue = pass.overdue.get(backlogKey(host.site, jobClass.user)) ?? 0
   const queued = backlogOf(pass.turn, host.site, jobClass.user)
   const hasPlace = queued === 0 ? occupiesHost(pass, host, job, jobClass) : queued > overdue
-  return hasPlace ? { kind: 'wide', coresMin: jobClass.cores } : undefined
+  if (hasPlace) return { kind: 'wide', coresMin: jobClass.cores }
+  // The tasks that may pass an earlier job must not pass one that it keeps from having a place.
+  const blocker = host.blockers[partitionOf(jobClass)]
+  return queued === 0 && blocker && keepsOut(blocker, jobClass.cores) ? allTasks : undefined
 }
 
 /** Such an array gets no further contract, and sends its next task when one of its own ends. */

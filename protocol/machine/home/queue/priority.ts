@@ -23,7 +23,7 @@ import type { Job } from '../../model/home-records.ts'
 import { projectName } from '../../model/payers.ts'
 import type { PriorityInputs, ShareUse } from '../../model/queue-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
-import type { Turn } from '../../model/turn.ts'
+import { change, type Turn } from '../../model/turn.ts'
 
 /** The inputs that determine job order. */
 export interface Ordering {
@@ -36,6 +36,8 @@ export interface Rank {
   readonly job: Job
   /** 1 for an urgent job, -1 for one whose allowance is exhausted [ALLOW-6], otherwise 0. */
   readonly tier: number
+  /** [QUEUE-13] Set if the job has waited so long that it precedes the others of its tier. */
+  readonly isStarving?: boolean
   readonly points: number
   /** Absent if the site has no priorities, or if the job's queue no longer exists. */
   readonly parts?: PointParts
@@ -48,6 +50,11 @@ type Shares = (inputs: PriorityInputs, exceptCores: number) => number
 const siteKey = '/'
 const noShare: ShareUse = { jobs: 0, cores: 0, characters: 0 }
 const keysTrackedMax = 10_000
+/** [QUEUE-13] A job is starving once its age points times the cores of a task reach this value. */
+const starvingPoints = 1_000
+/** Further cores do not count, so that no user overrides the points more often. */
+const starvingCoresMax = 16
+const hourMs = 3_600_000
 
 /** User names contain no slash. */
 function projectUseKey(project: string): string {
@@ -64,6 +71,7 @@ export function priorityInputsOf(
     user: document.user,
     project: project === undefined ? undefined : projectKey(project),
     queue: document.queue,
+    cores: document.cores,
     priority: document.priority ?? 1_024,
   }
 }
@@ -85,8 +93,33 @@ export function ranker(turn: Ordering): (job: Job, inputs: PriorityInputs, cores
     const parts = pointParts(rules, queue, ranking, turn.now)
     const urgentEpochMs = urgentFrom(rules, queue, job)
     const tier = Number(urgentEpochMs !== undefined && urgentEpochMs <= turn.now)
-    return { job, tier, points: pointsOf(parts), parts, urgentEpochMs }
+    const isStarving = cores > 0 ? wasPromoted(turn, job) : hasStarved(turn, job, inputs)
+    return { job, tier, isStarving, points: pointsOf(parts), parts, urgentEpochMs }
   }
+}
+
+/** [QUEUE-13] A user's jobs are promoted at intervals, so an old backlog does not defeat fair share. */
+function hasStarved({ view, self, now }: Ordering, job: Job, { cores }: PriorityInputs): boolean {
+  const agePoints = self.queues?.agePoints ?? 0
+  if (agePoints === 0) return false
+  const isOver = (sinceEpochMs: number, width: number): boolean =>
+    (now - sinceEpochMs) * agePoints * width >= starvingPoints * hourMs
+  const served = job.total > 1 && job.contracts.length > 0 ? job.lastProgressEpochMs : 0
+  const since = Math.max(job.eligibleEpochMs ?? job.submittedEpochMs, served)
+  if (!isOver(since, Math.min(cores, starvingCoresMax))) return false
+  const promoted = view.get('shareUse', job.user)?.promoted
+  return !promoted || promoted.epochMs > now || isOver(promoted.epochMs, starvingCoresMax)
+}
+
+/** The job keeps its rank at the host, where RECALL-3 would otherwise displace it. */
+function wasPromoted({ view }: Ordering, { id, user, done }: Job): boolean {
+  return done === 0 && view.get('shareUse', user)?.promoted?.job === id
+}
+
+/** Records that a round has placed a task of the job. */
+export function notePlaced(turn: Turn, job: Job, inputs: PriorityInputs): void {
+  if (!hasStarved(turn, job, inputs)) return
+  change(turn, 'shareUse', job.user, { promoted: { job: job.id, epochMs: turn.now } })
 }
 
 function urgentFrom(rules: QueueRules, queue: QueueRule, job: Job): number | undefined {
@@ -105,7 +138,10 @@ export function isUrgent({ self, now }: Ordering, job: Job, inputs: PriorityInpu
 
 /** Sorts the job that is served first to the front. */
 export function compareRanks(a: Rank, b: Rank): number {
-  return b.tier - a.tier || b.points - a.points || compareAge(a.job, b.job)
+  if (a.tier !== b.tier) return b.tier - a.tier
+  if (a.isStarving && b.isStarving) return compareAge(a.job, b.job)
+  if (a.isStarving || b.isStarving) return a.isStarving ? -1 : 1
+  return b.points - a.points || compareAge(a.job, b.job)
 }
 
 export function compareAge(a: Job, b: Job): number {

@@ -5,6 +5,7 @@ import type { HomeContract } from '../../model/home-records.ts'
 import type { SiteLimit } from '../../model/queue-records.ts'
 import { documentOf, openContracts } from '../records.ts'
 import { queueRoom } from './backlog.ts'
+import { placesAtHome } from './home-place.ts'
 import { hasRefused } from './parking.ts'
 import { blockerAt, freeSlotsAt, isEligible, type Contender, type Host, type Pass } from './pass.ts'
 import { hasQueuedTasks } from './refill.ts'
@@ -50,17 +51,22 @@ export function prospectsOf(pass: Pass, contender: Contender, occasion: Occasion
     // A released site does not state whether it could backfill.
     const mayBeFree = occasion !== 'parked' && host.offer.cores_idle === undefined
     const isFree = mayBeFree || (freeSlotsAt(host, jobClass) > 0 && !refused('slot'))
-    const mayQueue = !refused('queue') && (occasion !== 'parked' || jobClass.awaits !== 'freeSlot')
-    const room = mayQueue ? queueRoom(turn, host.offer, jobClass).tasks : 0
+    const { room, isAssured, isOutOfTurn } = queueAccess(pass, contender, host, occasion)
     if (occasion === 'parked' && ((!isFree && room === 0) || refused(jobClass.family))) {
       if (pass.contenders.length + host.calls > 0) skipped.push(site)
       continue
     }
-    const blocker = blockerAt(pass, host, jobClass)
+    const entitled = blockerAt(pass, host, jobClass)
+    // Jobs that are about to call the home take their places first.
+    const blocker = isOutOfTurn && !host.hasActiveContender ? undefined : entitled
     const isClaimed = host.calls > 0 || host.hasActiveContender
     const slots = isFree ? freeSlotsAt(host, jobClass, host.claimedCores) : 0
-    if (blocker !== undefined || host.hasActiveContender) {
-      limits[site] = { ...(host.hasActiveContender && { slots }), mayQueue: blocker === undefined }
+    if (blocker !== undefined || host.hasActiveContender || isAssured) {
+      limits[site] = {
+        ...(host.hasActiveContender && { slots }),
+        mayQueue: blocker === undefined,
+        ...(isAssured && blocker === undefined && { isAssured }),
+      }
     }
     const isPossible = isFree || (room > 0 && blocker === undefined)
     if ((!isPossible && occasion === 'parked') || !isEligible(pass, contender, host)) continue
@@ -79,6 +85,31 @@ export function prospectsOf(pass: Pass, contender: Contender, occasion: Occasion
   const mayCall = hasSlot || (preferred.length > 0 && !isContested)
   const kind = mayCall ? 'call' : isLater ? 'later' : isBusy ? 'busy' : 'none'
   return { kind, blocker: firstBlocker, preferred, skipped, limits }
+}
+
+interface QueueAccess {
+  /** Number of tasks that the class may queue at the site. */
+  readonly room: number
+  /** Set if that number does not depend on the user's share of the queue. */
+  readonly isAssured?: boolean
+  /** Set if the claims of earlier jobs do not apply either. */
+  readonly isOutOfTurn?: boolean
+}
+
+/** [QUEUE-11] [QUEUE-13] [QUEUE-14] A job beyond its allowance gets only its user's share. */
+function queueAccess(
+  pass: Pass,
+  contender: Contender,
+  host: Host,
+  occasion: Occasion,
+): QueueAccess {
+  const { jobClass, rank } = contender
+  if (occasion !== 'retry' && hasRefused(host.state, 'queue', jobClass)) return { room: 0 }
+  const places = rank.tier < 0 ? 0 : placesAtHome(pass, contender, host)
+  if (places > 0) return { room: places, isAssured: true, isOutOfTurn: true }
+  if (occasion === 'parked' && jobClass.awaits === 'freeSlot') return { room: 0 }
+  if (rank.isStarving && rank.tier >= 0) return { room: 1, isAssured: true }
+  return { room: queueRoom(pass.turn, host.offer, jobClass).tasks }
 }
 
 /**

@@ -203,7 +203,8 @@ export function displaceLowerPriority(pass: Pass): void {
   const margin = Math.max(1, Math.floor(self.queues.fairPoints / 50))
   const ageless = ({ points, parts }: Rank): number => points - (parts?.waited ?? 0)
   const goesFirst = (one: Rank, other: Rank): boolean =>
-    one.tier > other.tier || (one.points > other.points && ageless(one) - ageless(other) >= margin)
+    one.tier > other.tier ||
+    (!other.isStarving && one.points > other.points && ageless(one) - ageless(other) >= margin)
   const ranks = new Map<JobId, Rank>()
   const rankOf = (queued: QueuedTranche): Rank => {
     const known = ranks.get(queued.job) ?? rank(view.get('jobs', queued.job)!, queued, queued.cores)

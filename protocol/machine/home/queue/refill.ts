@@ -1,18 +1,21 @@
 // Commits the pending tasks of a job under its open contracts, as their slots become free.
 
+import type { SiteName } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
 import { rangesSize } from '../../../base/ranges.ts'
 import { inFullJobs, tasksPerSlot, tasksToCommit } from '../../../rules/market/contract.ts'
 import type { HomeContract } from '../../model/home-records.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import type { Turn } from '../../model/turn.ts'
-import { isSpreading } from '../auction-request.ts'
+import { auctionRequestFor, isSpreading } from '../auction-request.ts'
 import { leavePlan, leftInPlan } from '../job-plan.ts'
 import { atOnceLeft, closeContract, openContracts } from '../records.ts'
 import { isBrief, sharedOut } from '../sharing.ts'
+import { isRuledOut } from '../shortlist.ts'
 import { commitTasks, prefersFewTranches } from '../tranches.ts'
 import { queueRoom } from './backlog.ts'
-import { blockerAt, idleCores, partitionOf, type Pass } from './pass.ts'
+import { classOf } from './classes.ts'
+import { blockerAt, idleCores, partitionOf, pendingRank, type Pass } from './pass.ts'
 import { compareRanks, type Rank } from './priority.ts'
 
 const contractCost = 25
@@ -26,7 +29,7 @@ export function refill(pass: Pass, jobClass: JobClass, rank: Rank): void {
   const { turn } = pass
   const { job } = rank
   leavePlan(turn, job)
-  const contracts = openContracts(turn, job).filter((one) => !yields(pass, jobClass, one))
+  const contracts = openContracts(turn, job).filter((one) => !yields(pass, jobClass, rank, one))
   pass.cost += contracts.length * contractCost
   const slotsOf = (contract: HomeContract): number => contract.slots + contract.queueSlots
   const all = contracts.reduce((sum, contract) => sum + slotsOf(contract), 0)
@@ -85,14 +88,38 @@ function awaitsFirstResult(turn: Turn, contract: HomeContract): boolean {
  * [QUEUE-8] Returns whether the contract's slots go to a job with more points. If the host keeps
  * idle slots reserved for the contract, it is closed to release them.
  */
-function yields(pass: Pass, jobClass: JobClass, contract: HomeContract): boolean {
+function yields(pass: Pass, jobClass: JobClass, rank: Rank, contract: HomeContract): boolean {
   const host = pass.hosts.get(contract.host)
-  if (!host || contract.planned !== undefined || !blockerAt(pass, host, jobClass)) return false
-  const reservesSlots = contract.outstanding < contract.slots && idleCores(host) >= jobClass.cores
+  if (contract.planned !== undefined) return false
+  const isClaimed = host?.offer.cores_per_task_max
+    ? blockerAt(pass, host, jobClass) !== undefined
+    : mayBeClaimed(pass, rank, contract.host)
+  if (!isClaimed) return false
+  const reservesSlots =
+    host && contract.outstanding < contract.slots && idleCores(host) >= jobClass.cores
   if (contract.outstanding === 0 || (reservesSlots && !hasQueuedTasks(pass.turn, contract))) {
     closeContract(pass.turn, contract)
   }
   return true
+}
+
+/** While a site's offer is missing or shows it as closed, any earlier job may turn out to fit it. */
+function mayBeClaimed(pass: Pass, rank: Rank, site: SiteName): boolean {
+  const { turn } = pass
+  const calling = [...turn.view.entries('openRounds')].flatMap(([, { job: id }]) => {
+    const [job, jobClass] = [turn.view.get('jobs', id), classOf(turn, id)]
+    const isEarlier = job && jobClass && compareRanks(pendingRank(pass, job, jobClass), rank) < 0
+    return isEarlier && id !== rank.job.id ? { job, jobClass } : []
+  })
+  return [...pass.contenders, ...calling].some(({ job, jobClass }) => {
+    pass.cost += contractCost
+    if (jobClass.declinedBy?.includes(site)) return false
+    const request = auctionRequestFor(turn, job)
+    const { place, sites } = request.document
+    const isListed = sites.length === 0 || sites.includes(site)
+    const isOtherPlace = place === (site === turn.self.site ? 'remote' : 'home')
+    return isListed && !isOtherPlace && !isRuledOut(turn, request, site)
+  })
 }
 
 /** [QUEUE-11] Returns how many more tasks the user's share of the host's queue allows. */

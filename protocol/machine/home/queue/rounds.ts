@@ -11,6 +11,7 @@ import { atOnceLeft, documentOf } from '../records.ts'
 import { queueRoom } from './backlog.ts'
 import { classify, classOf, retryDelayMs, sizeOf } from './classes.ts'
 import { exclude, isLastingReason, markDue, rememberRefusal } from './parking.ts'
+import { notePlaced } from './priority.ts'
 
 /** Minimum interval between the rounds of a class that place nothing. */
 const roundGapMs = 200
@@ -30,7 +31,7 @@ export function withinOrder(turn: Turn, job: Job, bid: Bid): Bid {
   return {
     ...bid,
     slots: Math.min(bid.slots, limit?.slots ?? Infinity),
-    queue_slots: Math.min(bid.queue_slots, queued),
+    queue_slots: Math.min(bid.queue_slots, Math.max(queued, limit?.isAssured ? 1 : 0)),
   }
 }
 
@@ -57,11 +58,13 @@ export function rememberCapacity(turn: Turn, round: OpenRound, { entries }: Outc
 }
 
 /** Records the outcome of a round for pending tasks. */
-export function noteRound(turn: Turn, { id }: Job, outcome: Outcome, awarded: number): void {
+export function noteRound(turn: Turn, job: Job, outcome: Outcome, awarded: number): void {
+  const { id } = job
   const { view, now } = turn
   const round = view.get('openRounds', id)
   const before = classOf(turn, id)
   if (before && awarded > 0) {
+    notePlaced(turn, job, before)
     const retryEpochMs = now + retryDelayMs(turn, 0)
     // [JOB-7] The job itself has made progress only once its host accepts the tasks.
     const excusedEpochMs = before.isExclusive ? before.excusedEpochMs : now

@@ -57,6 +57,7 @@ function apply(pass: Pass, visit: Visit, decision: Decision): boolean {
       postpone(turn, visit)
       return false
     case 'defer':
+      contend(pass, visit, decision.contender)
       doubtRefusals(turn, decision.fullSites)
       change(turn, 'jobClasses', jobClass.key, { state: 'deferred' })
       dueAt(pass, turn.now + 1)
