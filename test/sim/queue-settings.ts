@@ -6,7 +6,7 @@ import type { Size } from './site/batch-scheduler.ts'
 
 /** Returns whether a stream of narrow jobs follows the faults. Only such runs have aging. */
 export function hasStream(seed: number): boolean {
-  return seededRandom(seed, 'queue stream').bernoulli(250)
+  return seed % 4 === 0
 }
 
 /** A scheduler that lets narrow tasks pass without limit would itself starve a wide one. */

@@ -12,7 +12,7 @@ import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { requireThat } from './oracle.ts'
 import { expectedOrder, type ExpectedOrder } from './queue-order.ts'
-import { fitsSite, watchStarvation } from './starvation.ts'
+import { fitsSite, isDrained, watchStarvation } from './starvation.ts'
 
 /** A round that was open when a job became pending, or that the job lost, is over by then. */
 const roundMs = 12_000
@@ -233,8 +233,7 @@ function watchIdleSites(world: World): void {
     for (const host of honest) {
       const { site } = host.identity
       const { coresFree, tasksQueued, more } = host.scheduler.capacity(world.time.now())
-      const isDrained = host.draining || host.disk.has('drained', 'own')
-      if (tasksQueued > 0 || host.profile.maintenanceMs || isDrained) continue
+      if (tasksQueued > 0 || host.profile.maintenanceMs || isDrained(host)) continue
       const available = coresFree - coresBidToLiars(host)
       for (const home of honest) {
         if (awaitsOperator(home, host)) continue

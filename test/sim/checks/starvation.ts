@@ -1,6 +1,6 @@
 // Checks that no job starves [LAW-9]. After the faults, one user keeps all sites busy with narrow
 // jobs, and each user submits a job as wide as the largest site. These jobs, and all earlier ones that
-// fit a site and are still open, must start within a fixed time.
+// fit an undrained site and are still open, must start within a fixed time.
 //
 // Nothing is read from a daemon's memory: the schedulers show the starts, and the disks the jobs' ends.
 
@@ -22,6 +22,10 @@ const wideAfterMs = 30_000
 
 export function fitsSite({ cores, gpus = 0 }: JobDocument, { profile }: Machine): boolean {
   return cores <= profile.size.cores && gpus <= (profile.size.gpus ?? 0)
+}
+
+export function isDrained({ draining, disk }: Machine): boolean {
+  return draining || disk.has('drained', 'own')
 }
 
 export function watchStarvation(world: World, counts: Record<string, number>): void {
@@ -80,6 +84,6 @@ function waitingJobs(world: World): SubmittedJob[] {
     if (started.has(document.name) || !sites.includes(home)) return false
     const stored = home.disk.get('jobs', id) as Job | undefined
     const isOpen = stored ? stored.state.kind === 'open' : !answered
-    return isOpen && sites.some((one) => fitsSite(document, one))
+    return isOpen && sites.some((one) => !isDrained(one) && fitsSite(document, one))
   })
 }

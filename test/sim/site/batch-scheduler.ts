@@ -25,14 +25,14 @@ import {
   type Owned,
 } from './defects.ts'
 import { limitMs, simulatedGates, type Gates } from './gates.ts'
-import { fitsBeside, type Claim } from './reservations.ts'
+import { earliestBeside, fitsBeside, type Claim } from './reservations.ts'
 
 export interface Size {
   readonly cores: number
   readonly memoryMib: number
   readonly gpus?: number
   readonly walltimeSecondsMax: number
-  /** No task overtakes one that waits for cores or memory. */
+  /** No task delays the first one that waits for cores or memory (EASY backfill). */
   readonly isStrict?: true
 }
 
@@ -226,18 +226,20 @@ export function batchScheduler(options: {
 
   const startMore = (): void => {
     if (time.now() < opensMs || isFull()) return
+    const planned: Claim[] = []
     for (const task of waiting.slice()) {
       const { submission, status } = task
       if (status.kind === 'queued' && status.held) continue
       const { cores, memoryMib, gpus = 0, startsEpochMs } = submission
       if (startsEpochMs !== undefined && (task.isStuck || clock() < startsEpochMs)) continue
       const isTooLarge = cores > coresFree || memoryMib > memoryFree
-      if (isTooLarge && size.isStrict) break
+      if (isTooLarge && size.isStrict && planned.length === 0)
+        planned.push(earliestBeside(claims(), claimOf(submission, time.now(), 1), size))
       if (isTooLarge || gpus > gpusFree) continue
       const isInWay =
         startsEpochMs === undefined &&
-        reservations.size > 0 &&
-        !fitsBeside(claims(), claimOf(submission, time.now(), 1), size)
+        reservations.size + planned.length > 0 &&
+        !fitsBeside([...claims(), ...planned], claimOf(submission, time.now(), 1), size)
       if (isInWay) continue
       const node = nodes ? nodeFor(nodes, submission) : undefined
       if (nodes && node === undefined) continue

@@ -33,3 +33,16 @@ export function fitsBeside(
     (resource) => peakOf(claims, resource, added) + added[resource] <= size[resource],
   )
 }
+
+/** Moves a claim to the earliest time at which it fits. */
+export function earliestBeside(
+  claims: readonly Claim[],
+  wanted: Claim,
+  size: Pick<Claim, 'cores' | 'memoryMib'>,
+): Claim {
+  const moved = [wanted.fromMs, ...claims.map(({ untilMs }) => untilMs)]
+    .filter((ms) => ms >= wanted.fromMs)
+    .sort((a, b) => a - b)
+    .map((fromMs) => ({ ...wanted, fromMs, untilMs: fromMs + wanted.untilMs - wanted.fromMs }))
+  return moved.find((one) => fitsBeside(claims, one, size)) ?? moved.at(-1)!
+}
