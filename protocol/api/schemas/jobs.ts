@@ -37,7 +37,7 @@ import {
   string,
 } from './schema.ts'
 import { metricFields } from './task-metrics.ts'
-import { chargeRow, jobUsage } from './usage.ts'
+import { contractRow, jobUsage } from './usage.ts'
 
 const numberFields = {
   number: optional(integer('The id that users see, valid only at the home. Old jobs have none.')),
@@ -183,32 +183,6 @@ export const tasksPage = named(
   object({
     rows: list(taskRow),
     next: optional(integer('`from` of the next page. Absent on the last page.')),
-  }),
-)
-
-const contractRow = named(
-  'Contract',
-  object({
-    contract: string(),
-    site: string(),
-    slots: integer('Tasks that may be at the site at one time, running or queued.'),
-    tasks: integer(),
-    copies: optional(
-      integer('Further tasks that were queued here, but belong to another site. They are free.'),
-    ),
-    held: amount(),
-    claimed: amount(),
-    accepted: amount(),
-    charges: optional(list(chargeRow, 'Absent for free work.')),
-    leaseUntilEpochMs: optional(integer()),
-    waitsUntilEpochMs: optional(
-      integer('Set while the site is unreachable: when its tasks are placed again.'),
-    ),
-    adoptable: optional(
-      integer('Tasks of an expired lease that continue if the site returns before they restart.'),
-    ),
-    noticeSeconds: optional(integer('Set if the site may preempt the tasks: its notice.')),
-    state: string(),
   }),
 )
 

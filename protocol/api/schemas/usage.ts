@@ -68,7 +68,7 @@ export const jobUsage = named(
   ),
 )
 
-export const chargeRow = named(
+const chargeRow = named(
   'Charge',
   object(
     {
@@ -79,4 +79,30 @@ export const chargeRow = named(
     },
     'One term of the cost of the finished runs.',
   ),
+)
+
+export const contractRow = named(
+  'Contract',
+  object({
+    contract: string(),
+    site: string(),
+    slots: integer('Tasks that may be at the site at one time, running or queued.'),
+    tasks: integer(),
+    copies: optional(
+      integer('Further tasks that were queued here, but belong to another site. They are free.'),
+    ),
+    held: amount(),
+    claimed: amount(),
+    accepted: amount(),
+    charges: optional(list(chargeRow, 'Absent for free work.')),
+    leaseUntilEpochMs: optional(integer()),
+    waitsUntilEpochMs: optional(
+      integer('Set while the site is unreachable: when its tasks are placed again.'),
+    ),
+    adoptable: optional(
+      integer('Tasks of an expired lease that continue if the site returns before they restart.'),
+    ),
+    noticeSeconds: optional(integer('Set if the site may preempt the tasks: its notice.')),
+    state: string(),
+  }),
 )

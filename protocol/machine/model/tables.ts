@@ -204,7 +204,6 @@ export interface CapacityRecord {
   readonly memoryMibTotal: number
   readonly memoryMibFree: number
   readonly tasksQueued: number
-  /** [BID-16] Set by the state machine if some of them are not gridnode's. */
   readonly hasOthersQueued?: true
   readonly tasksRunning: number
   readonly coresPerTaskMax: number

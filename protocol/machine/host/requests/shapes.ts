@@ -48,7 +48,7 @@ export function keyOf({ chunks = [], licences, ...plain }: RequestShape): string
 
 /** [BID-16] Shapes whose sizes round up to the same powers of two share an estimate. */
 export function sizeClassOf(shape: RequestShape): string {
-  const exponent = (size: number): number => 32 - Math.clz32(size - 1)
+  const exponent = (size: number): number => (2 * size - 1).toString(2).length
   const sizes = {
     cores: exponent(shape.cores),
     memoryMib: exponent(shape.memoryMib),
