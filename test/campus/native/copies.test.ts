@@ -132,3 +132,19 @@ t('[NATIVE-13] the last tasks of an array in Grid Engine start in Slurm', async 
   assert.equal(await ada.plain('sort ran'), '1 slurm.example\n2 slurm.example')
   await copiesAt('slurm', 0)
 })
+
+t('[NATIVE-5] tasks that have left for free slots return if they do not start', async () => {
+  await fill()
+  const limit = "qconf -ssconf | sed 's/^maxujobs.*/maxujobs 1/' >conf; qconf -Msconf conf"
+  await campus.site('sge').user('root').run(limit)
+  await free('sge')
+  const ada = await slurmUser('stalled')
+  ada.write('job.sh', script('[ -z "$GRIDNODE_SITE" ] || sleep 500'))
+  const job = await ada.run('sbatch --parsable -t 10 -a 1-5 job.sh')
+  await ada.until(job, ({ native }) => native!.away === '1-5')
+  await free('slurm')
+  const { native } = await ada.until(job, ({ tasks }) => tasks.done === 4)
+  assert.equal([native!.away, await ada.plain("grep -cx 'at ' ran")], ['1', '4'])
+  await copiesAt('sge', 1)
+  await ada.run(`scancel ${job}`)
+})
