@@ -130,6 +130,16 @@ t("[QUEUE-8] an array does not fill a host's queue during the round of an earlie
   run(profileOf(1_009, { kind: 'queues' }))
 })
 
+t('[LAW-9] [QUEUE-13] every job starts beside a continuous stream of narrow jobs', () => {
+  assert.equal(run(profileOf(12, { kind: 'queues' })).outcomes?.['streams'], 1)
+})
+
+t('[QUEUE-6] users are served in the order of their fair shares', () => {
+  const profile = profileOf(6, { kind: 'queues' })
+  assert.ok(profile.queues!.fairPoints > 0)
+  run(profile)
+})
+
 t(
   "[LAW-9] busy sites run three users' jobs in queue order, and tasks are recalled from a site in maintenance",
   () => {
