@@ -42,7 +42,8 @@ export function acceptsCopyOf(turn: Turn, job: Job, site: SiteName): boolean {
 
 /** Returns whether the site has jobs that its bids cannot account for. */
 export function hasOtherLoad({ view }: Turn, site: SiteName): boolean {
-  return (view.get('offers', site)?.offer.cores_other ?? 0) > 0
+  const offer = view.get('offers', site)?.offer
+  return !!offer?.cores_other && traitsOf(offer.scheduler).hasOtherUsers
 }
 
 /** The owner has chosen the sites of a plan or a rental, and a site limit leaves no other. */
