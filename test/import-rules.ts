@@ -29,7 +29,8 @@ export const orders: Readonly<Record<string, string>> = {
     'loop → data → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
-    'batch | embedded | federation → no-scheduler | processes → tranche-store | largest | routes → driver → capacity | job-account',
+    'batch | embedded | federation → no-scheduler | processes → ' +
+    'tranche-store | largest | routes | gate | rank → driver → capacity | job-account',
   cli:
     'build | main → command-table → completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +

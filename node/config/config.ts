@@ -366,22 +366,7 @@ function build(read: ConfigRead): Config {
     rentals: buildRentals(read),
     rentalAddress: read.rentals.address,
     prices: buildPrices(read),
-    market: {
-      windowMs: market.window,
-      bidValidSeconds: market.bid_validity,
-      awardWithinSeconds: market.award_within,
-      leaseSeconds: market.lease,
-      acceptSeconds: market.accept_within,
-      interimSeconds: market.interim,
-      exposurePermille: market.exposure,
-      autoPermille: market.auto_accept,
-      arbiter: market.arbiter,
-      shortlistSites: market.shortlist,
-      queueAheadPermille: market.queue_ahead,
-      bidderFails: market.bidder === '' ? undefined : market.bidder_fallback,
-      roundRetryMsMin,
-      roundRetryMsMax,
-    },
+    market: buildMarket(read),
     offers: { validSeconds: market.offer_validity, heartbeatMs: market.offer_heartbeat },
     bidder: market.bidder,
     credit: {
@@ -433,5 +418,24 @@ function build(read: ConfigRead): Config {
       consoleConnectionsMax: read.limits.console_connections,
     },
     log: { level: log.level, linesPerSecondMax: log.lines_per_second },
+  }
+}
+
+function buildMarket({ market }: ConfigRead): Config['market'] {
+  return {
+    windowMs: market.window,
+    bidValidSeconds: market.bid_validity,
+    awardWithinSeconds: market.award_within,
+    leaseSeconds: market.lease,
+    acceptSeconds: market.accept_within,
+    interimSeconds: market.interim,
+    exposurePermille: market.exposure,
+    autoPermille: market.auto_accept,
+    arbiter: market.arbiter,
+    shortlistSites: market.shortlist,
+    queueAheadPermille: market.queue_ahead,
+    bidderFails: market.bidder === '' ? undefined : market.bidder_fallback,
+    roundRetryMsMin,
+    roundRetryMsMax,
   }
 }

@@ -22,16 +22,10 @@ import {
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
 import { dataAbilities, offeredData } from '../../rules/market/site-data.ts'
 import { offeredFactor, programFactor, queryOfferPrice } from '../host/bidder.ts'
-import {
-  committed,
-  coresLeft,
-  gpusLeft,
-  isDraining,
-  leftByOthers,
-  memoryLeft,
-} from '../host/capacity.ts'
+import { committed, coresLeft, gpusLeft, leftByOthers, memoryLeft } from '../host/capacity.ts'
 import { offersInterruptible, preemptibleCores } from '../host/preemptible.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
+import { isDraining } from '../host/refusals.ts'
 import { offeredUnits } from '../host/routing/units.ts'
 import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
 import { prefetchModules } from '../links/module-lists.ts'

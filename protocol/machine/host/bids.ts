@@ -36,15 +36,7 @@ import { accountOf } from './accounts.ts'
 import { authorityHeadroom } from './allocation-limits.ts'
 import { closeQuery, queryBidder, responseMsFor } from './bidder.ts'
 import { whyBlocked } from './blocks.ts'
-import {
-  capacityIn,
-  committed,
-  gpusLeft,
-  holdingsOf,
-  inQueue,
-  isDraining,
-  leftByOthers,
-} from './capacity.ts'
+import { capacityIn, committed, gpusLeft, holdingsOf, inQueue, leftByOthers } from './capacity.ts'
 import { calledSize, dataResources } from './data-checks.ts'
 import { exposedTo } from './exposure.ts'
 import { stateForGuest } from './guest-capacity.ts'
@@ -63,7 +55,7 @@ import {
 import { queueShareOf } from './queue-share.ts'
 import { tasksBesideBookings, tasksFittingNow } from './queue.ts'
 import { noteCall, noteOutcome } from './recent-calls.ts'
-import { tasksLeft } from './refusals.ts'
+import { tasksLeft, isDraining } from './refusals.ts'
 import { considerRental } from './rentals/availability.ts'
 import { awaitCalendar, takeWaitingCalls } from './rentals/calendar-reads.ts'
 import { needsCalendar } from './rentals/reservable.ts'

@@ -9,7 +9,6 @@ import type { HostContract } from '../model/host-records.ts'
 import type { CapacityRecord } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { slotsUsedBy, usesCapacity } from './records.ts'
-import { whyAutoDrained } from './refusals.ts'
 import { isRental, machinesOf, startsLater } from './rentals/bookings.ts'
 
 export interface Committed {
@@ -150,15 +149,4 @@ export function gpusLeft(turn: Reader, queue?: string): number {
     reserved += slotsTaken(contract, now) * gpus
   }
   return Math.min(more.gpusTotal, more.gpusFree + running) - reserved
-}
-
-/**
- * Returns whether the site is drained by configuration, by an operator or by scheduler refusals.
- */
-export function isDraining(turn: Turn): boolean {
-  return (
-    turn.self.draining ||
-    turn.view.get('drained', 'own') !== undefined ||
-    whyAutoDrained(turn) !== undefined
-  )
 }

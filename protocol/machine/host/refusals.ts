@@ -136,3 +136,14 @@ function tasksHere({ view }: Turn): number {
   for (const contract of view.where('hostContracts', usesCapacity)) tasks += contract.outstanding
   return tasks
 }
+
+/**
+ * Returns whether the site is drained by configuration, by an operator or by scheduler refusals.
+ */
+export function isDraining(turn: Turn): boolean {
+  return (
+    turn.self.draining ||
+    turn.view.get('drained', 'own') !== undefined ||
+    whyAutoDrained(turn) !== undefined
+  )
+}

@@ -10,6 +10,7 @@ import { overflowText } from '../../rules/jobs/unreturned-text.ts'
 import { gatherLocal } from '../ledger/daily.ts'
 import { countGuestTask } from '../ledger/usage-months.ts'
 import type { EventOf, ObservedTask } from '../model/events.ts'
+import type { HostTask, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { claimIfDue } from './claims.ts'
@@ -34,33 +35,16 @@ function observe(turn: Turn, seen: ObservedTask): void {
   if (!found || (tranche.phase !== 'submitting' && tranche.phase !== 'running')) return
   const before = found.state
   if (before === 'collecting' || before === 'ended') return
+  if (seen.status.kind === 'queued') return observeQueued(turn, tranche, found, seen.status)
   const key = taskKey(seen.tranche, seen.task)
   const revision = tranche.revision + 1
   // [RUN-16] The reason for a delay applies only while the task is queued.
   const {
     halt: was,
-    expected_ms: expected,
-    at_gate: wasAtGate,
+    expected_ms: _,
+    at_gate: __,
     ...task
   } = before === 'queued' ? { ...found, detail: '' } : found
-  if (seen.status.kind === 'queued') {
-    const isHeld = seen.status.held === true
-    const detail = seen.status.isDelayed ? clip(seen.status.words ?? '', 500) : ''
-    const expected_ms = seen.status.expectedEpochMs
-    const at_gate = seen.status.isAtGate && 1
-    const isSame = isHeld === (was === 'held') && detail === found.detail && at_gate === wasAtGate
-    if (before === 'running' || (isSame && expected_ms === expected)) return
-    const halt = isHeld && { halt: 'held' as const }
-    view.put('hostTasks', key, {
-      ...task,
-      ...halt,
-      ...(expected_ms && { expected_ms }),
-      ...(at_gate && { at_gate }),
-      detail,
-      revision,
-    })
-    return changeTranche(turn, tranche.id)
-  }
   if (seen.status.kind === 'running') {
     const isSuspended = seen.status.suspended === true
     if (before === 'running' && isSuspended === (was === 'suspended')) return
@@ -127,6 +111,29 @@ function observe(turn: Turn, seen: ObservedTask): void {
     gatherEnded(turn, tranche.id, task.task)
     checkEnd(turn, tranche.id, task.task)
   }
+}
+
+function observeQueued(
+  turn: Turn,
+  tranche: HostTranche,
+  { halt: was, expected_ms: expected, at_gate: wasAtGate, ...task }: HostTask,
+  status: Extract<ObservedTask['status'], { kind: 'queued' }>,
+): void {
+  const halt = status.held && 'held'
+  const detail = status.isDelayed ? clip(status.words ?? '', 500) : ''
+  const expected_ms = status.expectedEpochMs
+  const at_gate = status.isAtGate && 1
+  const isSame = halt === was && detail === task.detail && at_gate === wasAtGate
+  if (task.state === 'running' || (isSame && expected_ms === expected)) return
+  turn.view.put('hostTasks', taskKey(tranche.id, task.task), {
+    ...task,
+    ...(halt && { halt }),
+    ...(expected_ms && { expected_ms }),
+    ...(at_gate && { at_gate }),
+    detail,
+    revision: tranche.revision + 1,
+  })
+  changeTranche(turn, tranche.id)
 }
 
 /**

@@ -22,7 +22,7 @@ export function setRace(turn: Turn, id: JobId, task: number, race: Race | undefi
   changeJob(turn, id, all.length > 0 ? { races: all } : {})
 }
 
-/** Returns whether the host has the tranche, or is about to, and has not been told to stop it. */
+/** Returns whether the host has the tranche, or is about to, and its directive is not `stop`. */
 export function isActive(tranche: HomeTranche | undefined): boolean {
   const kind = tranche?.state.kind
   return (kind === 'awarded' || kind === 'live') && !tranche!.stop

@@ -277,7 +277,7 @@ t('[RACE-1] one of the last tasks of an array leaves its tranche alone', () => {
   )
 })
 
-t('[RACE-6] the copies of one user are bounded, and leave room for other users', () => {
+t('[RACE-6] the copies of one user are bounded, and leave capacity for other users', () => {
   const large = { coresTotal: 1_000, memoryMibTotal: 2 ** 24 }
   const { world, sites, home, job } = race()
   for (const site of sites) setCapacity(world, site, large)

@@ -4,12 +4,12 @@ import {
   parseCapacity,
   parseGpusPerNode,
   parseQuantity,
-} from '../../node/scheduler/kubernetes/capacity.ts'
-import { parseEvents, parseRows } from '../../node/scheduler/kubernetes/output.ts'
-import { capacityOutput, recorded } from '../fixtures/kubernetes/recorded.ts'
-import { mutateText } from './mutate.ts'
-import { requireThat } from './require-that.ts'
-import type { Target } from './target.ts'
+} from '../../../node/scheduler/kubernetes/capacity.ts'
+import { parseEvents, parseRows } from '../../../node/scheduler/kubernetes/output.ts'
+import { capacityOutput, recorded } from '../../fixtures/kubernetes/recorded.ts'
+import { mutateText } from '../mutate.ts'
+import { requireThat } from '../require-that.ts'
+import type { Target } from '../target.ts'
 
 const unusualValues = ['', '0', '-1', '256', '1e999', '9E', '.5', '%', '0-99999', '1970-01-01']
 

@@ -1,18 +1,18 @@
 // Fuzzes typed times, and the listings from which a scheduler's calendar is read.
 
-import { SchedulerFailure } from '../../node/scheduler/driver.ts'
-import { parseGridEngineCalendar } from '../../node/scheduler/grid-engine/calendar.ts'
-import { parseSlurmCalendar } from '../../node/scheduler/slurm/calendar.ts'
-import { fitChanges, type CalendarNode } from '../../protocol/rules/market/calendar.ts'
-import { epochMsOf, fixedZone, parsePastTime } from '../../protocol/scripts/job-times.ts'
-import { readTime } from '../../protocol/scripts/options/begin-time.ts'
+import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
+import { parseGridEngineCalendar } from '../../../node/scheduler/grid-engine/calendar.ts'
+import { parseSlurmCalendar } from '../../../node/scheduler/slurm/calendar.ts'
+import { fitChanges, type CalendarNode } from '../../../protocol/rules/market/calendar.ts'
+import { epochMsOf, fixedZone, parsePastTime } from '../../../protocol/scripts/job-times.ts'
+import { readTime } from '../../../protocol/scripts/options/begin-time.ts'
 import {
   gridEngineListings,
   listedEpochMs,
   slurmListings,
-} from '../node/scheduler/calendar-listings.ts'
-import { requireThat } from './require-that.ts'
-import type { Target } from './target.ts'
+} from '../../node/scheduler/calendar-listings.ts'
+import { requireThat } from '../require-that.ts'
+import type { Target } from '../target.ts'
 
 const need = {
   cores: 1,
