@@ -112,6 +112,15 @@ function notesText(
         (beginsEpochMs === undefined ? 'now' : 'the begin time'),
     )
   }
+  const best = response.plans.find((plan) => plan.best)
+  const mayMove =
+    best !== undefined &&
+    best.startsEpochMs >
+      (beginsEpochMs ?? response.madeEpochMs) + (best.transferSeconds ?? 0) * 1_000 &&
+    response.sites.filter(isBidder).length > best.sites.length
+  if (mayMove) {
+    lines.push(`without --take, the job may start sooner at another site, at that site's price`)
+  }
   const planned = new Set(response.plans.flatMap((plan) => plan.sites.map(({ site }) => site)))
   for (const row of response.sites) {
     const terms = planned.has(row.site) ? bidTermsText(row) : undefined

@@ -55,7 +55,7 @@ import {
 import { outageAtStart } from './outage.ts'
 import { controlPacked } from './packing/control.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
-import { promoteGuests } from './promotion.ts'
+import { promoteGuests, promotionFault } from './promotion.ts'
 import { memoizingShell, watchRecords } from './query-batching.ts'
 import { submitOrExplain, testRequest } from './rejections.ts'
 import {
@@ -163,7 +163,7 @@ export class BatchDriver implements Driver {
   }
 
   async findings(): Promise<DriverFindings> {
-    return { submissions: this.#reservations?.fault() }
+    return { submissions: this.#reservations?.fault() ?? promotionFault(this.#session) }
   }
 
   /** Succeeds even if the scheduler is unreachable. */

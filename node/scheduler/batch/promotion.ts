@@ -2,8 +2,9 @@
 //
 // Invariant: a job with a held task is never changed. In Slurm, a job hold is a priority too.
 
+import { clip } from '../../../protocol/base/clip.ts'
 import { clock } from '../../system/clock.ts'
-import { SchedulerFailure } from '../driver.ts'
+import { SchedulerFailure, type DriverFinding } from '../driver.ts'
 import { rankOf } from '../rank.ts'
 import { submitCommandOf } from './submit-tranche.ts'
 import {
@@ -59,10 +60,24 @@ async function promote(
   )
   const localArgv = submitCommandOf(dialect, local, session.capacity!)
   if (!localArgv || !phases.has('queued') || phases.has('held') || phases.has('stuck')) return false
-  let isDone = true
+  tranche.promotionRefusal = undefined
   for (const command of dialect.promote!(targetOf(tranche, tranche.jobId!, 'all'), localArgv)) {
-    const { code } = await shell.run({ ...command, account: local.account }, signal)
-    isDone &&= code === 0
+    const { code, stdout, stderr } = await shell.run({ ...command, account: local.account }, signal)
+    if (code !== 0) tranche.promotionRefusal = clip(`${stderr} ${stdout}`.trim(), 200)
   }
-  return isDone
+  return tranche.promotionRefusal === undefined
+}
+
+/** Reports the pending guest jobs whose priority the scheduler has refused to raise. */
+export function promotionFault(session: Session | undefined): DriverFinding | undefined {
+  const refused = [...(session?.tranches.values() ?? [])].find(
+    ({ promotionRefusal, tasks }) =>
+      promotionRefusal !== undefined && tasks.some(({ status }) => status.kind === 'queued'),
+  )
+  return (
+    refused && {
+      text: `cannot raise the priority of guest job ${refused.jobId}: ${refused.promotionRefusal}`,
+      todo: "grant that right (in Grid Engine, with 'qconf -ao' for the daemon's user), or raise guests.yield_for",
+    }
+  )
 }

@@ -48,6 +48,8 @@ export interface Tranche {
   hasIdleJobs: boolean
   /** The next attempt to raise the priority of a guest job, if there has been one. */
   promotionEpochMs?: number
+  /** The scheduler's message if it has refused that. */
+  promotionRefusal?: string | undefined
   /** Settles when the last call of `inTurn` has completed. */
   turn?: Promise<unknown>
   /** The outcome of a submission was unknown, so the tranche may have several jobs. */

@@ -13,10 +13,19 @@ import type { Job } from '../model/home-records.ts'
 import { setTimer, type Turn } from '../model/turn.ts'
 import { labelOf, shownJob } from './archive/job-numbers.ts'
 import { checkConstraints } from './constraints.ts'
+import { reservedByCopies } from './copies/races.ts'
+import { dropCopies } from './copies/right-to-run.ts'
 import { tooLate } from './deadlines.ts'
 import { inheritAgain } from './inherited-inputs.ts'
 import { wakeJob } from './queue/classes.ts'
-import { changeJob, closeContract, documentOf, openContracts, unplaced } from './records.ts'
+import {
+  changeJob,
+  closeContract,
+  documentOf,
+  openContracts,
+  unplaced,
+  tasksOf,
+} from './records.ts'
 import { whyFamilyUnchanged } from './users/children.ts'
 import { countQueues, queueRefusal } from './users/queues.ts'
 import { setBudget, whyBudgetTooLow } from './users/token-budgets.ts'
@@ -69,11 +78,21 @@ export function alter(
     constraint.at_most !== undefined ||
     constraint.sites_max !== undefined
   if (changesTerms) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
+  // [RACE-1] Unlike an original, a copy can be placed again without delaying the job at its home.
+  const isUnfunded = documentOf(turn, job.id).budget < job.spent + job.reserved
+  if (changesTerms || isUnfunded) dropCopies(turn, job.id, tasksOf(before))
   wakeJob(turn, job.id)
   const left = job.total - rangesSize(unplaced(job))
   const rest =
     changesTerms && left > 0 ? `; tasks already placed or finished are unchanged (${left})` : ''
   return ok({ detail: `altered: ${names.join(', ')}${rest}`, told: [] })
+}
+
+/** Returns the amount that cancelling the job's copies releases. */
+function releasable(turn: Turn, { races = [] }: Job): bigint {
+  return races
+    .filter(({ stage }) => stage.kind !== 'granted')
+    .reduce((sum, race) => sum + reservedByCopies(turn, race), 0n)
 }
 
 /** Returns a field's display name: `at most` for `at_most`, `walltime` for `walltime_seconds`. */
@@ -92,7 +111,7 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
   if (constraint.as_owner) {
     return { reason: 'malformed', detail: 'as_owner can be set only at submission' }
   }
-  const committed = job.spent + job.reserved
+  const committed = job.spent + job.reserved - releasable(turn, job)
   if (constraint.budget !== undefined && constraint.budget < committed) {
     return {
       reason: 'state',
@@ -123,7 +142,9 @@ function checkChange(turn: Turn, job: Job, request: JobRequest): Refused | undef
       reason: 'state',
       detail:
         `all tasks of job ${shownJob(job)} are already placed and keep their awarded terms; use ` +
-        'gridnode job requeue to place them again',
+        (constraint.sites && job.races
+          ? 'gridnode job move --to, which keeps their places at those sites'
+          : 'gridnode job requeue to place them again'),
     }
   }
   if (constraint.requirements !== undefined && constraint.requirements !== '') {

@@ -259,6 +259,16 @@ t("[RACE-1] the owner's hold cancels the copies, even at their gates", () => {
   assert.equal([execute(), states()], [undefined, ['original', 'stop', 'stop']])
 })
 
+t('[RACE-1] a lower budget or price limit cancels the copies, and keeps the original', () => {
+  const cent = microcredits(10_000n)
+  for (const change of [{ budget: cent }, { at_most: { core_hour: cent } }]) {
+    const { world, home, job, states, record } = race()
+    ask(world, home, job, request({ verb: 'alter', change }))
+    pass(world, 200_000)
+    assert.equal([states(), record().reserved], [['original', 'stop', 'stop'], 0n])
+  }
+})
+
 t('[RACE-1] one of the last tasks of an array leaves its tranche alone', () => {
   const { world, home, b, see, execute, grantToB, running, unstarted, task, record } = race(
     { tasks: '0-2', array: 1 },
