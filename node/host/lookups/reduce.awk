@@ -110,7 +110,8 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   if (error == "" && call == "execve" && rest ~ /^"[^"]*\/mkdir", / && rest !~ /, "(-[a-z]*p[a-z]*|--parents)"/) claimer = $1
   if (error == "EXDEV" && call ~ /^rename/) moved("failed", rest)
   else if (moves && error == "" && call ~ /^(rmdir|unlink)/) moved("copied", rest)
-  if (error == "" && call !~ /^(getdents|f?chdir|mkdir)/) next
+  isSource = error == "" && call ~ /^(rename|link)/ && index(watched, "/")
+  if (error == "" && !isSource && call !~ /^(getdents|f?chdir|mkdir)/) next
   if (match(rest, /\/[.]gridnode-home"/)) { note("home", substr(rest, 2, RSTART - 2) "/."); next }
   if (index(rest, "\"/.gridnode-end\"") == 1) exit
   if (call == "ptrace") { if (error == "EPERM") note("traced", "/"); next }
@@ -120,6 +121,7 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   path = substr(rest, 2, RLENGTH - 2)
   rest = substr(rest, RLENGTH + 1)
   if (path !~ /^\//) path = (base != "" ? base : ($1 in directory) ? directory[$1] : latest) "/" path
+  if (isSource) { watch(normalized(path)); next }
   if (error == "" && call ~ /^mkdir/ && $1 == claimer) note("claimed", normalized(path))
   if (error == "") { if (call == "chdir") enter(normalized(path)); else note("created", path) }
   else if (error !~ /^(ENOEN|ENOTD|EACCE|EROFS)/) next

@@ -75,6 +75,16 @@ t('[NATIVE-14] only the reading of files with watched names is recorded', async 
   assert.equal([await code, lines()], [0, ['read /job/run12.log']])
 })
 
+t('[NATIVE-14] renaming or linking a watched file counts as reading it', async (ctx) => {
+  const script = 'touch s1 s2; mv s1 old; ln ./s2 other'
+  const { code, lines } = start(ctx, script, { GRIDNODE_RECORD_LOOKUPS: '1,/s0' })
+  assert.equal(await code, 0)
+  assert.equal(
+    lines().filter((line) => line.startsWith('read')),
+    ['read /job/s1', 'read /job/s2'],
+  )
+})
+
 t('[MISS-1] the command keeps its streams, descriptors, variables and signals', async (ctx) => {
   const { child, code, cwd } = start(
     ctx,

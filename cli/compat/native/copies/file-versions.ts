@@ -2,7 +2,7 @@
 // keep writing to the same directories, so not every change can count.
 //
 // Invariant: a change is tolerated only if the task's lookups would show that it used the file, or if
-// the file is the standard output or error of a job and the script does not name it.
+// the file is the recent standard output or error of a job and the script does not name it.
 
 import { basename, relative } from 'node:path'
 import { watchedNameOf } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -72,9 +72,10 @@ export function compareFiles(
   const isTolerated = (path: string): boolean => {
     const [was, is] = [old.get(path), current.get(path)]
     if (named.certain.has(path) || is?.startsWith('layer')) return false
-    if (outputs.has(path)) return true
-    if (!isChecked || !hasSiblings) return false
     const isWatched = before.watched.includes(watchedNameOf(basename(path)) ?? '')
+    // An input such as `mesh.e1` can be named like an output.
+    if (outputs.has(path)) return was === undefined || isWatched
+    if (!isChecked || !hasSiblings) return false
     // A word such as `out.$SLURM_JOB_ID` also matches the files of other tasks.
     const isLikelyInput = named.guessed.has(path) && !/\d/.test(relative(planned.share.root, path))
     return !isLikelyInput && (was === undefined || (isWatched && was.startsWith('file')))

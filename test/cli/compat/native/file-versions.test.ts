@@ -34,13 +34,14 @@ for (const [change, circumstances, expected] of [
   ['touch new', { hasSiblings: false }, 'stale'],
   ['touch new', { isChecked: false, isFixed: true }, 'usable'],
   ['echo >>table', {}, 'usable'],
+  ['echo >>old.out', {}, 'stale'],
   ['touch slurm-2.out', { isChecked: false }, 'usable'],
 ] as const) {
   t(`[NATIVE-14] ${change} ${JSON.stringify(circumstances)}: ${expected}`, async (ctx) => {
     const { cwd, env } = (await shareBench(ctx, {})).rig
     const shell = (text: string) => execFileSync('sh', ['-ec', text], { cwd })
     shell(
-      'touch -d @1 INCAR table; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link',
+      'touch -d @1 INCAR table old.out; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link',
     )
     const context = { terminal: { cwd, env, nowEpochMs: () => 0 } } as unknown as Context
     const job = {
