@@ -13,7 +13,7 @@ import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts
 import { notifyLosers } from './auction.ts'
 import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
-import { noteCopyReport } from './copies/races.ts'
+import { noteCededReport } from './copies/races.ts'
 import { noteSetupFailure } from './failures/outcomes.ts'
 import { notePreemption } from './interruptible/preemption.ts'
 import { leaseUntil } from './leases.ts'
@@ -273,7 +273,7 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
     if (!rangesHave(tranche.ceded ?? [], task.task)) {
       onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
     } else if (task.state === 'ended') removeOpenTasks(turn, tranche.id, [[task.task, task.task]])
-    else if (tranche.copy && isNewest) noteCopyReport(turn, tranche, task)
+    else if (isNewest) noteCededReport(turn, tranche, task)
   }
   changeJob(turn, tranche.job, {})
   freeIfLocalDone(turn, tranche.id)

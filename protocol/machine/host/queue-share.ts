@@ -6,6 +6,7 @@ import { isOverShare, type HomeLoad } from '../../rules/market/backlog.ts'
 import type { QueueShare } from '../../rules/market/bid.ts'
 import type { Turn } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
+import { homeOfCopy } from './copies/gates.ts'
 import { slotsUsedBy, usesCapacity } from './records.ts'
 import { isRental } from './rentals/bookings.ts'
 
@@ -36,6 +37,20 @@ export function queueShareOf(turn: Turn, home: SiteName, queue: string | undefin
     coresWaiting: homes === 1 ? backlog : Math.min(backlog, own.waiting),
     homes,
     isOwn: home === self.site,
-    isExceeded: home !== self.site && isOverShare(own, [...loads.values()], cores),
+    isExceeded:
+      home !== self.site &&
+      isOverShare(
+        { ...own, waiting: Math.max(0, own.waiting - coresOfCopies(turn, home, queue)) },
+        [...loads.values()],
+        cores,
+      ),
   }
+}
+
+/** Most copies never run here, and a wide one would keep all other jobs of its home out of the queue. */
+function coresOfCopies({ view }: Turn, home: SiteName, queue: string | undefined): number {
+  return view.having('hostTranches', homeOfCopy, home).reduce((sum, [, tranche]) => {
+    const contract = view.get('hostContracts', tranche.contract)
+    return contract && contract.queue === queue ? sum + coresFor(contract, 1) : sum
+  }, 0)
 }

@@ -14,6 +14,7 @@ import type { HostTask, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { claimIfDue } from './claims.ts'
+import { onGateExpired } from './copies/gates.ts'
 import { noteExit, noteSetupFailure } from './failures/local-faults.ts'
 import { changeTranche, keepsCheckpoints, noteRanHere, releaseSlots } from './records.ts'
 import { usageOfRun } from './routing/units.ts'
@@ -105,6 +106,7 @@ function observe(turn: Turn, seen: ObservedTask): void {
   releaseSlots(turn, tranche.contract, 1, before === 'running' ? 1 : 0)
   if (ran) noteRanHere(turn, tranche.contract, endedEpochMs - startedEpochMs)
   changeTranche(turn, tranche.id, { open: tranche.open - 1 })
+  if (tranche.gate === 'closed' && seen.status.how === 'stopped') onGateExpired(turn, tranche)
   if (collect) {
     turn.effects.push({ kind: 'collectTask', tranche: tranche.id, task: task.task })
   } else {

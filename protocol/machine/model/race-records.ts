@@ -25,8 +25,8 @@ export interface Copy extends Placement {
 }
 
 export type RaceStage =
-  /** The original has the right to run. */
-  | { readonly kind: 'queued' }
+  /** The original has the right to run. After a release, its hold should end by this time. */
+  | { readonly kind: 'queued'; readonly untilEpochMs?: number }
   /** A copy has cores, and the original is being held. */
   | { readonly kind: 'holding'; readonly untilEpochMs: number }
   /** The original is held. The winner has the right to run, and has not reported its start. */
@@ -41,6 +41,8 @@ export interface Race {
   readonly tried: readonly SiteName[]
   /** The original was not held in time, so the task gets no further copy. */
   readonly isClosed?: true
+  /** The original was released in its scheduler after the grant, and must be cancelled. */
+  readonly hasOriginalStarted?: true
 }
 
 /** Marks the tranche of a copy until its task has started. */

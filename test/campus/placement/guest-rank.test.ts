@@ -39,3 +39,14 @@ t(
     assert.match(await root.run(`qstat -j ${guest}`), /^reserve: +y/m)
   },
 )
+
+t('[GUEST-5] health reports a priority that the daemon may not raise', async () => {
+  const root = campus.site('sge').user('root')
+  await root.run('qconf -do gridnode')
+  await campus.site('slurm').user('ada').run(submit)
+  await eventually(async () =>
+    /cannot\s+raise\s+the\s+priority/.test(
+      (await campus.site('sge').user('gridnode').attempt('gridnode health')).out,
+    ),
+  )
+})

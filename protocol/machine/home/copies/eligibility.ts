@@ -2,7 +2,7 @@
 
 import type { SiteName } from '../../../base/ids.ts'
 import { rangesHave, rangesSize, rangesValues, subtractRanges } from '../../../base/ranges.ts'
-import { zeroMicrocredits } from '../../../base/units.ts'
+import { zeroMicrocredits, clampMicrocredits } from '../../../base/units.ts'
 import { traitsOf } from '../../../rules/jobs/platform/scheduler-traits.ts'
 import { gateSeconds } from '../../../rules/jobs/run.ts'
 import type { RankedBid } from '../../../rules/market/award.ts'
@@ -11,7 +11,8 @@ import type { QueuedTranche } from '../../model/queue-records.ts'
 import type { Race } from '../../model/race-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
-import { documentOf, isRecalled } from '../records.ts'
+import { documentOf, isRecalled, payableAt } from '../records.ts'
+import { withinAllowance } from '../users/allowances.ts'
 import { isActive, raceOf } from './races.ts'
 
 /** [RACE-6] */
@@ -44,6 +45,12 @@ export function acceptsCopyOf(turn: Turn, job: Job, site: SiteName): boolean {
 export function hasOtherLoad({ view }: Turn, site: SiteName): boolean {
   const offer = view.get('offers', site)?.offer
   return !!offer?.cores_other && traitsOf(offer.scheduler).hasOtherUsers
+}
+
+/** [RACE-2] Returns whether the site may be keeping its idle cores for one of those jobs. */
+export function isSlotDoubtful(turn: Turn, site: SiteName): boolean {
+  const offer = turn.view.get('offers', site)?.offer
+  return offer?.copies === 1 && offer.tasks_queued > 0 && hasOtherLoad(turn, site)
 }
 
 /** The owner has chosen the sites of a plan or a rental, and a site limit leaves no other. */
@@ -129,6 +136,38 @@ function isWaitingCopy(tranche: HomeTranche): boolean {
 
 function userOfCopy(tranche: HomeTranche): string | undefined {
   return isWaitingCopy(tranche) ? tranche.copy!.user : undefined
+}
+
+function hostOfCopy(tranche: HomeTranche): string | undefined {
+  return isWaitingCopy(tranche) ? tranche.host : undefined
+}
+
+/**
+ * [RACE-5] Returns whether one more copy leaves as much credit and allowance to other jobs as all
+ * copies take. `added` is what it reserves.
+ */
+export function leavesFunds(
+  turn: Turn,
+  job: Job,
+  { bid: { host }, taskCap }: RankedBid,
+  added: bigint,
+): boolean {
+  const { view, self } = turn
+  const credit = view
+    .having('homeTranches', hostOfCopy, host)
+    .reduce(
+      (sum, [, { contract }]) => sum + view.get('homeContracts', contract)!.taskCap,
+      2n * taskCap,
+    )
+  const allowance = clampMicrocredits(
+    view
+      .having('homeTranches', userOfCopy, job.user)
+      .reduce((sum, [, { cap }]) => sum + cap, added > 0n ? 2n * added : 0n),
+  )
+  return (
+    (host === self.site || credit <= payableAt(turn, job.id, host)) &&
+    (added <= 0n || withinAllowance(turn, documentOf(turn, job.id), allowance) === allowance)
+  )
 }
 
 /** [RACE-6] Returns whether the user may have one more copy, which stages this many bytes. */

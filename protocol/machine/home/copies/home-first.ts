@@ -12,6 +12,7 @@ import {
   hasOtherLoad,
   isWithinBounds,
   acceptsCopyOf,
+  isSlotDoubtful,
 } from './eligibility.ts'
 
 /** [RACE-2] Returns whether the job's only pending task goes to its home instead of `winner`. */
@@ -26,8 +27,11 @@ export function queuesAtHome(
   if (!own || own === winner || own.bid.slots > 0 || own.bid.queue_slots === 0) return false
   if (rangesSize(job.waiting) !== 1 || own.taskCap > budgetLeft(turn, job)) return false
   if (!acceptsCopies(turn, site) || !allowsCopies(turn, job)) return false
-  if (documentOf(turn, job.id).policy === 'cheapest') return false
   const { host, slots } = winner.bid
+  const isDoubtful = isSlotDoubtful(turn, host) && winner.rank <= own.rank
+  if (documentOf(turn, job.id).policy === 'cheapest')
+    return isDoubtful && own.taskCap <= winner.taskCap
+  if (isDoubtful) return true
   const getsCopy =
     acceptsCopyOf(turn, job, host) && isWithinBounds(turn, job.user, bytesAtRisk(winner))
   return slots > 0 ? getsCopy && hasOtherLoad(turn, host) : getsCopy || winner.rank <= own.rank

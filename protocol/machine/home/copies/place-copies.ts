@@ -24,6 +24,7 @@ import {
   mayTry,
   openRaceOf,
   acceptsCopyOf,
+  leavesFunds,
 } from './eligibility.ts'
 import { reservedByCopies, reserveOnce, setRace, withoutCopies } from './races.ts'
 
@@ -54,7 +55,9 @@ export function placeCopies(turn: Turn, id: JobId, key: string, tasks: Ranges): 
     const isUsed = entry.awarded > 0 || entry.copies || entry.expiresEpochMs <= turn.now
     const isAvoided = isFrozen(turn.view, bid.host) || hasReturnedTasks(turn, job, bid.host)
     if (leftOut || isUsed || isAvoided) return []
-    return rankedBid(turn, id, { ...entry, bid: withinOrder(turn, job, bid) })
+    // A task that has left the home's order must still be able to start there.
+    const allowed = bid.host === turn.self.site ? bid : withinOrder(turn, job, bid)
+    return rankedBid(turn, id, { ...entry, bid: allowed })
   })
   const group = ({ bid }: RankedBid): number =>
     bid.slots > 0 ? 0 : bid.host === turn.self.site ? 1 : 2
@@ -63,7 +66,8 @@ export function placeCopies(turn: Turn, id: JobId, key: string, tasks: Ranges): 
   for (const bidder of ranked) {
     const entry = entries.get(bidder.bid.host)!
     const copies = placeAt(turn, id, { bidder, entry }, tasks)
-    if (copies > 0) setEntry(turn, key, bidder.bid.host, { ...entry, copies })
+    const { leftOut: _, ...used } = entry
+    if (copies > 0) setEntry(turn, key, bidder.bid.host, { ...used, copies })
     placed += copies
   }
   return placed
@@ -109,6 +113,8 @@ function isWorthwhile(turn: Turn, job: Job, race: Race, bidder: RankedBid): bool
     mayTry(turn, race, bidder.bid.host) &&
     (added <= 0n || documentOf(turn, job.id).policy !== 'cheapest') &&
     added <= budgetLeft(turn, job) + reservedByCopies(turn, race) &&
+    (bidder.bid.slots > 0 ||
+      leavesFunds(turn, job, bidder, added - reservedByCopies(turn, race))) &&
     isWithinBounds(turn, job.user, bytesAtRisk(bidder)) &&
     !finishesLater(turn, job, race, bidder)
   )

@@ -78,10 +78,15 @@ export function withoutCopies(turn: Turn, race: Race, copies: readonly Copy[]): 
   return { ...race, copies: race.copies.filter((copy) => !copies.includes(copy)) }
 }
 
-/** Records the latest report of a copy that has no right to run. */
-export function noteCopyReport(turn: Turn, tranche: HomeTranche, report: TaskReport): void {
+/** Records the latest report of a placement that has no right to run. */
+export function noteCededReport(turn: Turn, tranche: HomeTranche, report: TaskReport): void {
   const race = raceOf(turn.view.get('jobs', tranche.job)!, report.task)
   if (!race) return
+  if (tranche.id === race.original.tranche) {
+    if (report.state === 'queued') return
+    return setRace(turn, tranche.job, race.task, { ...race, hasOriginalStarted: true })
+  }
+  if (!tranche.copy) return
   // [COPY-4] A host that ignores the gate must not win the task by it.
   if (report.state !== 'queued') return stopTranche(turn, tranche.id)
   const copies = race.copies.map((copy): Copy => {

@@ -14,8 +14,8 @@ import {
 import { gateSeconds, unstartedTask } from '../../../rules/jobs/run.ts'
 import { latestStart } from '../../../rules/market/deadlines.ts'
 import { isFrozen } from '../../ledger/evidence.ts'
-import type { HomeTask, Job } from '../../model/home-records.ts'
-import type { Copy, Placement, Race } from '../../model/race-records.ts'
+import type { HomeTask, HomeTranche, Job } from '../../model/home-records.ts'
+import type { Copy, Placement, Race, RaceStage } from '../../model/race-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, count, isUp, setTimer, type Turn } from '../../model/turn.ts'
 import { scheduleStartCheck, strictTimes } from '../deadlines.ts'
@@ -38,6 +38,7 @@ import {
 
 /** A host repeats the report of a copy at its gate every 2 s, so an older one means trouble. */
 const reportAgeMsMax = 10_000
+const releaseMsMax = 120_000
 
 /** Advances the races of a job as far as their state allows. Idempotent. */
 export function reviewRaces(turn: Turn, id: JobId): void {
@@ -48,9 +49,8 @@ export function reviewRaces(turn: Turn, id: JobId): void {
     const known = turn.view.get('homeTasks', taskKey(id, race.task))!
     const next = (race.stage.kind === 'granted' ? followWinner : review)(turn, race, known)
     if (next !== race) setRace(turn, id, race.task, next)
-    if (next && next.stage.kind !== 'queued' && next.stage.untilEpochMs > turn.now) {
-      dueEpochMs = Math.min(dueEpochMs, next.stage.untilEpochMs)
-    }
+    const { untilEpochMs = 0 } = next?.stage ?? {}
+    if (untilEpochMs > turn.now) dueEpochMs = Math.min(dueEpochMs, untilEpochMs)
   }
   setTimer(turn, `race/${id}`, dueEpochMs === Infinity ? undefined : dueEpochMs)
 }
@@ -81,8 +81,28 @@ function review(turn: Turn, before: Race, known: HomeTask): Race | undefined {
   const isQueued = known.state === 'queued' && known.tranche === race.original.tranche
   // Whatever has withdrawn the task also takes over a hold.
   if (!isQueued || isWithdrawn(turn, known)) return void withoutCopies(turn, race, race.copies)
-  if (race.stage.kind === 'queued') return ready ? holdOriginal(turn, race, known) : race
-  return awaitHold(turn, race, known, ready)
+  if (race.stage.kind !== 'queued') return awaitHold(turn, race, known, ready)
+  if (known.report?.halt) return awaitRelease(turn, race, known)
+  if (ready) return holdOriginal(turn, race, known)
+  return race.stage.untilEpochMs && !race.isClosed ? { ...race, stage: { kind: 'queued' } } : race
+}
+
+function release(turn: Turn, tranche: HomeTranche, task: number): RaceStage {
+  sendControl(turn, tranche, { verb: 'release', tasks: only(task) })
+  return { kind: 'queued', untilEpochMs: turn.now + releaseMsMax }
+}
+
+/**
+ * No new hold is sent meanwhile, because this one would be mistaken for it. An original that its
+ * scheduler does not release is recalled.
+ */
+function awaitRelease(turn: Turn, race: Race, known: HomeTask): Race {
+  if (turn.now < (race.stage.untilEpochMs ?? Infinity)) return race
+  if (hasOpenCommands(turn, known)) {
+    return { ...race, stage: { kind: 'queued', untilEpochMs: turn.now + releaseMsMax } }
+  }
+  holdForRecall(turn, turn.view.get('homeTranches', known.tranche)!, only(race.task))
+  return { ...race, stage: { kind: 'queued' } }
 }
 
 function withUsableCopies(turn: Turn, race: Race, known: HomeTask): Race {
@@ -116,8 +136,7 @@ function hasOpenCommands({ view }: Turn, { tranche }: HomeTask): boolean {
 }
 
 function holdOriginal(turn: Turn, race: Race, known: HomeTask): Race {
-  // A hold that is reported already may be about to end, and would be mistaken for this one.
-  if (known.report?.halt || hasOpenCommands(turn, known)) return race
+  if (hasOpenCommands(turn, known)) return race
   // The owner's process holds a native task when it sees this stage.
   const tranche = turn.view.get('homeTranches', known.tranche)
   if (tranche && (tranche.state.kind !== 'live' || !isUp(turn, tranche.host))) return race
@@ -139,12 +158,12 @@ function awaitHold(turn: Turn, race: Race, known: HomeTask, ready: Copy | undefi
   }
   const isOverdue = race.stage.kind === 'holding' && turn.now >= race.stage.untilEpochMs
   if (!isHeld && !isOverdue && (tranche || ready)) return race
-  if (tranche) sendControl(turn, tranche, { verb: 'release', tasks: only(race.task) })
+  const stage: RaceStage = tranche ? release(turn, tranche, race.task) : { kind: 'queued' }
   // A hold that has not been reported may still be, so no later report of one could be trusted.
   const isClosed = isOverdue && !isHeld
   const lost = race.copies.filter(({ isAtGate }) => isClosed || isAtGate)
   const left = reserveOnce(turn, withoutCopies(turn, race, lost))
-  return { ...left, stage: { kind: 'queued' }, ...(isClosed && { isClosed }) }
+  return { ...left, stage, ...(isClosed && { isClosed }) }
 }
 
 /** Gives a task whose original is gone to a copy that has cores, or else to the one at the home. */
@@ -226,8 +245,8 @@ function followWinner(turn: Turn, race: Race, known: HomeTask): Race | undefined
   const { view } = turn
   const { original, task } = race
   const winner = race.copies[0]!
-  if (known.state === 'queued' && known.tranche === winner.tranche)
-    return awaitStart(turn, race, known)
+  const isStarting = known.state === 'queued' && known.tranche === winner.tranche
+  if (isStarting && !race.hasOriginalStarted) return awaitStart(turn, race, known)
   const isReturned = rangesHave(jobOf(turn, known).waiting, task)
   const tranche = view.get('homeTranches', original.tranche)
   if (!tranche) return isReturned && !known.checkpoint ? returnNative(turn, race, known) : undefined
@@ -236,12 +255,11 @@ function followWinner(turn: Turn, race: Race, known: HomeTask): Race | undefined
   // A silent winner keeps its reservation, because its run may still be adopted.
   if (isReturned && state.kind === 'live' && reported.tasks === 0) reserve(turn, winner, 0n)
   const isFunded = original.taskCap <= original.reserved + budgetLeft(turn, jobOf(turn, known))
-  if (isReturned && isFunded && mayRunAt(turn, original, known)) {
+  if (isReturned && isFunded && !race.hasOriginalStarted && mayRunAt(turn, original, known)) {
     const restored = assign(turn, original, task)
     const report = { ...unstartedTask, task, halt: 'held' } as const
     change(turn, 'homeTasks', taskKey(known.job, task), { report })
-    sendControl(turn, tranche, { verb: 'release', tasks: only(task) })
-    return { ...race, original: restored, copies: [], stage: { kind: 'queued' } }
+    return { ...race, original: restored, copies: [], stage: release(turn, tranche, task) }
   }
   reserve(turn, original, 0n)
   if (rangesSize(tranche.tasks) === 1) stopTranche(turn, tranche.id)

@@ -9,7 +9,7 @@ import type { OpenRound, QueuedTranche } from '../../model/queue-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { withinConstraints } from '../constraints.ts'
-import { acceptsCopyOf, lastRaces } from '../copies/eligibility.ts'
+import { acceptsCopyOf, lastRaces, isSlotDoubtful } from '../copies/eligibility.ts'
 import { placeCopies } from '../copies/place-copies.ts'
 import { copiedTasks } from '../native/copies.ts'
 import { closeContract, openContracts } from '../records.ts'
@@ -82,6 +82,8 @@ function recallForBids(turn: Turn, job: Job, round: OpenRound, { entries }: Auct
     const isShorter = now > patientUntil(queued) && !hasCopies && mayChangeQueue(turn, queued)
     for (const other of bids) {
       const { bid, startMs, taskMs } = other
+      if (job.total === 1 && isSlotDoubtful(turn, bid.host) && !mayChangeQueue(turn, queued))
+        continue
       // Nothing bounds the wait of a late task, so it also moves to a slower site.
       if (2 * startMs > waitMs || (!isLate && startMs + taskMs >= endMs)) continue
       const waves = 1 + Math.floor((waitMs / 2 - startMs) / taskMs)

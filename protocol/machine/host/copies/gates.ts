@@ -3,7 +3,7 @@
 import { rangesSize } from '../../../base/ranges.ts'
 import type { HostTranche } from '../../model/host-records.ts'
 import { taskKey } from '../../model/tables.ts'
-import { change, type Turn } from '../../model/turn.ts'
+import { change, isUp, setTimer, type Turn } from '../../model/turn.ts'
 import { rentedTime } from '../rentals/bookings.ts'
 
 /** [COPY-1] The home may have acted on an earlier offer. The prefix means a temporary refusal [RUN-9]. */
@@ -27,5 +27,20 @@ export function openGate(turn: Turn, tranche: HostTranche): void {
   if (gate === 'closed') change(turn, 'hostTranches', id, { gate: 'open' })
   if (isAtGate(turn, tranche) || (gate === 'closed' && phase === 'running')) {
     turn.effects.push({ kind: 'openGate', tranche: id })
+  }
+}
+
+/** Groups the copies that have no right to run. */
+export function homeOfCopy({ home, gate, open }: HostTranche): string | undefined {
+  return gate === 'closed' && open > 0 ? home : undefined
+}
+
+/** [COPY-2] The other copies of an unreachable home would each idle their cores too. */
+export function onGateExpired(turn: Turn, { home }: HostTranche): void {
+  if (isUp(turn, home)) return
+  for (const [, { id, phase }] of turn.view.having('hostTranches', homeOfCopy, home)) {
+    if (phase !== 'running') continue
+    change(turn, 'hostTranches', id, { notice: `${home} was unreachable when a copy had cores` })
+    setTimer(turn, `stop/${id}`, turn.now)
   }
 }

@@ -151,6 +151,22 @@ t('[RECALL-1] a job gets copies after 30 s if other jobs have taken its free slo
   assert.equal(copies(), 2)
 })
 
+t('[RACE-5] a copy that must wait leaves half of the credit to other jobs', () => {
+  const large = { cores: 4, walltime_seconds: 15_000, budget: microcredits(10n ** 9n) }
+  assert.equal(race({ ...large, cores: 3 }, [{}]).states(), ['original', 'closed'])
+  assert.equal(race(large, [{}]).states(), ['original', undefined])
+  assert.equal(race(large, [{ coresFree: 4 }]).states(), ['original', 'closed'])
+})
+
+t('[RACE-2] [BID-13] behind a wide job, the next job is still queued at all three sites', () => {
+  const { world, home, b, job } = race({ cores: 8, budget: microcredits(10n ** 9n) })
+  submitJob(world, b, jobWith({ ...job.document, cores: 1 }))
+  const next = jobWith({ ...job.document, cores: 1 })
+  submitJob(world, home, next)
+  pass(world, 5_000)
+  assert.equal(view(home).get('jobs', next.id)!.races![0]!.copies.length, 2)
+})
+
 t('[RACE-3] a free slot at a third host replaces a copy', () => {
   const { world, sites, states } = race({}, [{}, {}, {}])
   pass(world, 150_000)
@@ -215,6 +231,43 @@ t('[RACE-4] a scheduler that does not hold the original ends the race', () => {
   pass(world, 61_000)
   assert.equal(execute(), 'release')
   assert.equal(states(), ['original', 'stop', 'stop'])
+})
+
+t('[RACE-4] an original that its scheduler does not release is placed again', () => {
+  const { world, b, see, execute, grantToB, unstarted } = race()
+  grantToB()
+  see(b, unstarted('stopped'))
+  assert.equal(execute(), 'release')
+  pass(world, 125_000)
+  assert.equal([execute(), execute()], ['hold', 'requeue'])
+})
+
+t('[RACE-4] an original that is released by hand after the grant is cancelled', () => {
+  const { home, see, grantToB, running, states } = race()
+  grantToB()
+  see(home, running())
+  assert.equal(states(), ['stop', 'open', 'stop'])
+})
+
+t('[RACE-2] a job without copies keeps its place beside a doubtful slot', () => {
+  const { world, states, execute } = race({ policy: 'cheapest' }, [
+    { coresFree: 4, tasksQueued: 1 },
+  ])
+  pass(world, 200_000)
+  assert.equal([states(), execute()], [['original', undefined], undefined])
+})
+
+t('[COPY-2] only one copy of an unreachable home waits at its gate', () => {
+  const { world, home, b, job, see, unstarted } = race({}, [{}])
+  submitJob(world, home, jobWith({ ...job.document, name: 'next' }))
+  submitStaged(world)
+  dispatch(world, b, { kind: 'peerWentDown', site: home.name })
+  see(b, unstarted('stopped'), () => true)
+  pass(world, 1_000, () => true)
+  assert.equal(
+    b.effects.filter(({ kind }) => kind === 'cancelTranche'),
+    [{ kind: 'cancelTranche', tranche: hostTranches(b)[1]!.id }],
+  )
 })
 
 t('[COPY-3] a lost grant is repeated, also after a restart of the home', () => {
