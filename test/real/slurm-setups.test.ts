@@ -156,17 +156,21 @@ t(
   },
 )
 
-t('a job that an operator requeues with scontrol requeuehold is reported as held', async (ctx) => {
-  const rig = await rigOf(ctx)
-  const driver = await open(ctx, rig)
-  const submission = submissionOf(rig, '00000000000013aa', 'echo begun; sleep 8000')
-  const { localId } = assert.accepted(await driver.submit(submission, never))
-  await eventually(() => readOutput(submission, 0).stdout === 'begun\n')
-  await control('update', `jobid=${localId}`, 'requeue=1')
-  await control('requeuehold', localId)
-  const held = await until(driver, 'queued')
-  assert.equal(held.kind === 'queued' && held.held, true)
-})
+t(
+  '[COPY-3] after scontrol requeuehold, a task that has run is queued but not held',
+  async (ctx) => {
+    const rig = await rigOf(ctx)
+    const driver = await open(ctx, rig)
+    const submission = submissionOf(rig, '00000000000013aa', 'echo begun; sleep 8000')
+    const { localId } = assert.accepted(await driver.submit(submission, never))
+    await eventually(() => readOutput(submission, 0).stdout === 'begun\n')
+    await control('update', `jobid=${localId}`, 'requeue=1')
+    await control('requeuehold', localId)
+    const held = await until(driver, 'queued')
+    // A held task could be given to a copy, although it has started.
+    assert.equal(held.kind === 'queued' && held.held, undefined)
+  },
+)
 
 t('a partition that is down offers no cores, and the reason is reported', async (ctx) => {
   const rig = await rigOf(ctx)

@@ -21,7 +21,7 @@ t.before(async (ctx) => {
     },
   })
   for (const site of campus.sites) {
-    // A path in the job's own script would make the file an input.
+    // A path in the job's own script would be sent as an input.
     const root = site.user('root')
     await root.run('install -m 666 /dev/null /shared/starts')
     await root.run('cat >/usr/bin/note-start && chmod 755 /usr/bin/note-start', {
