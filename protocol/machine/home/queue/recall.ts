@@ -18,7 +18,7 @@ import {
   acceptsCopyOf,
 } from '../copies/eligibility.ts'
 import { reservedByCopies } from '../copies/races.ts'
-import { documentOf, runningAuction } from '../records.ts'
+import { documentOf, runningAuction, ownTasksLeft } from '../records.ts'
 import { noteStartKept } from '../reputation.ts'
 import { siteJudge } from '../shortlist.ts'
 import { ownQueueCapacity } from '../users/queues.ts'
@@ -81,7 +81,15 @@ function mayMove(turn: Turn, queued: QueuedTranche): boolean {
 export function revisableJobs(pass: Pass, classes: readonly JobClass[]): Revisable[] {
   const { turn } = pass
   const { view, now } = turn
-  const pending = new Set(classes.map(({ user, cores }) => `${user}/${cores}`))
+  const pending = new Set(
+    classes
+      .filter(({ first }) => ownTasksLeft(turn, view.get('jobs', first)!) > 0)
+      .map(({ user, cores }) => `${user}/${cores}`),
+  )
+  const idleCoresMax = [...pass.hosts.values()].reduce(
+    (most, { offer }) => Math.max(most, offer.copies ? offer.cores_free : 0),
+    0,
+  )
   const found = new Map<JobId, Revisable>()
   for (const queued of queuedTranches(turn)) {
     const { tranche: id, host, user, cores, dueEpochMs, promisedEpochMs } = queued
@@ -102,8 +110,9 @@ export function revisableJobs(pass: Pass, classes: readonly JobClass[]): Revisab
     dueAt(pass, from)
     dueAt(pass, patientUntil(queued) + overdueMs)
     if (from > now || job.state.kind !== 'open') continue
-    // The user's pending tasks can take a free slot without a recall.
-    if (now < patientUntil(queued) + overdueMs && pending.has(`${user}/${cores}`)) continue
+    // The user's pending tasks can take a free slot without a recall, unless they may not run there.
+    const isBacklog = now < patientUntil(queued) + overdueMs && pending.has(`${user}/${cores}`)
+    if (isBacklog && (job.total > 1 || cores > idleCoresMax)) continue
     if (view.get('openRounds', job.id) || runningAuction(turn, job)) continue
     const known = found.get(job.id) ?? { job, first: queued, tranches: [] }
     known.tranches.push(queued)

@@ -167,6 +167,14 @@ t('[RACE-2] [BID-13] behind a wide job, the next job is still queued at all thre
   assert.equal(view(home).get('jobs', next.id)!.races![0]!.copies.length, 2)
 })
 
+t('[RECALL-1] pending tasks that cannot take a free slot do not keep a job from it', () => {
+  const { world, home, b, job, states } = race({}, [{ gates: 'own' }])
+  submitJob(world, home, jobWith({ ...job.document, requirements: 'cores_total > 1000' }))
+  setCapacity(world, b, { coresFree: 8 })
+  pass(world, 35_000)
+  assert.equal(states(), ['original', 'closed'])
+})
+
 t('[RACE-3] a free slot at a third host replaces a copy', () => {
   const { world, sites, states } = race({}, [{}, {}, {}])
   pass(world, 150_000)
