@@ -152,7 +152,7 @@ async function check(
   const { row, task, isFinished, isSuspect, failures = 0 } = watch
   const lookups = job && (await lookupsOf(context, watch))
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
-  const start = { startedEpochMs, outdated: openOutdated(context).get(row.job)?.[task] }
+  const start = { startedEpochMs, outdated: lookups && openOutdated(context).get(row.job)?.[task] }
   const misses = lookups ? findMisses(lookups, { ...job, ...start }) : []
   // A running task may be about to create what it has not found, so its miss must last.
   const isDecided = isFinished || (isSuspect && misses.length > 0)

@@ -35,7 +35,7 @@ export function recallStalled(turn: Turn, id: JobId, named: Ranges): void {
     const stalled = commonRanges(tasks, named)
     if (stalled.length === 0) continue
     holdForRecall(turn, tranche, stalled)
-    count(turn, 'recalls_overdue')
+    count(turn, 'native_recalls')
     returning = addRanges(returning, stalled)
   }
   changeNative(turn, id, { returning })
