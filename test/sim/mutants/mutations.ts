@@ -467,8 +467,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/home/copies/right-to-run.ts',
-        find: '  if (hasOpenCommands(turn, known)) return race\n',
-        replace: '',
+        find: '  if (hasOpenCommands(turn, known)) return race\n  const tranche',
+        replace: '  const tranche',
       },
       {
         file: 'protocol/machine/home/copies/right-to-run.ts',
