@@ -33,7 +33,7 @@ export const orders: Readonly<Record<string, string>> = {
     'tranche-store | largest | routes | gate | rank → driver → capacity | job-account',
   cli:
     'build | main → command-table → completion | man → command-syntax → help → ' +
-    'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
+    'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes | overflow → ' +
     'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat':
@@ -67,6 +67,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/data/logins/login-sources.ts',
       'node/staging/shared/overlay.ts',
       'cli/demo/',
+      'cli/overflow/',
       'cli/results/copy-back-helper.ts',
       'cli/submit/share/pack-layer.ts',
       'cli/compat/drmaa/library.ts',
@@ -177,6 +178,9 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/local-zone.ts',
     'node/system/real-program.ts',
     'node/system/program-file.ts',
+    'node/system/decoding.ts',
+    'node/system/files.ts',
+    'node/scheduler/processes/exec.ts',
     'node/system/entropy.ts',
     'node/system/failure.ts',
     'node/system/machine-identity.ts',
