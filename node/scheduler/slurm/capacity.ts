@@ -11,6 +11,7 @@ import { parseIndexes } from '../batch/indexes.ts'
 import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../capacity.ts'
 import { largestNodes } from '../largest.ts'
 import { parseTime, phaseOf } from './output.ts'
+import { isProxy, isProxyJob, noProxies, proxiesOf, proxyPartitionText } from './proxies.ts'
 
 /** Fields for `sinfo -O`. */
 export const nodeFields = [
@@ -92,10 +93,12 @@ export function parseNodes(
   only?: string,
   constraint?: string,
 ): NodesSeen | undefined {
-  const all = parseNodeRows(text)
-  if (!all) return undefined
-  const byDefault = all.find((row) => row.isDefault)?.partition
-  const names = only?.split(',') ?? (byDefault === undefined ? [] : [byDefault])
+  const withProxies = parseAllNodeRows(text)
+  if (!withProxies) return undefined
+  const all = withProxies.filter((row) => !isProxy(row))
+  const { byDefault, partitions: forwarding } = proxiesOf(withProxies)
+  const selected = only?.split(',') ?? (byDefault === undefined ? [] : [byDefault])
+  const names = selected.filter((name) => !forwarding.includes(name))
   const named = all.filter(({ partition }) => names.includes(partition))
   const rows = named.filter(({ features }) => satisfies(features, constraint)).map(withMemory)
   const nodes = [
@@ -122,7 +125,8 @@ export function parseNodes(
     ...commonNode(nodes),
     queues: [...Map.groupBy(rows, (row) => row.partition)].map(([name, own]) => queueOf(name, own)),
     reasons: [
-      ...reasonsOf(all, only, names),
+      ...selected.filter((name) => forwarding.includes(name)).map(proxyPartitionText),
+      ...reasonsOf(all, only ?? byDefault, names),
       ...(named.length > 0 && rows.length === 0
         ? [`no node in Slurm partition ${names.join(', ')} has the features ${constraint}`]
         : []),
@@ -151,8 +155,16 @@ export function withMemory(row: NodeRow): NodeRow {
   return { ...row, memoryBytes, memoryBytesFree, lacksMemory: true }
 }
 
-/** Parses `sinfo -N`. Returns undefined if a line is malformed. */
+/** Returns the compute nodes in the output of `sinfo -N`, or undefined if a line is malformed. */
 export function parseNodeRows(
+  text: string,
+  usableFor?: 'jobs' | 'reservations',
+): NodeRow[] | undefined {
+  return parseAllNodeRows(text, usableFor)?.filter((row) => !isProxy(row))
+}
+
+/** Includes the proxy nodes. */
+export function parseAllNodeRows(
   text: string,
   usableFor: 'jobs' | 'reservations' = 'jobs',
 ): NodeRow[] | undefined {
@@ -306,12 +318,16 @@ function mebibytes(text: string | undefined): number | undefined {
   return /^[0-9]{1,9}$/.test(text?.trim() ?? '') ? Number(text) * mebibyte : undefined
 }
 
-/** Counts pending and running tasks in the output of `squeue -O ArrayTaskID:|,State:|`. */
-export function parseCounts(text: string): { readonly queued: number; readonly running: number } {
+/** Counts pending and running tasks in the output for `countsArguments`. */
+export function parseCounts(
+  text: string,
+  proxies = noProxies,
+): { readonly queued: number; readonly running: number } {
   let queued = 0
   let running = 0
   for (const line of text.split('\n')) {
-    const [index = '', state = ''] = line.split('|')
+    const [index = '', state = '', partition = '', nodeList = ''] = line.split('|')
+    if (isProxyJob({ partition, nodeList }, proxies)) continue
     const phase = phaseOf(state)
     if (phase === 'queued' || phase === 'held') {
       queued += index === 'N/A' ? 1 : (parseIndexes(index)?.length ?? 1)

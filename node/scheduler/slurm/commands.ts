@@ -12,17 +12,27 @@ import type { Route } from '../capacity.ts'
 import { chunksOf, type Chunk, type ControlAction, type Resources } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
+import { noProxies, withoutProxies, type Proxies } from './proxies.ts'
 import { shareVariables } from './step-share.ts'
 
 interface SubmitOptions {
   readonly partition?: string | undefined
   readonly extraArguments: readonly string[]
+  readonly proxies?: Proxies
+  /** A submit filter may move the job to any partition. */
+  readonly hasFilter?: boolean
 }
 
 /** Builds a single sbatch call for all tasks. The script is passed on standard input. */
 export function submitArguments(submission: JobRequest, options: SubmitOptions): string[] {
   const { tag, tasks, resources, beginsEpochMs, reservationId } = submission
   const partition = queueOf(submission, options.partition)
+  const { proxies = noProxies, hasFilter } = options
+  const target = targetOf(submission, options)
+  const allowed = withoutProxies(target, proxies)
+  // Slurm rejects the name of a node that was just removed, so nodes are named only if necessary.
+  const reachesProxies =
+    hasFilter || allowed === '' || target.split(',').some((one) => proxies.mixed.includes(one))
   return [
     '--parsable',
     `--job-name=${jobNameOf(tag)}`,
@@ -47,12 +57,24 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
       ...(submission.guest ? ['--nice=1000'] : []),
       ...selectorValues(resources.nodeSelectors, 'nodelist').map((one) => `--nodelist=${one}`),
       ...constraintArguments(resources, options.extraArguments),
-      ...exclusionArguments(resources, options.extraArguments),
+      ...(allowed === target || allowed === '' ? [] : [`--partition=${allowed}`]),
+      ...exclusionArguments(resources, options.extraArguments, reachesProxies ? proxies.nodes : []),
       ...(beginsEpochMs === undefined ? [] : [`--begin=${slurmTime(beginsEpochMs)}`]),
       ...(reservationId === undefined ? [] : [`--reservation=${reservationId}`]),
       ...(submission.chargeAccount ? [`--account=${submission.chargeAccount}`] : []),
     ]),
   ]
+}
+
+/** Returns the partitions that the configuration selects for a job. Empty if they are unknown. */
+export function targetOf(request: JobRequest, options: SubmitOptions): string {
+  const { extraArguments, partition, proxies } = options
+  return partitionIn(extraArguments) ?? queueOf(request, partition) ?? proxies?.byDefault ?? ''
+}
+
+/** sbatch accepts abbreviated options. */
+export function partitionIn(args: readonly string[]): string | undefined {
+  return optionIn(args, 'part[iton]*', 'p')
 }
 
 /** Returns the value of the last such option, which is the one that sbatch uses. */
@@ -68,7 +90,7 @@ export function routeArguments(site: readonly string[], route: Route | undefined
   const { qos, constraint } = route
   return [
     // The route's queue is among the partitions that these name.
-    ...site.filter((arg) => !/^(--partition=|-p.)/.test(arg)),
+    ...site.filter((arg) => !/^(--part[iton]*=|-p.)/.test(arg)),
     ...(qos === undefined ? [] : [`--qos=${qos}`]),
     ...(constraint === undefined ? [] : [`--constraint=${constraint}`]),
     ...route.arguments,
@@ -160,8 +182,9 @@ function constraintArguments(resources: Resources, extra: readonly string[]): st
 function exclusionArguments(
   { nodeSelectors, excludedNodes = [] }: Resources,
   extra: readonly string[],
+  proxyNodes: readonly string[],
 ): string[] {
-  const excluded = [...selectorValues(nodeSelectors, 'exclude'), ...excludedNodes]
+  const excluded = [...selectorValues(nodeSelectors, 'exclude'), ...excludedNodes, ...proxyNodes]
   if (excluded.length === 0) return []
   const own = optionIn(extra, 'exclude', 'x')
   return [`--exclude=${[...excluded, ...(own === undefined ? [] : [own])].join(',')}`]
@@ -269,7 +292,7 @@ export function nodesArguments(): string[] {
 
 export function countsArguments(partition: string | undefined): string[] {
   const only = partition === undefined ? [] : [`--partition=${partition}`]
-  return ['--all', '-h', '-O', 'ArrayTaskID:|,State:|', ...only]
+  return ['--all', '-h', '-O', 'ArrayTaskID:|,State:|,Partition:|,NodeList:|', ...only]
 }
 
 /**

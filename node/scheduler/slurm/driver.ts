@@ -11,25 +11,34 @@ import type { QueueCapacity, Route } from '../capacity.ts'
 import { SchedulerFailure, type Abilities } from '../driver.ts'
 import { querySlurmAccounting } from './accounting.ts'
 import { withUnit } from './allocation.ts'
-import { parseCounts, parseLicenses, parseNodes } from './capacity.ts'
+import { parseAllNodeRows, parseCounts, parseLicenses, parseNodes } from './capacity.ts'
 import {
   cancelArguments,
   controlCommands,
   countsArguments,
   nodesArguments,
   optionIn,
+  partitionIn,
   queryArguments,
   routeArguments,
   slurmScript,
   startAgainArguments,
   submitArguments,
+  targetOf,
   usersArgument,
 } from './commands.ts'
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
 import { withPolicy } from './policy.ts'
 import { preemptionFault } from './preemption.ts'
+import {
+  noProxies,
+  proxiesOf,
+  proxyPartitionText,
+  withoutProxies,
+  type Proxies,
+} from './proxies.ts'
 import { reservesWholeNodes, slurmReservations } from './reservations.ts'
-import { openSettings, type SettingsReader } from './settings.ts'
+import { hasSubmitFilter, openSettings, type SettingsReader } from './settings.ts'
 import { testOnly } from './test-only.ts'
 
 export interface SlurmConfig extends BatchConfig {
@@ -56,26 +65,37 @@ const alreadyDoneCode = 2_021 % 256
 
 export function slurmDriver(config: SlurmConfig): BatchDriver {
   const settings = openSettings(config.jobUsers)
-  const queue = optionIn(config.extraArguments ?? [], 'partition', 'p') ?? config.partition
+  const seen: ClusterSeen = {}
+  const queue = partitionIn(config.extraArguments ?? []) ?? config.partition
   return routedDriver(config, { queue, queues: 'list' }, (partition, route) =>
-    slurmDialect({ ...config, ...(partition !== undefined && { partition }) }, { route, settings }),
+    slurmDialect(
+      { ...config, ...(partition !== undefined && { partition }) },
+      { route, settings, seen },
+    ),
   )
+}
+
+/** From the last capacity query, which precedes every submission. */
+interface ClusterSeen {
+  proxies?: Proxies
+  hasFilter?: boolean
 }
 
 interface DialectParts {
   readonly route?: Route | undefined
   /** Shared by the dialects of a driver. */
   readonly settings?: SettingsReader
+  readonly seen?: ClusterSeen
 }
 
 export function slurmDialect(
   config: SlurmConfig,
-  { route, settings = openSettings(config.jobUsers) }: DialectParts = {},
+  { route, settings = openSettings(config.jobUsers), seen = {} }: DialectParts = {},
 ): SchedulerDialect {
   const { confPath } = config
   const submitEnvironment = confPath === undefined ? {} : { SLURM_CONF: confPath }
   const extraArguments = routeArguments(config.extraArguments ?? [], route)
-  const partition = optionIn(extraArguments, 'partition', 'p') ?? config.partition
+  const partition = partitionIn(extraArguments) ?? config.partition
   const selection = {
     qos: optionIn(extraArguments, 'qos', 'q'),
     account: route?.account ?? optionIn(extraArguments, 'account', 'A'),
@@ -100,7 +120,7 @@ export function slurmDialect(
     defersJobs: true,
     reservations: slurmReservations(partition),
     submit: (submission, script) => ({
-      argv: ['sbatch', ...submitArguments(submission, { partition, extraArguments })],
+      argv: ['sbatch', ...submitArguments(submission, { partition, extraArguments, ...seen })],
       input: script.text,
     }),
     test: testOnly,
@@ -193,7 +213,15 @@ export function slurmDialect(
       if (failure.code === 'unreachable') throw failure
       return { reason: 'refused', words: failure.message }
     },
-    refuse({ tasks, resources: { chunks = [] } }) {
+    refuse(submission) {
+      const target = targetOf(submission, { partition, extraArguments, ...seen })
+      if (target !== '' && withoutProxies(target, seen.proxies ?? noProxies) === '') {
+        return { reason: 'queueUnknown', words: proxyPartitionText(target) }
+      }
+      const {
+        tasks,
+        resources: { chunks = [] },
+      } = submission
       if (tasks.length === 1 || chunks.length < 2) return undefined
       const words =
         'Slurm does not support arrays of heterogeneous jobs; use a single node type or submit ' +
@@ -212,8 +240,10 @@ export function slurmDialect(
       ])
       const nodes = parseNodes(text, partition, route?.constraint)
       if (!nodes) throw unreadable('sinfo', text)
-      const { queued, running } = parseCounts(counts)
+      seen.proxies = proxiesOf(parseAllNodeRows(text)!)
+      const { queued, running } = parseCounts(counts, seen.proxies)
       const policy = await settings.read(shell, signal)
+      seen.hasFilter = hasSubmitFilter(policy.config)
       const withPart = (queue: QueueCapacity): QueueCapacity => {
         if (queue.coresTotal === nodes.coresTotal) return queue
         const { nodesTotal, gpusTotal, gpusFree, gpuModels } = parseNodes(

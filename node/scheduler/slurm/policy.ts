@@ -7,7 +7,13 @@ import type { Quantity, RunningLimits, TaskLimit } from '../../../protocol/rules
 import type { QueueCapacity } from '../capacity.ts'
 import { cappedBy } from '../routes.ts'
 import { parseTime } from './output.ts'
-import { enforces, settingOf, type Fields, type SlurmSettings } from './settings.ts'
+import {
+  enforces,
+  hasSubmitFilter,
+  settingOf,
+  type Fields,
+  type SlurmSettings,
+} from './settings.ts'
 
 /** What a submission names. */
 export interface Selection {
@@ -102,7 +108,7 @@ function candidatesOf(
       ['', partition.get('PartitionName')].includes(one.get('Partition')),
   )
   // A submit filter may assign any QOS of the association.
-  const hasFilter = !['', '(null)'].includes(settingOf(settings.config, 'JobSubmitPlugins'))
+  const hasFilter = hasSubmitFilter(settings.config)
   const namesOf = (association: Fields | undefined): (string | undefined)[] => {
     if (selection.qos !== undefined || !association) return [selection.qos]
     const all = listOf(association, 'QOS').filter((name) => admits(partition, 'Qos', name))

@@ -19,9 +19,10 @@ import { failed, unreadable } from '../batch/shell.ts'
 import { chunksOf, type Chunk } from '../driver.ts'
 import { consumablesOf, isExclusive } from './allocation.ts'
 import { cpusPerCore, readSlurmCalendar, topologyCommand } from './calendar.ts'
-import { parseNodeRows, type NodeRow } from './capacity.ts'
+import { parseAllNodeRows, type NodeRow } from './capacity.ts'
 import { largestOf, nodesArguments } from './commands.ts'
 import { refusalOf } from './output.ts'
+import { isProxy, proxiesOf } from './proxies.ts'
 import { fieldsOf } from './settings.ts'
 
 /** Maximum number of partitions and node selections that are tried for one reservation. */
@@ -117,18 +118,20 @@ async function selectionsOf(
   signal: AbortSignal,
 ): Promise<string[][]> {
   const text = await shell.output(['sinfo', ...nodesArguments()], signal)
-  const all = parseNodeRows(text, 'reservations')
+  const all = parseAllNodeRows(text, 'reservations')
   if (!all) throw unreadable('sinfo', text)
   const chunks = chunksOf(resources)
   const size = largestOf(chunks)
   const count = tasks.length * chunks.reduce((sum, { nodes }) => sum + nodes, 0)
-  const byDefault = all.find(({ isDefault }) => isDefault)?.partition
+  const { byDefault, mixed } = proxiesOf(all)
   const selections: string[][] = []
   for (const name of (partitions ?? byDefault)?.split(',') ?? []) {
-    const usable = all.filter((node) => node.partition === name && node.usable)
+    const usable = all.filter((node) => node.partition === name && node.usable && !isProxy(node))
     const fitting = usable.filter((node) => fits(node, size, resources.gpuModel))
     if (fitting.length < count) continue
+    const hasProxies = mixed.includes(name)
     const isWhole =
+      hasProxies ||
       size.gpusPerNode > 0 ||
       fitting.some(({ cores }) => cores === size.coresPerNode) ||
       (await reservesWholeNodes(shell, name, signal))
@@ -136,7 +139,10 @@ async function selectionsOf(
     if (isWhole) {
       const calendar = await readSlurmCalendar(shell, name, signal)
       selections.push(
-        ...wholeNodes(calendar, fitting, { count, timing }).map((one) => [partition, one]),
+        ...wholeNodes(calendar, fitting, { count, timing, hasProxies }).map((one) => [
+          partition,
+          one,
+        ]),
       )
     } else {
       const threads = cpusPerCore(await shell.output(topologyCommand, signal), name)
@@ -149,18 +155,23 @@ async function selectionsOf(
 
 /**
  * Slurm replaces a failed node only if it has selected the node itself. However, it disregards the
- * size of nodes and most later periods of recurring reservations.
+ * size of nodes and most later periods of recurring reservations, and may select a proxy node.
  */
 function wholeNodes(
   calendar: readonly ListedNode[],
   fitting: readonly NodeRow[],
-  { count, timing }: { readonly count: number; readonly timing: RentalTiming },
+  {
+    count,
+    timing,
+    hasProxies,
+  }: { readonly count: number; readonly hasProxies: boolean; readonly timing: RentalTiming },
 ): string[] {
   const hasRecurring = calendar.some(({ uses }) => {
     const names = uses.flatMap(({ reservation }) => reservation ?? [])
     return new Set(names).size < names.length
   })
-  if (fitting.length === calendar.length && !hasRecurring) return [`NodeCnt=${count}`]
+  if (fitting.length === calendar.length && !hasRecurring && !hasProxies)
+    return [`NodeCnt=${count}`]
   const { beginsEpochMs = clock.now(), endsEpochMs } = timing
   const busy = new Set(
     calendar

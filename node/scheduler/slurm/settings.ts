@@ -138,6 +138,10 @@ export function settingOf(config: string, name: string): string {
   return new RegExp(`^${name} *= *(\\S*)`, 'm').exec(config)?.[1] ?? ''
 }
 
+export function hasSubmitFilter(config: string): boolean {
+  return !['', '(null)'].includes(settingOf(config, 'JobSubmitPlugins'))
+}
+
 export function enforces(config: string, what: 'limits' | 'qos'): boolean {
   return settingOf(config, 'AccountingStorageEnforce').split(',').includes(what)
 }

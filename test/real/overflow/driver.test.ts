@@ -1,0 +1,111 @@
+// Tests that the Slurm driver neither offers proxy nodes nor submits to them, on a real Slurm.
+// tier: full
+
+import { batchShell } from '../../../node/scheduler/batch/shell.ts'
+import type { Route } from '../../../node/scheduler/capacity.ts'
+import { readSlurmCalendar } from '../../../node/scheduler/slurm/calendar.ts'
+import { draftSlurmRoutes } from '../../../node/scheduler/slurm/draft-routes.ts'
+import type { SlurmConfig } from '../../../node/scheduler/slurm/driver.ts'
+import { clock } from '../../../node/system/clock.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { readOutput } from '../batch-rig.ts'
+import { slurmBin, type SlurmCluster } from '../slurm-cluster.ts'
+import { never, open, openCluster, prepare, submissionOf, until } from '../slurm-rig.ts'
+
+const t = suite('proxy nodes and the Slurm driver')
+let cluster: SlurmCluster
+let tags = 0
+
+t.before(async (ctx) => {
+  cluster = await openCluster(ctx, {
+    omitsMain: true,
+    nodes: [
+      { name: 'grid1', cpus: 16, gpus: 2, gpuModel: 'a100', features: 'avx2,gridnode-proxy' },
+      { name: 'n1', cpus: 2 },
+    ],
+    // Slurm prefers the proxy node wherever it may use it.
+    partitions: [
+      'PartitionName=main Nodes=n1 Default=YES',
+      'PartitionName=grid Nodes=grid1 PriorityTier=9',
+      'PartitionName=mixed Nodes=ALL',
+    ],
+  })
+  await cluster.command(['scontrol', 'update', 'nodename=n1', 'weight=100'])
+})
+
+function routeTo(queue: string, position: number, args: readonly string[] = []): Route {
+  const unset = { gpuModel: undefined, qos: undefined, account: undefined, constraint: undefined }
+  const usual = { coresPerGpu: undefined, omitsQueue: false, memory: 'node' } as const
+  return { ...unset, ...usual, position, queue, conditions: [], arguments: args }
+}
+
+async function siteWith(ctx: Context, config: Partial<SlurmConfig>) {
+  const rig = await prepare(ctx, cluster)
+  const driver = await open(ctx, { ...rig, config: { ...rig.config, ...config } })
+  ctx.after(() => cluster.clear())
+  const submission = submissionOf(rig, String(++tags).padStart(16, '0'), 'echo $SLURMD_NODENAME')
+  return { rig, driver, submission }
+}
+
+const reported = /^Slurm partition grid forwards jobs to other sites/
+
+for (const [what, config] of Object.entries<Partial<SlurmConfig>>({
+  'a list of partitions': { partition: 'grid,main' },
+  'a list in the arguments': { extraArguments: ['-p', 'grid,main'] },
+  routes: { routes: [routeTo('grid', 0), routeTo('main', 1, ['--part=grid,main'])] },
+  'a partition with both kinds of nodes': { partition: 'mixed' },
+})) {
+  t(`with ${what}, only the compute node is offered and used`, async (ctx) => {
+    const { driver, submission } = await siteWith(ctx, config)
+    const seen = await driver.capacity(never)
+    assert.equal([seen.coresTotal, seen.nodesTotal, seen.node?.cores], [2, 1, 2])
+    assert.equal([seen.gpusTotal, seen.gpuModels, seen.nodeFeatures], [0, [], undefined])
+    assert.match(seen.reasons!.join(), config.partition === 'mixed' ? /^$/ : reported)
+    assert.accepted(await driver.submit(submission, never))
+    await until(driver, 'ended')
+    assert.equal(readOutput(submission, 0).stdout, 'n1\n')
+  })
+}
+
+t('a task that has only the proxy partition is rejected without sbatch', async (ctx) => {
+  const rejects = async (config: Partial<SlurmConfig>, more = {}): Promise<void> => {
+    const { rig, driver, submission } = await siteWith(ctx, config)
+    const outcome = await driver.submit({ ...submission, ...more }, never)
+    assert.match(assert.refused(outcome, 'queueUnknown').words, reported)
+    assert.equal(rig.bench.asked('sbatch'), 0)
+  }
+  await rejects({ partition: 'grid' })
+  await rejects({ partition: 'main', extraArguments: ['--partition=grid'] })
+  await rejects({ routes: [routeTo('grid', 0)] })
+  await rejects({}, { queue: 'grid' })
+  ctx.after(() => cluster.command(['scontrol', 'update', 'partition=main', 'default=yes']))
+  await cluster.command(['scontrol', 'update', 'partition=grid', 'default=yes'])
+  await rejects({})
+})
+
+t('the counts omit jobs that run on proxy nodes or wait only for them', async (ctx) => {
+  const sites = [await siteWith(ctx, {}), await siteWith(ctx, { partition: 'main,mixed' })]
+  for (const args of ['grid', 'main,grid', 'mixed', 'main', 'grid -H -a 1-5', 'main,grid -H']) {
+    await cluster.command(['sbatch', '-o/dev/null', '--wrap=sleep 900', '-p', ...args.split(' ')])
+  }
+  const nodes = () => cluster.command(['squeue', '-h', '-tR', '-Si', '-o%N'])
+  await eventually(async () => (await nodes()) === 'grid1\ngrid1\ngrid1\nn1\n')
+  for (const { driver } of sites) {
+    const { tasksRunning, tasksQueued, coresFree } = await driver.capacity(never)
+    assert.equal([tasksRunning, tasksQueued, coresFree], [1, 1, 1])
+  }
+})
+
+t('drafted routes, the calendar and reservations omit proxy nodes', async (ctx) => {
+  const shell = batchShell({ binDirectory: slurmBin }, cluster.env)
+  assert.equal(await draftSlurmRoutes(shell, never), [])
+  const calendar = await readSlurmCalendar(shell, 'grid,mixed', never)
+  assert.equal(
+    calendar.map(({ name }) => name),
+    ['n1'],
+  )
+  const { driver, submission } = await siteWith(ctx, { partition: 'grid,mixed' })
+  const startsEpochMs = clock.now() + 3_600_000
+  assert.accepted(await driver.submit({ ...submission, startsEpochMs }, never))
+  assert.match(await cluster.command(['scontrol', '-o', 'show', 'reservation']), / Nodes=n1 /)
+})
