@@ -18,7 +18,7 @@ export const cancel: Command = {
   about:
     'Cancels jobs. Pending tasks are not started, running tasks are terminated, and existing ' +
     'results are retained. Only the owner of a job or an operator can cancel it. Cancelling a ' +
-    'finished job has no effect. JOB is an id, or a name that only one of your unfinished jobs has.',
+    'finished job has no effect. JOB is a number, an id, or a name that only one of your unfinished jobs has.',
   options: {
     ...filterOptions,
     children: {

@@ -11,7 +11,7 @@ import { rescanHeld } from '../results/rescan.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
 const jobNotes =
-  'JOB is a job id, a prefix of at least 4 digits, or a name that only one of your unfinished ' +
+  'JOB is a job number or id, a prefix of at least 4 digits, or a name that only one of your unfinished ' +
   'jobs has. Append task indices as in 3f2a[3-5], and a remote home site as in 3f2a@b.example. ' +
   'Filter options select multiple jobs instead; they match only your jobs unless you specify a ' +
   'user. The exit code is 1 if any request was rejected.'

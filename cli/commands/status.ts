@@ -16,7 +16,7 @@ export const status: Command = {
   usage: ['[options]', 'JOB...'],
   about:
     'Without JOB, lists unfinished and recently finished jobs, newest first. With JOB, shows ' +
-    'the details of that job. JOB is a job id, a prefix of at least 4 digits, or a job name. ' +
+    'the details of that job. JOB is a job number or id, a prefix of at least 4 digits, or a job name. ' +
     'Append task indices as in 3f2a[3-5], and a remote home site as in 3f2a@b.example. A name ' +
     'selects your newest job with that name; --name lists all of them.',
   options: {

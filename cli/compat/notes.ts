@@ -11,10 +11,12 @@ export const compatSummary = [
 ].join('\n\n')
 
 export const compatNotes = [
-  'Job ids. The site numbers its jobs from 100000001, above the ids of its own scheduler, and ' +
+  "Jobs in place. At your own site, a job normally runs in its real directories; see 'gridnode " +
+    "help home'. The notes on files and variables below apply to a job that does not.",
+  "Job ids. A job that enters your site's scheduler directly has that scheduler's id. The site " +
+    'numbers other jobs from 100000001, above those ids and ' +
     'below 2^31. Each array task has a number of its own, which is SLURM_JOB_ID, JobIDRaw and %j. ' +
-    'A finished job can be queried as long as the site retains its record. Jobs from version ' +
-    '0.4.0 or earlier keep their long ids. GRIDNODE_SHORT_IDS no longer has an effect.',
+    'A finished job can be queried as long as the site retains its record.',
   'Working directory. The submission directory is sent with the job, and tasks see it under ' +
     'the same path; this requires bubblewrap or Apptainer at the host. The directory is rescanned one or two seconds ' +
     'after submission, and the job starts with its contents at that time. If that fails, it ' +
@@ -30,20 +32,14 @@ export const compatNotes = [
     'and links. Files that cannot be sent are reported ' +
     'on standard error. Top-level files named stdout or stderr are not sent.',
   'Software and other directories. The environments, programs and files that the script and its ' +
-    'helper scripts use are sent too, and tasks see them at the same paths. Software and ' +
-    'reference data are read-only, and are sent once per site. Results in other directories are ' +
-    'copied back. Shell start-up files, and files that are recognized as keys or credentials, ' +
-    'are not sent; list other private files in .gridnodeignore. If something cannot ' +
-    "be sent, the job runs at this site, and a line says why. 'gridnode quote' lists these " +
-    'paths. To add others, use #GRID --share, or set GRIDNODE_SHARE to a list such as ' +
-    '$SCRATCH/reads:/proj/ref,readonly.',
+    'helper scripts use are sent too, and tasks see them at the same paths. ' +
+    "'gridnode help software' explains what is left out, and how to add files.",
   'Earlier results. Files that match .gridnoderesults, which has the format of .gridnodeignore, ' +
     'are sent only if the job names them, and are always copied back. Of a directory that exceeds ' +
     'the limits, a job gets what it names and 8 MiB of the smallest entries.',
   'Images and remote data. sbatch --container-image (pyxis) and --container run the job in an ' +
     'image. All batch commands honor #GRID --image, --in URL, --in data:NAME, --each and --out-to. ' +
-    'The directory of such a job is not rescanned. With per-task or read-only files or --out-to, ' +
-    'files that a task deletes are not deleted locally. With --out-to, only the standard streams ' +
+    'The directory of such a job is not rescanned. With --out-to, only the standard streams ' +
     'are copied back.',
   'Ignored files. A .gridnodeignore file lists the files that are not sent, in gitignore(5) ' +
     'format; such files in subdirectories also apply. A line that is probably a mistake (braces, ' +
@@ -51,10 +47,8 @@ export const compatNotes = [
     'file also marks the top-level directory: a job submitted anywhere below it is sent the ' +
     "entire tree. So is a directory in GRIDNODE_SHARE that contains the job's. A site that runs your job " +
     'can read and modify every file that is sent.',
-  "Conflicts. A file that was modified locally in the meantime is not overwritten. The task's " +
-    "version is saved next to it as NAME.gridnode-ID, with a message. 'gridnode job restore' " +
-    "restores the files that a job has deleted or replaced. 'gridnode help results' has the " +
-    'rules, also for tasks that append to one file.',
+  "Conflicts. 'gridnode help results' has the rules for conflicts, deletions and appends, and " +
+    'explains how to restore the files that a job has deleted or replaced.',
   'Dependencies. A job that depends on other jobs (--dependency, -W depend, -hold_jid, -w) ' +
     'also sees their changes to the directory, wherever they ran, even before those are copied ' +
     'back. It sees all lines that they appended to a file. If two of them otherwise changed ' +
@@ -102,8 +96,7 @@ export const compatNotes = [
     "follow the scheduler's, also with a sort option. With an option that gridnode lacks, or while " +
     'the daemon is down, only the scheduler answers, and a warning says so. A command about jobs ' +
     'then exits with 3 if the daemon is down and you have unfinished jobs in gridnode. In the ' +
-    "scheduler's jobs, the replacements work without gridnode; run 'gridnode compat DIR' again if " +
-    'version 0.4.0 or earlier created them.',
+    "scheduler's jobs, the replacements work without gridnode.",
   "Other differences. For gridnode's own jobs, qmsg is not supported, and scontrol update changes " +
     'only TimeLimit, JobName, Dependency, ArrayTaskThrottle, StartTime and Partition. Their only ' +
     'step in squeue -s and sstat is batch. Comment and SubmitLine are shown only to the submitter. ' +

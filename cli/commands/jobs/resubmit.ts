@@ -37,7 +37,7 @@ export const resubmit: Command = {
   about:
     'Runs the failed tasks of a job again as a new job, or all tasks if none failed. It repeats ' +
     'the original command with the script and the input files as they are now, so correct them ' +
-    "first. JOB is an id or a name. The job options of 'gridnode submit' override the earlier values.",
+    "first. JOB is a number, an id or a name. The job options of 'gridnode submit' override the earlier values.",
   options: {
     ...underHeading('Tasks', {
       all: { kind: 'flag', help: 'run all tasks, even if only some failed' },

@@ -13,7 +13,7 @@ import { openRecords } from '../../results/records.ts'
 export const wait: Command = {
   usage: ['[options] JOB...'],
   about:
-    'Waits until the jobs have finished, and shows their progress. JOB is an id, ID@SITE or a name. After ' +
+    'Waits until the jobs have finished, and shows their progress. JOB is a number, an id, ID@SITE or a name. After ' +
     'Ctrl-C or a timeout, the jobs keep running.',
   options: {
     timeout: {

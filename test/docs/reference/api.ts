@@ -51,7 +51,7 @@ export function apiPage(): string {
     block(['curl --unix-socket /srv/gridnode/node.sock http://localhost/v1/offers']),
     [
       '- `GET` takes its parameters in the query string, and `POST` as keys of a JSON body. ' +
-        '`:id` is a job ID or a unique prefix of at least four digits.',
+        '`:id` is a job number, a job ID, or a unique prefix of at least four digits.',
       '- Responses are JSON. Streams have one JSON value per line, and files are sent as raw ' +
         'bytes. Amounts are strings in microcredits, and times are milliseconds since the Unix ' +
         'epoch. The source code defines the response types in `protocol/api/`.',

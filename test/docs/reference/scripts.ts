@@ -17,26 +17,22 @@ This page shows how gridnode handles the directives of each scheduler. \`gridnod
 shows the same information for your own script. The examples assume a site whose nodes have 32 cores
 and 128 GiB. \`npm run docs\` generates this page from the source code.
 
-The following applies to all schedulers:
+A job that your own scheduler [runs in place](jobs.md#batch-jobs-at-their-home) has all its native
+options. Otherwise, the following applies to all schedulers:
 
 - Short and abbreviated option names work as they do in the scheduler.
-- A \`node selection\` keeps the job at its home, unless you state the job's requirements. The home's
-  scheduler receives it if the script was written for that scheduler.
-- A directive that is rejected as cluster-specific is accepted once you state the job's requirements,
-  either in a \`#GRID\` line, which schedulers treat as a comment, or on the command line:
-  \`gridnode submit --require 'arch == "x86_64"' job.sh\`. Use \`--require true\` if the job has no
-  special requirements.
+- A \`node selection\` keeps the job at its home, and a cluster-specific directive is rejected, unless
+  you [state the job's requirements](jobs.md#scheduler-scripts). Schedulers treat a \`#GRID\` line as a comment.
 - For a range of node counts, the minimum is used. Without a node count, all tasks or slots are placed
   on one node.
 - \`processes\` is the number of processes that \`srun\` starts by default.
 - A script need not be UTF-8; it is passed to the task byte for byte. A directive that contains a
   typographic dash (\`–\`) is rejected.
-- A job can be referenced by its number, by its hexadecimal id, or by its name.
 - \`rerun: no\` means that a task lost by its host is not restarted at another site.
 - \`variables: entire environment\` excludes session-specific and machine-specific variables, such as
   \`HOME\`, \`PWD\`, \`SSH_…\` and \`SLURM_…\`.
 - The task sees its working directory at the path given by \`directory\`, if the host supports this.
-- Output files are written to the directory into which \`gridnode fetch\` downloads the results. If a
+- With \`gridnode submit\`, output files are in the directory into which \`fetch\` downloads. If a
   pattern ends with \`/\` or names a directory, the default file name is appended. A path outside the
   results directory is reduced to its last component.
 - A script sees the variables that its own scheduler would set, and none from the host's scheduler.
