@@ -25,7 +25,11 @@ export interface ListedJob extends NativeName {
   readonly tasks: Ranges
 }
 
-export type ListedRow = NativeName & { readonly row: NativeRow }
+export type ListedRow = NativeName & {
+  readonly row: NativeRow
+  /** Slurm's list of the task's nodes. */
+  readonly nodes?: string
+}
 
 export interface NativeTarget extends Positioned {
   readonly id: number

@@ -21,6 +21,7 @@ import {
   type NativeTarget,
   type SettledJob,
 } from './native-dialect.ts'
+import { withForwarded } from './slurm-forwarded.ts'
 
 const listFields = ['ArrayJobID', 'ArrayTaskID', 'UserName', 'State', 'StartTime', 'EndTime']
   .concat('exit_code', 'PriorityLong', 'NodeList', 'HetJobOffset', 'JobID', 'Reason')
@@ -53,16 +54,18 @@ export const slurmNative: NativeDialect = {
       if (result.code !== 0 && finishedText.test(result.stderr)) continue
       rows.push(parseQueue(requireSuccess('squeue', result)))
     }
-    return withUsage(shell, jobs, rows.flat(), signal)
+    return withUsage(shell, jobs, await withForwarded(shell, jobs, rows.flat(), signal), signal)
   },
   async history(shell, jobs, signal) {
     const settings = await shell.output(['scontrol', 'show', 'config'], signal)
-    if (!usesDatabase(settings)) return parseLog(await completionLog(settings))
+    if (!usesDatabase(settings)) {
+      return withForwarded(shell, jobs, parseLog(await completionLog(settings)), signal)
+    }
     const rows: ListedRow[][] = []
     for (const ids of idLists(jobs)) {
       rows.push(parseHistory(await shell.output([...sacct, ids], signal)))
     }
-    return rows.flat()
+    return withForwarded(shell, jobs, rows.flat(), signal)
   },
   control(shell, command, signal) {
     const name = nameOf(command)
@@ -265,7 +268,12 @@ function rowOf(fields: Fields, usage = {}): ListedRow | undefined {
   const row = nativeRowOf(progress, tasks, pending)
   const hasOwnId =
     tasks !== '' && row.started_ms !== undefined && /^\d{1,10}$/.test(fields.own ?? '')
-  return { id: Number(id), user, row: hasOwnId ? { ...row, task_id: Number(fields.own) } : row }
+  return {
+    id: Number(id),
+    user,
+    ...(hasRun && { nodes }),
+    row: hasOwnId ? { ...row, task_id: Number(fields.own) } : row,
+  }
 }
 
 export function parseQueue(text: string): ListedRow[] {

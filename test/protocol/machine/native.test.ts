@@ -101,6 +101,13 @@ t('[NATIVE-2] [ALLOW-4] tasks are reserved, charged once and counted, without an
   assert.equal([tasks, failed, core_s, amount, job().spent], [2, 1, 20, 22_000n, 22_000n])
 })
 
+t('[NATIVE-2] tasks that a proxy node forwarded are neither charged nor counted', () => {
+  const { home, job, observe, ran, standing } = scene(priced(10n * taskCap))
+  observe([{ ...ran('1-3'), forwarded: 1 }])
+  assert.equal([job().done, job().spent, standing().held, standing().spent], [3, 0n, 0n, 0n])
+  assert.equal([...pair.view(home).entries('usageMonths')], [])
+})
+
 t("[NATIVE-1] a job that its allowance does not cover needs the home's queue", () => {
   const { reader, light } = scene(priced(5n * taskCap))
   assert.equal(needsHomeQueue(reader(), { ...light.document, tasks: '1-2', queue: 'lab' }), false)

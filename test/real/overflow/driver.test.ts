@@ -3,6 +3,7 @@
 
 import { batchShell } from '../../../node/scheduler/batch/shell.ts'
 import type { Route } from '../../../node/scheduler/capacity.ts'
+import { slurmNative } from '../../../node/scheduler/native/slurm.ts'
 import { readSlurmCalendar } from '../../../node/scheduler/slurm/calendar.ts'
 import { draftSlurmRoutes } from '../../../node/scheduler/slurm/draft-routes.ts'
 import type { SlurmConfig } from '../../../node/scheduler/slurm/driver.ts'
@@ -94,6 +95,26 @@ t('the counts omit jobs that run on proxy nodes or wait only for them', async (c
     const { tasksRunning, tasksQueued, coresFree } = await driver.capacity(never)
     assert.equal([tasksRunning, tasksQueued, coresFree], [1, 1, 1])
   }
+})
+
+t("[NATIVE-2] a user's job that ended on a proxy node is marked as forwarded", async (ctx) => {
+  const { bench } = await prepare(ctx, cluster)
+  const shell = batchShell(
+    { binDirectory: bench.binDirectory },
+    { ...cluster.env, ...slurmNative.environment },
+  )
+  const submit = async (partition: string) => {
+    const args = ['--parsable', '-W', '-o/dev/null', '--wrap=true', '-p', partition]
+    return { id: Number(await cluster.command(['sbatch', ...args])), user: '', tasks: [] }
+  }
+  const jobs = await Promise.all(['main,grid', 'main'].map(submit))
+  await cluster.clear()
+  for (const source of ['list', 'history'] as const) {
+    const rows = await slurmNative[source](shell, jobs, never)
+    const marks = jobs.map((job) => rows.find(({ id }) => id === job.id)!.row.forwarded)
+    assert.equal(marks, [1, undefined])
+  }
+  assert.equal(bench.asked('sinfo'), 1)
 })
 
 t('drafted routes, the calendar and reservations omit proxy nodes', async (ctx) => {

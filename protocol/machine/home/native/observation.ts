@@ -114,7 +114,7 @@ function endTask(turn: Turn, known: HomeTask, row: NativeRow): void {
   // Without accounting, the last observation is all that is known.
   const startedMs = row.started_ms ?? known.report?.started_ms ?? 0
   const endedMs = Math.min(row.ended_ms ?? turn.now, turn.now)
-  const isMetered = startedMs > 0 && row.state !== 'gone'
+  const isMetered = startedMs > 0 && row.state !== 'gone' && !row.forwarded
   const { cores, memory_mib: memoryMib } = document
   const report: TaskReport = {
     ...unstartedTask,
@@ -125,16 +125,16 @@ function endTask(turn: Turn, known: HomeTask, row: NativeRow): void {
     started_ms: startedMs,
     ended_ms: endedMs,
     ...(isMetered && meteredUsage({ startedMs, endedMs, cores, memoryMib })),
-    ...(row.cpu_ms !== undefined && { cpu_ms: row.cpu_ms }),
-    ...(row.memory_kib !== undefined && { memory_kib: row.memory_kib }),
+    ...(!row.forwarded && row.cpu_ms !== undefined && { cpu_ms: row.cpu_ms }),
+    ...(!row.forwarded && row.memory_kib !== undefined && { memory_kib: row.memory_kib }),
   }
   const outcome = outcomeOf(row)
   const record = { ...known, ...outcome, report }
   turn.view.put('homeTasks', taskKey(id, task), record)
   if (startedMs > 0) noteJobStart(turn, id)
   noteUsed(turn, document, report.core_s)
-  countOwnTask(turn, record, report, outcome.state === 'failed')
-  const paid = charge(turn, id, report)
+  if (!row.forwarded) countOwnTask(turn, record, report, outcome.state === 'failed')
+  const paid = row.forwarded ? 0n : charge(turn, id, report)
   const job = turn.view.get('jobs', id)!
   const spent = clampMicrocredits(job.spent + paid)
   changeJob(turn, id, { [outcome.state]: job[outcome.state] + 1, spent })

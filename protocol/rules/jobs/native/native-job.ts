@@ -42,6 +42,8 @@ export const nativeRowShape = record({
   ended_ms: optional(count),
   cpu_ms: optional(count),
   memory_kib: optional(count),
+  /** 1: a proxy node forwarded the finished task, so another job has its usage. */
+  forwarded: optional(integer({ min: 1, max: 1 })),
 })
 export type NativeRow = Shaped<typeof nativeRowShape>
 
