@@ -76,7 +76,7 @@ export const queueSchema = v.strictObject({
   jobs_per_user: count('Maximum number of open jobs per user.', 1_000_000),
   tasks: count('Maximum number of tasks placed at one time, at this site and others.', 10_000_000),
   tasks_per_user: count('Maximum number of tasks placed at one time per user.', 10_000_000),
-  tasks_per_job: count('Maximum number of tasks placed at one time per job.', 10_000_000),
+  tasks_per_job: count('Maximum number of tasks of a job. Larger arrays are rejected.', 10_000_000),
   cores_per_task: count('Maximum number of cores per task.', 65_536),
   walltime: optionalKey(
     'Maximum walltime of a task.',

@@ -63,7 +63,7 @@ export const ledger: Command = {
       value: 'N|DIR',
       help:
         'entries: first index (default: the latest entries); recover: an exported ledger of ' +
-        'this site or a peer, if the database is lost',
+        'this site or a peer, if the database is lost or lacks entries',
     },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'entries: maximum number (default: 20)' },
     out: {
