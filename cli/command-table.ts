@@ -2,8 +2,8 @@
 // runs, which keeps startup fast. A member of a group also runs under its key alone, as it did in
 // released versions, but the help and messages show only the grouped form.
 
+import { adminCommands } from './admin-table.ts'
 import type { CommandTable, Subcommand } from './base/command.ts'
-import { adminCommands } from './commands/daemon/admin-table.ts'
 
 /** Returns subcommands that run the top-level commands of the same names. */
 function members(...names: readonly string[]): Record<string, Subcommand> {

@@ -32,7 +32,8 @@ export const orders: Readonly<Record<string, string>> = {
     'batch | embedded | federation → no-scheduler | processes → ' +
     'tranche-store | largest | routes | gate | rank → driver → capacity | job-account',
   cli:
-    'build | main → command-table → completion | man → command-syntax → help → ' +
+    'build | main → command-table → admin-table → ' +
+    'completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes | overflow → ' +
     'compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
@@ -70,7 +71,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'cli/overflow/',
       'cli/results/copy-back-helper.ts',
       'cli/submit/share/pack-layer.ts',
-      'cli/compat/drmaa/library.ts',
+      'cli/base/compile-library.ts',
       'cli/build/run-tool.ts',
       'cli/commands/daemon/start.ts',
       'cli/commands/daemon/systemd-unit.ts',
@@ -180,6 +181,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/program-file.ts',
     'node/system/decoding.ts',
     'node/system/files.ts',
+    'node/scheduler/slurm/proxies.ts',
     'node/scheduler/processes/exec.ts',
     'node/system/entropy.ts',
     'node/system/failure.ts',

@@ -1,22 +1,64 @@
 // `gridnode overflow`: forwards jobs from the cluster's own Slurm queue to other sites.
 
-import type { Command, Context } from '../base/command.ts'
+import type { OptionTable } from '../base/arguments.ts'
+import { underHeading, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { remove } from '../overflow/setup/remove.ts'
+import { serve } from '../overflow/setup/serve.ts'
+import { setup } from '../overflow/setup/setup.ts'
 
-const subcommands: Readonly<Record<string, () => Promise<Command['run']>>> = {}
+const setupOptions: OptionTable = {
+  partition: { kind: 'value', value: 'NAME', help: 'name of the new partition (default grid)' },
+  nodes: {
+    kind: 'value',
+    value: 'N',
+    help: 'proxy nodes, and so the most nodes of a forwarded job (default 2 to 8, from the offers)',
+  },
+  address: {
+    kind: 'value',
+    value: 'HOST',
+    help: 'how the cluster reaches this machine (default: its host name)',
+  },
+  port: { kind: 'value', value: 'PORT', help: 'port of the first proxy node (default 6830)' },
+  'max-proxies': { kind: 'value', value: 'N', help: 'limit on forwarded jobs (default 500)' },
+  'max-user-proxies': { kind: 'value', value: 'N', help: 'the same for each user (default 200)' },
+}
+
+const subcommands: Readonly<Record<string, Pick<Command, 'run' | 'options'>>> = {
+  setup: { run: setup, options: setupOptions },
+  remove: { run: remove, options: {} },
+  serve: { run: serve, options: {} },
+}
 
 export const overflow: Command = {
-  usage: ['on|off|status', 'setup [options]', 'remove', 'serve'],
-  about: "Forwards jobs from the cluster's own Slurm queue to other sites.",
-  options: {},
-  examples: [['sudo gridnode overflow setup', 'install the proxy nodes']],
+  usage: ['[status|on|off]', 'setup [options]', 'remove', 'serve'],
+  about:
+    "Forwards jobs from the cluster's own Slurm queue to other sites. A job submitted with " +
+    "'sbatch -p main,grid' runs elsewhere if it would wait here. After 'on', your waiting jobs " +
+    'are forwarded without that option.',
+  options: { ...underHeading('Options of setup', setupOptions) },
+  examples: [
+    ['gridnode overflow on', 'let your waiting jobs run at other sites'],
+    ['gridnode overflow setup --dir /srv/gridnode', 'as root: install the proxy nodes'],
+  ],
+  notes:
+    "Root runs 'setup' on a machine with the users' files, slurmd and a C compiler. It installs " +
+    "'serve' as a service, and prints the lines for slurm.conf. When repeated, it keeps the " +
+    "earlier options. 'remove' moves pending jobs to their other partitions, and undoes the " +
+    'setup if no forwarded job is running.',
   run: runOverflow,
 }
 
 async function runOverflow(context: Context): Promise<number> {
-  const [word = 'status'] = context.args.words
-  if (!Object.hasOwn(subcommands, word)) {
-    throw usageFailure(`expected ${Object.keys(subcommands).join(', ')}; got '${word}'`)
+  const { words, given } = context.args
+  const [word = 'status'] = words
+  if (!Object.hasOwn(subcommands, word) || words.length > 1) {
+    throw usageFailure(
+      `expected one of ${Object.keys(subcommands).join(', ')}; got '${words.join(' ')}'`,
+    )
   }
-  return (await subcommands[word]!())(context)
+  const { run, options } = subcommands[word]!
+  const stray = given.find(({ name }) => name in overflow.options && !(name in options))
+  if (stray) throw usageFailure(`--${stray.name} does not apply to '${word}'`)
+  return run(context)
 }

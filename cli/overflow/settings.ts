@@ -4,15 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { parseJson } from '../../node/system/decoding.ts'
 import { codeOf } from '../../node/system/failure.ts'
-import {
-  integer,
-  list,
-  openRecord,
-  optional,
-  shaped,
-  text,
-  type Shaped,
-} from '../../protocol/base/shape.ts'
+import { integer, list, openRecord, shaped, text, type Shaped } from '../../protocol/base/shape.ts'
 import { failure } from '../base/failure.ts'
 
 /** None of these is below a directory of the daemon, whose account could replace it. */
@@ -33,6 +25,8 @@ const settingsShape = openRecord({
   partition: name,
   /** The proxy nodes, which are identical. */
   nodes: list(name, { min: 1, max: 64 }),
+  /** How the cluster reaches the proxy machine. */
+  address: text({ bytesMax: 255, pattern: /^[\w.:-]+$/ }),
   /** The port of the first node. The others follow. */
   port: count,
   cpusPerNode: count,
@@ -45,10 +39,8 @@ const settingsShape = openRecord({
   directory: path,
   /** A PATH with Slurm's commands and the system's. */
   searchPath: path,
-  /** The cluster's slurm.conf. Absent on a configless cluster. */
-  slurmConf: optional(path),
-  /** The controller of a configless cluster, as HOST:PORT. */
-  confServer: optional(text({ bytesMax: 1_024, pattern: /^\S+$/ })),
+  /** The cluster's slurm.conf. */
+  slurmConf: path,
 })
 
 export type OverflowSettings = Shaped<typeof settingsShape>
@@ -73,11 +65,6 @@ export function parseSettings(value: unknown, source: string): OverflowSettings 
 export function slurmEnvironment({
   searchPath,
   slurmConf,
-  confServer,
-}: Pick<OverflowSettings, 'searchPath' | 'slurmConf' | 'confServer'>): Record<string, string> {
-  return {
-    PATH: searchPath,
-    ...(slurmConf !== undefined && { SLURM_CONF: slurmConf }),
-    ...(confServer !== undefined && { SLURM_CONF_SERVER: confServer }),
-  }
+}: Pick<OverflowSettings, 'searchPath' | 'slurmConf'>): Record<string, string> {
+  return { PATH: searchPath, SLURM_CONF: slurmConf }
 }

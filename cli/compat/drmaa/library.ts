@@ -1,11 +1,10 @@
 // Builds libdrmaa.so with the local C compiler, so that it matches the local C library.
 
-import { spawnSync } from 'node:child_process'
-import { lstatSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import { lstatSync, readlinkSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { compileLibrary } from '../../base/compile-library.ts'
 import { failure } from '../../base/failure.ts'
-import { uniqueSuffix } from '../../base/shared-files.ts'
 
 export const libraryName = 'libdrmaa.so'
 /** The library looks for this helper program in its own directory. */
@@ -16,16 +15,12 @@ const linkNames = ['libdrmaa.so.1.0', 'libdrmaa.so.1']
 
 export function buildLibrary(directory: string): void {
   const missing = linkNames.map((name) => join(directory, name)).filter((link) => !isLinked(link))
-  const part = join(directory, `${libraryName}.${uniqueSuffix()}`)
-  const source = fileURLToPath(new URL('./libdrmaa.c', import.meta.url))
-  const args = ['-shared', '-fPIC', '-O2', '-o', part, source, '-lpthread', '-ldl']
-  const { error, stderr, status } = spawnSync('cc', args, { encoding: 'utf8' })
-  if (error) throw failure('no_compiler', '--drmaa requires a C compiler (cc) on the PATH')
-  if (status !== 0) {
-    rmSync(part, { force: true })
-    throw failure('no_compiler', `cannot build ${libraryName} with cc: ${stderr.trim()}`)
-  }
-  renameSync(part, join(directory, libraryName))
+  compileLibrary({
+    source: fileURLToPath(new URL('./libdrmaa.c', import.meta.url)),
+    target: join(directory, libraryName),
+    flags: ['-lpthread', '-ldl'],
+    neededBy: '--drmaa',
+  })
   for (const link of missing) symlinkSync(libraryName, link)
 }
 

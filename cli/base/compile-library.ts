@@ -1,0 +1,35 @@
+// Builds a shared library with the local C compiler, so that it matches the local C library.
+
+import { spawnSync } from 'node:child_process'
+import { renameSync, rmSync } from 'node:fs'
+import { basename } from 'node:path'
+import { failure } from './failure.ts'
+import { uniqueSuffix } from './shared-files.ts'
+
+interface Library {
+  readonly source: string
+  /** Replaced atomically. */
+  readonly target: string
+  readonly flags: readonly string[]
+  /** The option or command that needs the library, for the error message. */
+  readonly neededBy: string
+  readonly env?: Readonly<Record<string, string>>
+}
+
+const compileMsMax = 300_000
+
+export function compileLibrary({ source, target, flags, neededBy, env }: Library): void {
+  const part = `${target}.${uniqueSuffix()}`
+  const args = ['-shared', '-fPIC', '-O2', '-o', part, source, ...flags]
+  const { pid, stderr, status } = spawnSync('cc', args, {
+    encoding: 'utf8',
+    env,
+    timeout: compileMsMax,
+  })
+  if (!pid) throw failure('no_compiler', `${neededBy} requires a C compiler (cc) on the PATH`)
+  if (status !== 0) {
+    rmSync(part, { force: true })
+    throw failure('no_compiler', `cannot build ${basename(target)} with cc: ${stderr.trim()}`)
+  }
+  renameSync(part, target)
+}

@@ -1,0 +1,86 @@
+// Finds the settings of a cluster that rule out overflow, or that limit it.
+
+import { expandHostlist } from '../../../protocol/base/hostlist.ts'
+import type { OverflowSettings } from '../settings.ts'
+import { definedNodes, enforcesAllPartitions, hasGpuType, namesOf, type Offer } from './layout.ts'
+import { recordsOf, settingOf, type SlurmConf } from './slurm-conf.ts'
+
+type Names = Pick<OverflowSettings, 'partition' | 'nodes'>
+
+/** [PROXY-7] Returns why the proxy nodes must not run, each reason with its remedy. */
+export function conflictsOf(settings: Names, conf: SlurmConf): string[] {
+  const { partition, nodes } = settings
+  const conflicts: string[] = []
+  const defined = definedNodes(settings, conf)
+  for (const kind of ['partitionname', 'nodeset'] as const) {
+    for (const fields of recordsOf(conf, kind)) {
+      const [name, list = ''] = [fields.get(kind), fields.get('nodes')]
+      const hasProxies = expandHostlist(list)?.some((node) => defined.has(node))
+      if (name === partition) {
+        if (!hasProxies)
+          conflicts.push(`the name ${name} is in use; choose another with --partition`)
+      } else if (hasProxies || list.toUpperCase() === 'ALL') {
+        conflicts.push(
+          `${kind === 'nodeset' ? 'node set' : 'partition'} ${name} has Nodes=${list}, so its jobs ` +
+            'would leave the site; list only its compute nodes in slurm.conf',
+        )
+      }
+    }
+  }
+  const taken = recordsOf(conf, 'nodename')
+    .flatMap(namesOf)
+    .find((name) => nodes.includes(name) && !defined.has(name))
+  if (taken)
+    conflicts.push(`node ${taken} exists and is not a proxy node; choose another --partition`)
+  return conflicts
+}
+
+/** @param live the output of `scontrol show config`, which includes the defaults */
+export function unsupportedOf(live: Pick<SlurmConf, 'lines'>): string[] {
+  const selection = `${settingOf(live, 'selecttype')} ${settingOf(live, 'selecttypeparameters')}`
+  if (/cons_tres .*CR_(CPU|CORE)/i.test(selection)) return []
+  return [
+    `proxies share nodes, which requires select/cons_tres with CR_CPU or CR_Core; this cluster has ${selection}`,
+  ]
+}
+
+export function warningsOf(
+  { partition }: Names,
+  conf: SlurmConf,
+  offers: readonly Offer[],
+): string[] {
+  const rows: (readonly [applies: boolean, warning: string])[] = [
+    [offers.length === 0, 'no other site has an offer; run setup again when one has joined'],
+    [
+      !hasGpuType(conf) && offers.some(({ gpusTotal = 0 }) => gpusTotal > 0),
+      'other sites offer GPUs; to request them, add gpu to GresTypes and run setup again',
+    ],
+    [
+      enforcesAllPartitions(conf),
+      `with EnforcePartLimits=ALL, sbatch rejects a job that lists ${partition} and has --nodelist`,
+    ],
+    [
+      /limits|safe|all/i.test(settingOf(conf, 'accountingstorageenforce')),
+      'forwarded jobs count toward the job and CPU limits of their association and QOS',
+    ],
+    [
+      /tree|block/i.test(settingOf(conf, 'topologyplugin')),
+      'add the proxy nodes to topology.conf, as a switch or block of their own',
+    ],
+    [
+      recordsOf(conf, 'partitionname').some(
+        (one) => one.get('partitionname') !== partition && one.get('prioritytier') === '0',
+      ),
+      `Slurm does not prefer a partition with PriorityTier=0 to ${partition}; raise its tier`,
+    ],
+    [
+      settingOf(conf, 'jobrequeue') === '0',
+      'with JobRequeue=0, only jobs submitted with --requeue survive the loss of their proxy',
+    ],
+    [
+      settingOf(conf, 'suspendprogram') !== '',
+      'exclude the proxy nodes from power saving if Slurm is older than 21.08 (SuspendExcParts)',
+    ],
+  ]
+  return rows.filter(([applies]) => applies).map(([, warning]) => warning)
+}

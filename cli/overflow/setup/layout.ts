@@ -1,0 +1,186 @@
+// [PROXY-1] Sizes the proxy nodes from the offers, and formats their lines of slurm.conf.
+//
+// Invariants: the nodes never shrink by themselves, so a site that is down changes nothing. Other
+// sites write the offers, so only bounded numbers and plain names reach slurm.conf.
+
+import { proxyFeature } from '../../../node/scheduler/slurm/proxies.ts'
+import type { OfferRow } from '../../../protocol/api/jobs.ts'
+import { expandHostlist } from '../../../protocol/base/hostlist.ts'
+import { offeredGpuModels } from '../../../protocol/rules/jobs/gpu-model.ts'
+import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
+import type { OverflowSettings } from '../settings.ts'
+import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
+import type { LiveNode } from './slurm-programs.ts'
+
+export interface Cluster {
+  readonly conf: SlurmConf
+  readonly release: number
+  /** Without the proxy nodes. */
+  readonly nodes: readonly LiveNode[]
+}
+
+export type Offer = Pick<OfferRow, 'coresTotal' | 'coresPerTaskMax' | 'gpusTotal' | 'attributes'>
+
+export interface Layout {
+  readonly nodeCount: number
+  readonly cpusPerNode: number
+  /** Nodes that never start, and only let the partition accept jobs with many nodes. */
+  readonly fillerCount: number
+  readonly features: readonly string[]
+  readonly gpuModels: readonly string[]
+}
+
+/** 16 TiB. slurmd computes its memory in floating point, where a power of two is exact. */
+export const memoryMibPerNode = 2 ** 24
+/** Slurm allows 1,024 GPUs on a node. */
+const [gpuModelsMax, gpusPerModel] = [16, 64]
+const unknownModel = 'other'
+
+/** Returns the proxy nodes that slurm.conf defines. */
+export function definedNodes(
+  { nodes }: Pick<OverflowSettings, 'nodes'>,
+  conf: SlurmConf,
+): Map<string, Fields> {
+  return new Map(
+    recordsOf(conf, 'nodename')
+      .filter((fields) => featuresOf(fields).includes(proxyFeature))
+      .flatMap((fields) => namesOf(fields).map((name) => [name, fields] as const))
+      .filter(([name]) => nodes.includes(name)),
+  )
+}
+
+export function namesOf(fields: Fields): readonly string[] {
+  return expandHostlist(fields.get('nodename') ?? '') ?? []
+}
+
+export function featuresOf(fields: Fields | undefined): readonly string[] {
+  return (fields?.get('features') ?? fields?.get('feature'))?.split(',') ?? []
+}
+
+export function enforcesAllPartitions(conf: SlurmConf): boolean {
+  return settingOf(conf, 'enforcepartlimits').toUpperCase() === 'ALL'
+}
+
+export function hasGpuType(conf: SlurmConf): boolean {
+  return settingOf(conf, 'grestypes').split(',').includes('gpu')
+}
+
+export function planLayout(
+  { conf, nodes }: Cluster,
+  offers: readonly Offer[],
+  {
+    previous,
+    nodeCount: requested,
+  }: {
+    previous?: Pick<OverflowSettings, 'nodes' | 'cpusPerNode'> | undefined
+    nodeCount?: number | undefined
+  },
+): Layout {
+  const widest = Math.max(
+    2,
+    ...offers.map((one) => Math.ceil(one.coresTotal / Math.max(1, one.coresPerTaskMax))),
+  )
+  const nodeCount = requested ?? previous?.nodes.length ?? Math.min(8, widest)
+  // Such a cluster rejects a job that is larger than any one of its partitions.
+  const matched = enforcesAllPartitions(conf)
+    ? [...Map.groupBy(nodes, (one) => one.partition).values()]
+    : []
+  const cpus = Math.max(
+    previous?.cpusPerNode ?? 256,
+    offers.reduce((sum, one) => sum + one.coresTotal, 0) / nodeCount,
+    ...offers.map((one) => one.coresPerTaskMax),
+    ...matched.map((members) => members.reduce((sum, one) => sum + one.cpus, 0) / nodeCount),
+  )
+  const [defined] = previous ? definedNodes(previous, conf).values() : []
+  const offered = offers.flatMap((one) => words(one.attributes['cpu_features']))
+  // A node set would add the proxy nodes to the partitions that use it.
+  const selecting = recordsOf(conf, 'nodeset').flatMap((set) => words(set.get('feature')))
+  const features = [...offered, 'avx512', ...nodes.flatMap((one) => one.features)].filter((name) =>
+    offered.includes(cpuFeatureNamed(name) ?? ''),
+  )
+  const models = [
+    ...[...(defined?.get('gres') ?? '').matchAll(/gpu:([^:,]+):/g)].map(([, model]) => model!),
+    ...offers
+      .filter(({ gpusTotal = 0 }) => gpusTotal > 0)
+      .flatMap(({ attributes }) => {
+        const named = offeredGpuModels(attributes)
+        if (named.length === 0) return [unknownModel]
+        return named.map((model) => (/^\w[\w.-]{0,63}$/.test(model) ? model : unknownModel))
+      }),
+  ]
+  return {
+    nodeCount,
+    cpusPerNode: Math.min(4_096, 2 ** Math.ceil(Math.log2(cpus))),
+    fillerCount: Math.max(0, ...matched.map((members) => members.length - nodeCount)),
+    features: [...new Set([proxyFeature, ...featuresOf(defined), ...features])].filter(
+      (name) => !selecting.includes(name),
+    ),
+    gpuModels: hasGpuType(conf) ? [...new Set(models)].slice(0, gpuModelsMax) : [],
+  }
+}
+
+function words(value: string | number | undefined): readonly string[] {
+  return String(value ?? '').match(/[\w.-]+/g) ?? []
+}
+
+export function gresOf({ gpuModels }: Layout): string {
+  return gpuModels.map((model) => `gpu:${model}:${gpusPerModel}`).join()
+}
+
+export function confLines(
+  { conf, release }: Cluster,
+  layout: Layout,
+  { partition, port, address }: Pick<OverflowSettings, 'partition' | 'port' | 'address'>,
+): string[] {
+  const { nodeCount, fillerCount, cpusPerNode, features } = layout
+  const nodeResets = resets(
+    conf,
+    'nodename',
+    'Boards=1 CoreSpecCount=0 CpuSpecList="" MemSpecLimit=0 TmpDisk=0',
+  )
+  const gres = gresOf(layout)
+  const noGres = resets(conf, 'nodename', 'Gres=""')
+  const size = (cpus: number) => `CPUs=${cpus} Sockets=1 CoresPerSocket=${cpus} ThreadsPerCore=1`
+  // Without NodeHostname, a normal slurmd on this machine cannot mistake itself for a proxy node.
+  const nodes = [
+    `NodeName=${partition}${range(1, nodeCount)} NodeAddr=${Array(nodeCount).fill(address).join()}`,
+    `Port=${range(port, nodeCount)} ${size(cpusPerNode)} RealMemory=${memoryMibPerNode}`,
+    ...(gres === '' ? noGres : [`Gres=${gres}`]),
+    ...nodeResets,
+    ...resets(conf, 'nodename', 'State=UNKNOWN'),
+    `Features=${features.join()}`,
+  ]
+  const fillers = [
+    `NodeName=${partition}${range(nodeCount + 1, fillerCount)} State=FUTURE ${size(1)}`,
+    ...noGres,
+    ...nodeResets,
+    `Features=${proxyFeature}`,
+  ]
+  const queue = [
+    `PartitionName=${partition} Nodes=${partition}${range(1, nodeCount + fillerCount)}`,
+    'PriorityTier=0 MaxTime=UNLIMITED DefMemPerCPU=1 OverTimeLimit=0 PreemptMode=OFF',
+    'TRESBillingWeights=CPU=0',
+    ...(release >= 2108 && settingOf(conf, 'suspendprogram') !== ''
+      ? ['SuspendTime=INFINITE']
+      : []),
+    ...resets(
+      conf,
+      'partitionname',
+      'Default=NO State=UP DefaultTime=UNLIMITED OverSubscribe=NO ExclusiveUser=NO MinNodes=0 ' +
+        'MaxNodes=UNLIMITED MaxCPUsPerNode=UNLIMITED',
+    ),
+  ]
+  return [nodes, ...(fillerCount > 0 ? [fillers] : []), queue].map((line) => line.join(' '))
+}
+
+/** Returns those of the `neutral` settings whose keys a DEFAULT line sets. */
+function resets(conf: SlurmConf, kind: 'nodename' | 'partitionname', neutral: string): string[] {
+  const defaults = recordsOf(conf, kind).filter((one) => one.get(kind)?.toUpperCase() === 'DEFAULT')
+  return neutral
+    .split(' ')
+    .filter((word) => defaults.some((one) => one.has(word.split('=')[0]!.toLowerCase())))
+}
+
+function range(first: number, count: number): string {
+  return count === 1 ? String(first) : `[${first}-${first + count - 1}]`
+}

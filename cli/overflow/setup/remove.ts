@@ -1,0 +1,110 @@
+// [PROXY-9] `gridnode overflow remove`: undoes the setup. It removes nothing while a job still needs
+// the partition, and can be repeated after any failure.
+
+import { mkdirSync, renameSync, rmSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { printResult, type Context } from '../../base/command.ts'
+import { failure, messageOf } from '../../base/failure.ts'
+import { lock } from '../../base/lock-file.ts'
+import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
+import { requireRoot } from './root-files.ts'
+import { livePartitions, outputOf } from './slurm-programs.ts'
+import { stopOrphans } from './supervise.ts'
+import { removeUnit, serviceLock } from './unit.ts'
+
+const stopMsMax = 120_000
+const listedJobsMax = 10
+
+export async function remove(context: Context): Promise<number> {
+  requireRoot('remove')
+  const settings = readSettings()
+  if (!settings)
+    return printResult(
+      context,
+      { changed: false },
+      () => 'Overflow is not set up on this machine.\n',
+    )
+  const { partition } = settings
+  const partitions = await livePartitions(settings)
+  const others = partitions.filter((one) => one.get('partitionname') !== partition)
+  const exists = others.length < partitions.length
+  if (exists) {
+    await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, 'State=DRAIN')
+    await emptyPartition(
+      settings,
+      others.find((one) => one.get('default') === 'YES')?.get('partitionname'),
+    )
+  }
+  await removeUnit(settings)
+  // Without systemd, the service exits when its settings disappear.
+  const parked = `${overflowPaths.settings}.removing`
+  renameSync(overflowPaths.settings, parked)
+  mkdirSync(overflowPaths.run, { recursive: true })
+  const release = await lock(serviceLock, context.terminal, stopMsMax).finally(() =>
+    renameSync(parked, overflowPaths.settings),
+  )
+  if (!release)
+    throw failure('running', "stop 'gridnode overflow serve', and run this command again")
+  release()
+  await stopOrphans(settings)
+  // This also removes the partition from the lists of jobs that run in another one. Otherwise
+  // slurmctld would kill them when it starts without the partition.
+  if (exists) await outputOf(settings, 'scontrol', 'delete', `PartitionName=${partition}`)
+  // Users own parts of the spool, and rm is safe against their replacing a directory with a link.
+  await outputOf(settings, 'rm', '-rf', '--one-file-system', overflowPaths.run, overflowPaths.state)
+  rmSync(dirname(overflowPaths.settings), { recursive: true })
+  return printResult(
+    context,
+    { changed: true },
+    () =>
+      `Removed the partition ${partition}, the hook and the overflow service.\n` +
+      `Delete the lines of ${partition} and its nodes from slurm.conf now, then restart slurmctld and every slurmd.\n`,
+  )
+}
+
+/** Moves the pending jobs to their other partitions. @throws if any job remains */
+async function emptyPartition(
+  settings: OverflowSettings,
+  fallback: string | undefined,
+): Promise<void> {
+  const { partition } = settings
+  const errors = new Map<string, string>()
+  for (const { id, partitions, isForwarded } of await jobsOf(settings)) {
+    if (isForwarded) continue
+    const target = partitions.filter((one) => one !== partition).join() || fallback
+    if (target === undefined) errors.set(id, 'the cluster has no default partition')
+    else {
+      await outputOf(settings, 'scontrol', 'update', `JobId=${id}`, `Partition=${target}`).catch(
+        (error: unknown) => errors.set(id, messageOf(error)),
+      )
+    }
+  }
+  const left = await jobsOf(settings)
+  if (left.length === 0) return
+  throw failure(
+    'jobs_remain',
+    [
+      `partition ${partition} now accepts no new jobs, but still has ${left.length}:`,
+      ...left.slice(0, listedJobsMax).map(({ id }) => `  ${id}: ${errors.get(id) ?? 'forwarded'}`),
+      'Wait for these jobs or cancel them, and run this command again.',
+      `To keep overflow instead: scontrol update PartitionName=${partition} State=UP`,
+    ].join('\n'),
+  )
+}
+
+async function jobsOf(settings: OverflowSettings) {
+  const { partition } = settings
+  const query = ['env', 'SLURM_BITSTR_LEN=0', 'squeue', '--all', '-h', '-p', partition, '-o']
+  const rows = await outputOf(settings, ...query, '%i %T %P')
+  // Users write the comments, so a forged line can only delay the removal.
+  const comments = await outputOf(settings, ...query, '%i %k')
+  const reattaching = new Set(comments.match(/^\S+(?= .*gridnode: reattaching)/gm))
+  return (rows.match(/.+/g) ?? []).map((row) => {
+    const [id = '', state, list = ''] = row.split(' ')
+    return {
+      id: id.replace(/%\d+/, ''),
+      partitions: list.split(','),
+      isForwarded: state !== 'PENDING' || reattaching.has(id),
+    }
+  })
+}
