@@ -20,6 +20,11 @@ const flavorNames = Object.keys(commandSets) as readonly Flavor[]
 /** Schedulers whose command names do not conflict and can share a directory. */
 const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
 
+const internalSet: typeof ownSet = {
+  ...ownSet,
+  forward: async () => (await import('../overflow/agent/run-agent.ts')).runAgent,
+}
+
 export const compat: Command = {
   usage: ['[--flavor NAME] DIR'],
   about:
@@ -129,7 +134,7 @@ async function runAs(context: Context, as: string, args: readonly string[]): Pro
   const [flavor = '', name = ''] = as.split('/')
   const set =
     flavor === 'own'
-      ? ownSet
+      ? internalSet
       : Object.hasOwn(commandSets, flavor)
         ? commandSets[flavor as Flavor]
         : {}

@@ -26,7 +26,7 @@ import {
   totalsWith,
 } from './report-outcome.ts'
 import { copyTaskBack, unchanged, type Task, type TaskOutcome } from './task-results.ts'
-import { writeStreams, type BatchTask } from './write-streams.ts'
+import { markDiscardedRun, writeStreams, type BatchTask } from './write-streams.ts'
 
 const finalStates = ['done', 'failed', 'cancelled']
 
@@ -112,14 +112,19 @@ async function copyJobBack(
     if (record.brought.includes(task)) continue
     const receivesOutput = (location: string): boolean => isOutputPath(location, row, taskRow)
     const one: Task = { rules, record, sent, row, task, crowded, receivesOutput }
-    const copy = taskRow.inPlace
-      ? copyNothing
-      : superseded.has(task)
-        ? copyOnlyStreams
-        : copyTaskBack
+    // [FORWARD-5] Slurm runs such a job again.
+    const isDiscarded = row.proxy?.returnedBecause !== undefined
+    if (isDiscarded) await markDiscardedRun(records, one)
+    const copy =
+      taskRow.inPlace || isDiscarded
+        ? copyNothing
+        : superseded.has(task)
+          ? copyOnlyStreams
+          : copyTaskBack
     const key = { job: row.job, task }
     const early = readEarlyState(context.terminal, key)
-    if (early && early.tranche !== taskRow.tranche) await discard(context.terminal, early)
+    if (early && (isDiscarded || early.tranche !== taskRow.tranche))
+      await discard(context.terminal, early)
     const totals = await copyAndNote(records, one, async () => {
       const outcome = await copy(context, one)
       const notes = await closeEarlyCopies(context.terminal, key, superseded.has(task))

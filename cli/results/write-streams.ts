@@ -162,11 +162,7 @@ export async function writeStreams(
   tree: ResultTree,
 ): Promise<void> {
   const records = openRecords(context.terminal)
-  const source = { context, job: one.row.job, task: one.task }
-  const read = (stream: StreamName): AsyncIterable<Uint8Array> | readonly never[] => {
-    const file = tree.files.find(({ path }) => path === stream)
-    return file?.sizeBytes ? resultBytes(source, file) : []
-  }
+  const read = streamReader(context, one, tree)
   await whileLocked(records, one.record, async () => {
     await removeReceipts(records, one.record)
     for (const file of outputFilesOf(one)) {
@@ -178,6 +174,29 @@ export async function writeStreams(
 }
 
 type ReadStream = (stream: StreamName) => AsyncIterable<Uint8Array> | readonly never[]
+
+function streamReader(
+  context: Context,
+  { record, task }: Pick<BatchTask, 'record' | 'task'>,
+  tree: ResultTree,
+): ReadStream {
+  return (stream) => {
+    const file = tree.files.find(({ path }) => path === stream)
+    return file?.sizeBytes ? resultBytes({ context, job: record.job, task }, file) : []
+  }
+}
+
+/** Writes the entire output of a task that has been copied back, to a file that has lost it. */
+export async function writeAgain(
+  context: Context,
+  file: OutputFile,
+  tree: ResultTree,
+): Promise<void> {
+  const read = streamReader(context, file, tree)
+  await create(file)
+  await using handle = await open(file.target, file.appends ? 'a' : 'w')
+  for (const stream of file.streams) await writeRest(handle, read(stream), undefined)
+}
 
 const finalReceipt = JSON.stringify({ isFinal: true } satisfies Progress)
 

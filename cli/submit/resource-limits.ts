@@ -26,6 +26,7 @@ const limitRows: Readonly<Record<LimitName, string>> = {
   RSS: 'resident set',
   STACK: 'stack size',
 }
+const usualLimits: readonly LimitName[] = ['CORE', 'NOFILE', 'STACK']
 /** A higher limit on open files is a system's default, not the need of a program. */
 const openFilesNeededMax = 65_536
 
@@ -58,10 +59,26 @@ export function propagatedLimits(option: string | undefined): ResourceLimit[] {
         ? { name, value, isQuiet: false }
         : []
     }
-    const isQuiet = name === 'CORE' || (name === 'NOFILE' && Number(value) > openFilesNeededMax)
+    const isQuiet = isDispensable(name, value)
     const isChosen = value !== hard && name !== 'NPROC' && name !== 'MEMLOCK'
-    return isChosen || ['CORE', 'NOFILE', 'STACK'].includes(name) ? { name, value, isQuiet } : []
+    return isChosen || usualLimits.includes(name) ? { name, value, isQuiet } : []
   })
+}
+
+/** Reads the limits that sbatch has recorded. `U` marks those of --propagate. */
+export function limitsFromSlurm(
+  env: Readonly<Record<string, string | undefined>>,
+): ResourceLimit[] {
+  return limitNames.flatMap((name) => {
+    const [, mark, digits] = /^(U?)(\d{1,20})$/.exec(env[`SLURM_RLIMIT_${name}`] ?? '') ?? []
+    if (digits === undefined || (mark === '' && !usualLimits.includes(name))) return []
+    const value = Number(digits) >= 2 ** 63 ? 'unlimited' : digits
+    return { name, value, isQuiet: mark === '' && isDispensable(name, value) }
+  })
+}
+
+function isDispensable(name: LimitName, value: string): boolean {
+  return name === 'CORE' || (name === 'NOFILE' && Number(value) > openFilesNeededMax)
 }
 
 /** Returns '' on a system without /proc. */

@@ -157,7 +157,8 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
       batch: started,
       inputs,
       findParents: () => parentsOf(context, batch, inputs.options),
-      send: (plan) => submitWithRetries(context, started, { ...inputs, ...plan }),
+      send: (plan) =>
+        withRetries(context, () => submitOnce(context, started, { ...inputs, ...plan })),
     })
     return { job: response.job, id: shownId(response), response, document }
   } finally {
@@ -165,14 +166,14 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
   }
 }
 
-async function submitWithRetries(
+/** Repeats a step that fails because the job's files change meanwhile. */
+export async function withRetries<Result>(
   context: Context,
-  batch: BatchJob,
-  inputs: JobInputs & HomePlan,
-): Promise<Submitted> {
+  step: () => Promise<Result>,
+): Promise<Result> {
   for (let tries = 1; ; tries++) {
     try {
-      return await submitOnce(context, batch, inputs)
+      return await step()
     } catch (error) {
       const again =
         error instanceof CommandFailure &&

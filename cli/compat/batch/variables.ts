@@ -12,6 +12,7 @@ import {
   encodeProcessSettings,
   processVariable,
   propagateVariable,
+  type ResourceLimit,
 } from '../../../protocol/rules/jobs/process-settings.ts'
 import { privateVariablesBytesMax } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
@@ -32,6 +33,13 @@ export interface BatchVariables {
   readonly streams: JobRecord['streams']
 }
 
+interface Submitter {
+  readonly directory: string
+  readonly env: Environment
+  /** Set if the submitter is another process. */
+  readonly process?: { readonly umask: number; readonly limits: readonly ResourceLimit[] }
+}
+
 const whereVariables: Readonly<Record<Dialect, string>> = {
   slurm: 'SLURM_SUBMIT_DIR',
   pbs: 'PBS_O_WORKDIR',
@@ -42,15 +50,15 @@ const whereVariables: Readonly<Record<Dialect, string>> = {
 
 export function variableOptions(
   batch: BatchVariables,
-  { directory, env }: { readonly directory: string; readonly env: Environment },
+  { directory, env, process }: Submitter,
 ): JobOptions {
   const named = resolved(batch.options.environment ?? [], env)
   const propagate = named.findLast(({ name }) => name === propagateVariable)?.value
   const { out, error, join } = batch.streams
   const settings = encodeProcessSettings({
-    umask: ownUmask().toString(8).padStart(3, '0'),
+    umask: (process?.umask ?? ownUmask()).toString(8).padStart(3, '0'),
     joinsStreams: out !== '' && out !== '/dev/null' && (join || error === out),
-    limits: batch.dialect === 'slurm' ? propagatedLimits(propagate) : [],
+    limits: process?.limits ?? (batch.dialect === 'slurm' ? propagatedLimits(propagate) : []),
   })
   return {
     environment: [

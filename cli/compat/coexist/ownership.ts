@@ -42,7 +42,12 @@ export type Sorted = { readonly text: string; readonly job?: string } & (
 const realIdMax = 2 ** 32 - 1
 
 /** Returns the tasks that have left the scheduler's queue, or undefined unless the job is native. */
-export function awayOf({ scheduler, context }: Call, { native }: BatchRow): Ranges | undefined {
+export function awayOf(
+  { scheduler, context }: Call,
+  { native, proxy }: BatchRow,
+): Ranges | undefined {
+  // A forwarded job remains a job of Slurm.
+  if (proxy && scheduler === 'slurm' && !context.terminal.credentials) return emptyRanges
   // With a login, the site may be another cluster than the one whose commands are in PATH.
   if (native?.scheduler !== scheduler || context.terminal.credentials) return undefined
   // The scheduler has other indices for these tasks, so only gridnode answers for them.

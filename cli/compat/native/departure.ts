@@ -32,6 +32,10 @@ export interface Departure extends PlannedJob {
   readonly scheduler: OwnerScheduler
 }
 
+/** [NATIVE-5] An auction takes a few seconds. */
+export const unplacedMsMax = 20_000
+/** [NATIVE-5] Longer than two backfill cycles of Slurm. */
+export const queuedMsMax = 75_000
 const trialTasksMin = 8
 /** A host that does not record never confirms the first task. */
 const trialMsMax = 30_000
@@ -166,9 +170,13 @@ async function slotsFor(
     .client()
     .call('POST /v1/quotes', { body: { job, wishes: constraints } })
   if (quote.plans.length === 0 && rangesSize(ready) === 1) return 0
-  return quote.sites
+  return freeSlots(quote, work.uncertainSites)
+}
+
+export function freeSlots({ sites }: QuoteResponse, excluded: readonly string[] = []): number {
+  return sites
     .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
-    .filter(({ site }) => !work.uncertainSites.includes(site))
+    .filter(({ site }) => !excluded.includes(site))
     .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
 }
 

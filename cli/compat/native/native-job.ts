@@ -126,7 +126,7 @@ async function readPortable(
   }
 }
 
-function understood(
+export function understood(
   dialect: Dialect,
   args: readonly string[],
   script: string,
@@ -172,11 +172,16 @@ const hostOptions = [
  */
 export function hasOwnOptions(script: string, defaults: JobOptions): boolean {
   if (hostOptions.some((name) => defaults[name] !== undefined)) return true
-  if (!script.split('\n').some((line) => gridDirective(line) !== undefined)) return false
-  // Removing only the scheduler's directives keeps each #GRID line where it is, valid or not.
-  const read = readDirectives(`#!/bin/sh\n${script.replaceAll(/^#(SBATCH|PBS|BSUB|\$).*/gm, '#')}`)
-  if (!read.ok) return true
-  const { options } = read.value
+  const options = gridOptions(script)
+  if (!options) return true
   const hasSource = options.inputs?.some(({ source, name }) => (source ?? name) !== undefined)
   return hasSource === true || Object.keys(options).some((name) => !travelOptions.has(name))
+}
+
+/** Returns the options of the #GRID lines, or undefined if one is invalid. */
+export function gridOptions(script: string): JobOptions | undefined {
+  if (!script.split('\n').some((line) => gridDirective(line) !== undefined)) return {}
+  // Removing only the scheduler's directives keeps each #GRID line where it is, valid or not.
+  const read = readDirectives(`#!/bin/sh\n${script.replaceAll(/^#(SBATCH|PBS|BSUB|\$).*/gm, '#')}`)
+  return read.ok ? read.value.options : undefined
 }

@@ -36,7 +36,14 @@ import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
 import { reviewDependents } from './awaited-parents.ts'
 import { leaveForCopy, reviewCopies } from './copies/queue-copies.ts'
-import { depart, tasksThatMayLeave, withHolds, type Request } from './departure.ts'
+import {
+  depart,
+  queuedMsMax,
+  tasksThatMayLeave,
+  unplacedMsMax,
+  withHolds,
+  type Request,
+} from './departure.ts'
 import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
 import { serveOutput, storeOutputs } from './outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
@@ -45,10 +52,6 @@ import { removeScript } from './stored-script.ts'
 
 const pauseMsMin = 1_000
 const pauseMsMax = 3_000
-/** [NATIVE-5] An auction takes a few seconds. */
-const unplacedMsMax = 20_000
-/** [NATIVE-5] Longer than two backfill cycles of Slurm. */
-const queuedMsMax = 75_000
 /** [NATIVE-12] A task that starts within this time is not worth a snapshot. */
 const copyAfterMs = 10_000
 const retryMsMin = 15_000

@@ -36,7 +36,7 @@ give_up() {
 
 rm -rf -- "$job" && mkdir -- "$job" && mkfifo -- "$job/wake" && exec 4<>"$job/wake" &&
   cat <&3 >"$job/environment" || give_up "cannot write to $job"
-exec 3<&-
+exec 3<&- 5<&0 6>&1 7>&2
 for name in HUP INT QUIT ABRT USR1 USR2 ALRM TERM URG XCPU WINCH; do
   trap "echo $name >>\\"\\$job/signals\\"; echo >\\"\\$user/bell\\"" "$name"
 done
@@ -55,7 +55,7 @@ until [[ -s $job/exit ]]; do
       cd -- "$user" && umask "$mask" || exit
       setsid flock -n -o agent.lock sh -c 'echo $$ >agent; exec "$@" >agent.log 2>&1' sh \\
         ${singleQuoted(launcher)} compat --dir ${singleQuoted(directory)} --as own/forward -- &
-    ) </dev/null >/dev/null 2>&1 4<&-
+    ) </dev/null >/dev/null 2>&1 4<&- 5<&- 6>&- 7>&-
   fi
   read -r -t 2 -u 4
 done

@@ -12,6 +12,7 @@ import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/
 import {
   nativeRegistrationShape,
   nativeUpdateShape,
+  proxySubmissionShape,
   type TaskOutput,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { storeOutput } from '../../home/native/output-relay.ts'
@@ -58,6 +59,25 @@ export const nativeJobEndpoints = [
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
       const numbers = { number: id, ...(firstTaskNumber !== undefined && { firstTaskNumber }) }
       const response = await submit(parts, { job }, { native, ...numbers })
+      node.nativeWatch.pollSoon()
+      return response
+    },
+  ),
+
+  /** [FORWARD-2] */
+  endpoint(
+    'POST /v1/forwarded-jobs',
+    localAccess,
+    json(proxySubmissionShape, 2 * jobNoteBytesMax),
+    async (node, { id, partition, defaulted, ...notes }, caller) => {
+      if (node.info().scheduler !== 'slurm') {
+        return refused('conflict', 'only a site with Slurm forwards jobs')
+      }
+      const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
+      const response = await submit(parts, notes, {
+        proxy: { id, partition, defaulted },
+        number: id,
+      })
       node.nativeWatch.pollSoon()
       return response
     },

@@ -69,7 +69,7 @@ export interface Submitted {
 export async function submit(
   parts: SubmissionParts,
   { job: note, alter, secrets = [], isEarlierClient, variables }: Submitted,
-  inScheduler?: Pick<EventOf<'jobSubmitted'>, 'native' | 'number' | 'firstTaskNumber'>,
+  inScheduler?: Pick<EventOf<'jobSubmitted'>, 'native' | 'proxy' | 'number' | 'firstTaskNumber'>,
 ): Reply<SubmitResponse> {
   const { loop, chunks, uploads, watchers, viewer } = parts
   const job = readJob(note)

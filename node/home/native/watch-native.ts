@@ -30,6 +30,7 @@ import {
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
+import { forwardedJobs, pollProxies } from './watch-proxies.ts'
 
 export interface NativeWatch {
   /** Whether the daemon can observe users' jobs in the site's scheduler. */
@@ -89,7 +90,7 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
   let [pauseMs, historyDueMs, historyGapMs] = [pauseMsMin, 0, historyGapMsMin]
   let timer: { readonly dueMs: number; stop(): void } | undefined
   let running: Promise<void> | undefined
-  let isFailing = false
+  let [isFailing, proxiesDueMs] = [false, 0]
 
   function schedule(): void {
     const dueMs = clock.monotonicMs() + pauseMs
@@ -99,7 +100,7 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
       timer = undefined
       running = round().finally(() => {
         running = undefined
-        if (openJobs().length > 0) schedule()
+        if (openJobs().length + forwardedJobs(loop).length > 0) schedule()
       })
     })
     timer = { dueMs, stop: () => started.stop() }
@@ -115,6 +116,10 @@ export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatc
     const startMs = clock.monotonicMs()
     pauseMs = Math.min(pauseMsMax, pauseMs * 1.3)
     try {
+      if (startMs >= proxiesDueMs) {
+        proxiesDueMs = startMs + pauseMsMax
+        await pollProxies(loop, scheduler!.shell, stopping.signal)
+      }
       await poll(openJobs(), startMs)
       isFailing = false
     } catch (error) {

@@ -49,9 +49,14 @@ export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
   return dialect && withPositions(dialect)
 }
 
+/** Returns whether the error of a command leaves its outcome unknown. */
+export function isUnanswered(message: string): boolean {
+  return message === '' || failureOf(message) === 'unreachable'
+}
+
 /** Returns whether the error of a submission command shows that no job was created. */
 export function isRejection(scheduler: string, message: string): boolean {
-  if (message === '' || failureOf(message) === 'unreachable') return false
+  if (isUnanswered(message)) return false
   if (scheduler === 'slurm') return slurmRefusal(message) !== undefined
   if (scheduler === 'grid-engine') return gridEngineRefusal(message) !== undefined
   if (scheduler === 'htcondor') return htcondorRefusal(message) !== undefined

@@ -53,7 +53,11 @@ export function copyBackWarnings(
 }
 
 /** Returns no lines unless the job was submitted to the home's scheduler. */
-export function nativeLines({ native, tasks, endedEpochMs }: JobSummary): string[] {
+export function nativeLines({ native, proxy, tasks, endedEpochMs }: JobSummary): string[] {
+  if (proxy) {
+    const { id, returnedBecause: why } = proxy
+    return [`forwarded for Slurm job ${id}${why === undefined ? '' : `, and returned: ${why}`}`]
+  }
   if (!native) return []
   const { id, away, staysBecause } = native
   const left = tasks.total === 1 ? 'it' : `tasks ${shortRanges(away, 40)}`

@@ -20,7 +20,7 @@ import {
   wait,
 } from './auctions.ts'
 import { copyBack } from './copy-back.ts'
-import { nativeJob } from './native.ts'
+import { nativeJob, proxyJob } from './native.ts'
 import {
   amount,
   anyOf,
@@ -134,6 +134,7 @@ const summaryFields = {
   hasUploads: flag('A task has uploaded its outputs to `out_to`, or has failed to.'),
   copyBack: optional(copyBack),
   native: optional(nativeJob),
+  proxy: optional(proxyJob),
   isPurged: flag('Its results and output have been deleted on request.'),
   isOthers: flag('The job belongs to another user, and the caller cannot control it.'),
 }

@@ -20,3 +20,16 @@ export const nativeJob = named(
     "Present if the job was submitted to the home's scheduler under its owner's account.",
   ),
 )
+
+export const proxyJob = named(
+  'ProxyJob',
+  object(
+    {
+      id: string("The job's ID in Slurm."),
+      returnedBecause: optional(
+        string('Why Slurm runs the job itself. Its results are then discarded.'),
+      ),
+    },
+    "Present if the job was forwarded from the home's Slurm queue.",
+  ),
+)

@@ -61,9 +61,9 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
       "or use --project for a project's allocation"
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
-  if (event.native && (document.inputs || (document.after ?? document.hold ?? document.begin_ms))) {
-    const detail = 'a job in the scheduler has no inputs or start conditions of its own'
-    return answer(turn, request, { kind: 'refused', code: 'malformed', detail })
+  const mismatch = whyNotOfScheduler(event)
+  if (mismatch !== undefined) {
+    return answer(turn, request, { kind: 'refused', code: 'malformed', detail: mismatch })
   }
   const wait = checkWait(turn, document)
   if (wait !== undefined) {
@@ -118,6 +118,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
         arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
         given: event,
       })),
+    ...(event.proxy && { proxy: event.proxy }),
     name: document.name,
     user: document.user,
     submittedEpochMs,
@@ -149,6 +150,16 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   enforceDeadlines(turn, signed.id)
   // [RENT-6] A rental does not wait in the queue.
   if (startEpochMs) openAuction(turn, signed.id)
+}
+
+function whyNotOfScheduler({ job, native, proxy }: EventOf<'jobSubmitted'>): string | undefined {
+  const { inputs, after, hold, begin_ms, array, place } = job.document
+  if (native && (inputs || (after ?? hold ?? begin_ms))) {
+    return 'a job in the scheduler has no inputs or start conditions of its own'
+  }
+  return proxy && (array === 1 || place !== 'remote')
+    ? 'a forwarded job is a single task for other sites'
+    : undefined
 }
 
 /** [JOB-18] */

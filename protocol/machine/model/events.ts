@@ -21,7 +21,7 @@ import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
 import type { HomeFileEvent } from './home-file-events.ts'
 import type { Message } from './messages.ts'
-import type { NativeJob } from './native-records.ts'
+import type { NativeJob, ProxyJob } from './native-records.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { RequestVerdict, TestName } from './request-records.ts'
@@ -171,6 +171,7 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
         NativeJob,
         'id' | 'scheduler' | 'isTranslated' | 'taskIndices' | 'staysBecause'
       >
+      readonly proxy?: ProxyJob
       /** The tasks must see the long decimal id, because the submitter has printed it. */
       readonly isUnnumbered?: true
       readonly pieces?: JobPieces

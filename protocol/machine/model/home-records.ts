@@ -20,7 +20,7 @@ import type { InputTree } from '../../rules/market/contract.ts'
 import type { LossReason, LostWork } from '../../rules/market/lost-work.ts'
 import type { BidPrices } from '../../rules/market/price-limits.ts'
 import type { FailedAt, Place } from './failure-records.ts'
-import type { NativeJob } from './native-records.ts'
+import type { NativeJob, ProxyJob } from './native-records.ts'
 import type { CopyMark, Race } from './race-records.ts'
 
 export interface Job {
@@ -89,6 +89,7 @@ export interface Job {
   readonly rental?: RentalState
   /** [NATIVE-1] Present if its owner has submitted the job to the home's scheduler. */
   readonly native?: NativeJob
+  readonly proxy?: ProxyJob
   /** [RACE-1] Its queued tasks that have had copies. */
   readonly races?: readonly Race[]
   /** The preemptions of all its tasks together; absent if there are none. */

@@ -48,3 +48,12 @@ export interface NativeJob {
     readonly taskCap: Microcredits
   }
 }
+
+/** [FORWARD-2] The Slurm job whose proxy waits for a forwarded job. */
+export interface ProxyJob {
+  readonly id: number
+  readonly partition: string
+  readonly defaulted: DefaultedLimits
+  /** [FORWARD-5] Set if Slurm is to run the job instead. */
+  readonly returnedBecause?: string
+}

@@ -77,7 +77,8 @@ const listed = {
   allocations: 'GET /v1/allocations, PUT /v1/allocations, POST /v1/allocations/remove',
   local: `
     POST /v1/backup, POST /v1/repair, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
-    POST /v1/people/nonce, POST /v1/native-jobs, POST /v1/native-jobs/arguments`,
+    POST /v1/people/nonce, POST /v1/native-jobs, POST /v1/native-jobs/arguments,
+    POST /v1/forwarded-jobs`,
 }
 
 /** Routes for which the test has no valid request. None of their arguments selects a job. */

@@ -77,6 +77,7 @@ sweoA ---- -  GET /v1/guests
 -w--A ---- -  PUT /v1/jobs/:id/copy-back
 -w--A ---- -  PUT /v1/jobs/:id/native
 sweoA ---- -  POST /v1/native-jobs
+sweoA ---- -  POST /v1/forwarded-jobs
 sweoA ---- -  POST /v1/native-jobs/arguments
 sweoA ---- -  GET /v1/native-jobs
 sweoA ---- -  GET /v1/native-jobs/task

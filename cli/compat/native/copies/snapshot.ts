@@ -110,7 +110,7 @@ function asSubmitted({ context, plan }: PlannedJob) {
 }
 
 /** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
-function requireNoWarning({ draft }: JobShare): void {
+export function requireNoWarning({ draft }: JobShare): void {
   const [first] = draft.warnings
   if (first) throw failure('not_portable', obstacleText(draft, first))
 }
@@ -131,7 +131,7 @@ function surroundingsOf({ context, work }: PlannedJob): Surroundings {
   }
 }
 
-function defaultedLimits(options: JobOptions): DefaultedLimits {
+export function defaultedLimits(options: JobOptions): DefaultedLimits {
   const { walltimeSeconds, memoryMib, memoryMibPerCore, chunks } = options
   const hasMemory = (memoryMib ?? memoryMibPerCore ?? chunks?.[0]?.memoryMib ?? 0) > 0
   return [

@@ -40,7 +40,7 @@ export function JobProblems({ job }: { job: JobDetail }): Rendered {
       {changedFiles !== '' && (
         <Banner title="The job changed existing files">{changedFiles}</Banner>
       )}
-      {job.native && (
+      {(job.native ?? job.proxy) && (
         <Banner title="Submitted to the scheduler">
           <div class="lines">{nativeLines(job).map(plain).join('\n')}</div>
         </Banner>

@@ -42,7 +42,11 @@ const holdMs = 10_000
 const userIfOpen = ({ native, state, user }: Job): string | undefined =>
   native && state.kind !== 'ended' ? user : undefined
 
-export function nativeSummary({ native }: Job): Pick<JobSummary, 'native'> {
+export function nativeSummary({ native, proxy }: Job): Pick<JobSummary, 'native' | 'proxy'> {
+  if (proxy) {
+    const { id, returnedBecause } = proxy
+    return { proxy: { id: String(id), ...(returnedBecause !== undefined && { returnedBecause }) } }
+  }
   if (!native) return {}
   const { id, scheduler, away, idAtHosts, isTranslated, taskIndices, staysBecause } = native
   return {

@@ -23,7 +23,8 @@ const briefMsMax = 30_000
 
 function hasHome({ view }: Turn, job: JobId): boolean {
   const asOwner = view.get('jobOrders', job)?.changed.as_owner
-  return view.get('jobs', job)?.native !== undefined || asOwner?.in_place !== undefined
+  const { native, proxy } = view.get('jobs', job) ?? {}
+  return (native ?? proxy) !== undefined || asOwner?.in_place !== undefined
 }
 
 /** Returns whether the outcome of a task that has a record waits for its owner's check. */
@@ -116,7 +117,7 @@ export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
   const job = turn.view.get('jobs', task.job)!
   const [why, tasks] = [missText(task.host, miss), [[task.task, task.task]] as const]
   count(turn, 'tasks_missed_files')
-  if (job.native && !isMissSent) {
+  if ((job.native ?? job.proxy) && !isMissSent) {
     returnTask(turn, task, why)
     return true
   }

@@ -94,15 +94,25 @@ export function mayRunAgain(turn: Turn, task: HomeTask): boolean {
  * did not set. Returns false if the failure stands.
  */
 export function returnsHome(turn: Turn, task: HomeTask, limit: string): boolean {
-  const { native } = turn.view.get('jobs', task.job) ?? {}
-  if (!native?.defaulted?.some((one) => one === limit) || !mayRunAgain(turn, task)) return false
+  const { native, proxy } = turn.view.get('jobs', task.job) ?? {}
+  if (!(native ?? proxy)?.defaulted?.some((one) => one === limit) || !mayRunAgain(turn, task))
+    return false
   const why = `${task.host} killed it at the default ${limit} limit; request that limit in the script`
   returnTask(turn, task, why)
   return true
 }
 
 /** Discards the results of a task, and keeps it and the rest of its job in the scheduler. */
-export function returnTask(turn: Turn, { job, task }: HomeTask, why: string): void {
+export function returnTask(turn: Turn, known: HomeTask, why: string): void {
+  const { job, task } = known
+  const { proxy, cancelled } = turn.view.get('jobs', job)!
+  if (proxy) {
+    // [FORWARD-5] The owner's agent requeues the Slurm job, which gridnode then no longer follows.
+    turn.view.put('homeTasks', taskKey(job, task), { ...known, state: 'cancelled', detail: why })
+    changeJob(turn, job, { proxy: { ...proxy, returnedBecause: why }, cancelled: cancelled + 1 })
+    turn.toPlace.add(job)
+    return
+  }
   takeHome(turn, job, [[task, task]], why)
   changeNative(turn, job, { staysBecause: why })
 }

@@ -35,9 +35,14 @@ import { cancelTasks } from '../requests.ts'
 import { noteJobStart } from '../users/notices.ts'
 import { dropCommands } from './commands.ts'
 import { changeNative } from './native-tasks.ts'
+import { endForwarded } from './proxy-end.ts'
 
 export function onNativeObserved(turn: Turn, event: EventOf<'nativeObserved'>): void {
   const job = turn.view.get('jobs', event.job)
+  if (job?.proxy && job.state.kind === 'open') {
+    const isMoved = !event.rows.every(isEndedRow)
+    return endForwarded(turn, job, isMoved ? 'it has left the proxy partition' : undefined)
+  }
   if (!job?.native || job.state.kind === 'ended') return
   applyRows(turn, job.id, event.rows)
   const { unseenEpochMs, ...native } = turn.view.get('jobs', job.id)!.native!

@@ -29,6 +29,7 @@ import { discardSnapshot, hasFixedInputs, tasksAtGate, withdrawCopies } from './
 import { callForCopies } from './copy-rounds.ts'
 import { changeNative, takeHome } from './native-tasks.ts'
 import { applyRows } from './observation.ts'
+import { endForwarded } from './proxy-end.ts'
 import { recallStalled } from './stalled-tasks.ts'
 
 type Update = EventOf<'nativeUpdated'>
@@ -39,6 +40,10 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   const refuse = (code: string, detail: string): void =>
     answer(turn, request, { kind: 'refused', code, detail })
   if (job && update.checked) return respondToCheck(turn, event, update.checked)
+  if (job?.proxy && update.stays !== undefined) {
+    endForwarded(turn, job, update.stays)
+    return answer(turn, request, { kind: 'done', detail: 'recorded' })
+  }
   if (!job?.native) return refuse('not_found', `job ${event.job} is not in this site's scheduler`)
   const error = (update.leave ?? update.copy) && whyNoDeparture(turn, job, event)
   if (error !== undefined) return refuse('state', error)

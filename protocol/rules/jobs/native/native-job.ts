@@ -73,6 +73,16 @@ export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
 const defaultedLimits = list(oneOf('walltime', 'memory'), { max: 2 })
 export type DefaultedLimits = Shaped<typeof defaultedLimits>
 
+/** [FORWARD-2] A signed job and its constraints, for the Slurm job whose proxy runs in `partition`. */
+export const proxySubmissionShape = record({
+  job: text({ bytesMax: jobNoteBytesMax }),
+  alter: optional(text({ bytesMax: 65_536 })),
+  id: integer({ min: 1, max: jobNumberMax }),
+  partition: text({ bytesMax: 64, pattern: /^[\w.-]+$/ }),
+  defaulted: defaultedLimits,
+})
+export type ProxySubmission = Shaped<typeof proxySubmissionShape>
+
 /** [NATIVE-8] Limits of the output that the daemon reads at a time, and stores. */
 export const readBytesMax = 256 * 1024
 export const outputBytesMax = 32 * 1024
@@ -114,6 +124,7 @@ export const nativeUpdateShape = record({
   stalled: optional(ranges),
   /** [NATIVE-5] 1: the tasks that no site has taken return to the scheduler. */
   recall: optional(integer({ min: 1, max: 1 })),
+  /** For a forwarded job, this also cancels it and discards its results [FORWARD-5]. */
   stays: optional(detail),
   /** Excludes the other fields. */
   checked: optional(checkedShape),

@@ -1,0 +1,95 @@
+// Defines what the agent stores about a job between the start of its proxy and its end or return.
+//
+// Invariant: each decision is stored before it is carried out, so that the next agent can repeat it.
+
+import type { BatchRow } from '../../../protocol/api/batch.ts'
+import type { ProxySubmission } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { Context } from '../../base/command.ts'
+import type { Table } from '../../base/state-table.ts'
+import type { StreamName } from '../../results/write-streams.ts'
+import { commentWith, type SlurmJob } from './slurm-job.ts'
+import type { Slurm } from './slurm.ts'
+
+export interface Forwarded {
+  /** The proxy partition, and the job's own time limit and `Requeue` flag. */
+  readonly partition: string
+  readonly minutes: number | undefined
+  readonly mayRequeue: boolean
+  /** Slurm's count of restarts, when the latest proxy started. */
+  readonly restarts: number
+  /** Tells the job from a later one with the same ID. */
+  readonly digest: string
+  /** The job's id at the daemon. `unsent` is present until the daemon has accepted it. */
+  readonly job?: string
+  readonly unsent?: ProxySubmission | undefined
+  /** The value of `--signal` that the host applies. */
+  readonly signal?: string | undefined
+  /** The longest time limit that the agent has asked for. */
+  readonly extendedMinutes?: number
+  /** The job's other partitions, while it is restricted to the proxy partition. */
+  readonly homes?: readonly string[]
+  /** Present if the proxy was replaced: the streams whose files Slurm is known to have emptied. */
+  readonly emptied?: readonly StreamName[] | undefined
+  readonly returning?: Return
+}
+
+export interface Return {
+  readonly why: string
+  /** The job could run at another site later. */
+  readonly isTemporary?: boolean
+}
+
+/** What all jobs of the agent share. */
+export interface Agent {
+  readonly context: Context
+  readonly spool: string
+  readonly slurm: Slurm
+  /** By Slurm's job ID. */
+  readonly table: Table<Forwarded>
+  /** Limits concurrent snapshots. */
+  inTurn<Result>(work: () => Promise<Result>): Promise<Result>
+}
+
+/** One job, as the agent last saw it. */
+export interface Tracked {
+  readonly id: number
+  stored: Forwarded | undefined
+  seen?: SlurmJob | undefined
+  /** Identifies the circumstances under which `seen` was read. */
+  seenAt?: string
+  /** Null if the daemon does not have the job. */
+  row?: BatchRow | null | undefined
+  /** The process ID of the proxy that `stored` belongs to. */
+  pid?: number
+  sending?: Promise<void> | undefined
+  phase?: string | undefined
+  /** The start of the current wait of each kind. */
+  since: { [Kind in 'waiting' | 'queued' | 'unsent' | 'timeout' | 'recorded']?: number }
+  isHeld?: boolean
+  hasStarted?: boolean
+}
+
+export function store({ table }: Agent, one: Tracked, change: Partial<Forwarded>): void {
+  const stored = { ...one.stored!, ...change }
+  try {
+    table.put(String(one.id), stored)
+  } catch (error) {
+    // A job must be able to return, even if its owner's quota is exhausted.
+    if (change.unsent) throw error
+  }
+  one.stored = stored
+}
+
+export function waitedMs({ context }: Agent, one: Tracked, kind: keyof Tracked['since']): number {
+  const now = context.terminal.nowEpochMs()
+  return now - (one.since[kind] ??= now)
+}
+
+/** [FORWARD-3] */
+export async function showPhase({ slurm }: Agent, one: Tracked, phase: string): Promise<void> {
+  if (phase === one.phase) return
+  // The owner may have changed the comment.
+  const job = await slurm.job(one.id)
+  if (job) await slurm.update(job, `Comment=${commentWith(job.fields.Comment, phase)}`)
+  one.phase = phase
+}

@@ -1,0 +1,113 @@
+// [FORWARD-2] Restates Slurm's record of a job as arguments of sbatch. The record includes the command
+// line, submit filters and later updates, which the script's directives do not.
+
+import type { EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
+import type { Field, SlurmJob } from './slurm-job.ts'
+import type { Launch } from './spool.ts'
+
+type Variables = Launch['env']
+
+const localFields: readonly (readonly [Field, string])[] = [
+  ['Licenses', 'it uses licenses of this cluster'],
+  ['Reservation', 'it uses a reservation of this cluster'],
+  ['HetJobID', 'it is a heterogeneous job'],
+  ['BurstBuffer', 'it uses a burst buffer'],
+]
+
+const gpuOptions: readonly (readonly [Field, string])[] = [
+  ['tres-per-node', 'gpus-per-node'],
+  ['tres-per-job', 'gpus'],
+  ['tres-per-task', 'gpus-per-task'],
+  ['tres-per-socket', 'gpus-per-socket'],
+  ['cpus-per-tres', 'cpus-per-gpu'],
+  ['mem-per-tres', 'mem-per-gpu'],
+]
+
+/** The partition's DefMemPerCPU, which marks a job that requests no memory. */
+const defaultMemory = '1M'
+
+const identityNames =
+  /^SLURM_(JOB_?ID|JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME)$/
+/** These describe the proxy node, or would select another key and other records than the agent's. */
+const foreignNames =
+  /^((CUDA|ROCR)_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SBATCH_\w+|XDG_(STATE|CONFIG)_HOME|GRIDNODE_(?!BATCH_(?!HELPER)|SHARE)\w+)$/
+
+/** Returns why no other site could run the job as this cluster would, if that is so. */
+export function whyLocal(
+  { fields }: SlurmJob,
+  { env, files, args }: Pick<Launch, 'env' | 'files' | 'args'>,
+): string | undefined {
+  // The service uses reservations of its own for admission.
+  const local = localFields.find(([name]) => !/^(|gridnode-overflow-.*)$/.test(fields[name]))
+  if (local) return local[1]
+  if (files.stdin !== '/dev/null') return 'it reads standard input from a file (--input)'
+  if (args.some((one) => one.includes('\uFFFD'))) return 'an argument is not valid UTF-8'
+  const plugin = Object.keys(env).find((name) => name.includes('_SLURM_SPANK_OPTION_'))
+  if (plugin) return `it uses the plugin option ${plugin.replace(/.*_OPTION_/, '')}`
+  const other = gpuOptions
+    .flatMap(([name]) => resourcesIn(fields[name]))
+    .find((one) => !/^(gpu|cpu)(:|$)/.test(one))
+  return other && `it uses the resource ${other} of this cluster`
+}
+
+export function sbatchArguments({ fields, minutes }: SlurmJob, env: Variables): string[] {
+  const option = (name: string, value: string | number | false | undefined): string[] =>
+    value === undefined || value === '' || value === false ? [] : [`--${name}=${value}`]
+  /** A job sees the variable only if it has requested the value. */
+  const stated = (field: Field, variable: string): string | false =>
+    (Number(fields[field]) > 1 || variable in env) && fields[field]
+  const { MinMemory: memory, NumNodes: nodes, NumTasks: tasks } = fields
+  // A job that is submitted from another one inherits the variables that it does not replace.
+  const perNode = env['SLURM_NTASKS_PER_NODE']
+  const isUniform = Number(perNode) * Number(nodes) === Number(tasks)
+  const hasMemory = memory !== defaultMemory && fields['mem-per-tres'] === ''
+  const isPerCpu = env['SLURM_MEM_PER_CPU'] !== undefined
+  return [
+    ...option('time', minutes),
+    ...option('nodes', nodes),
+    ...option('ntasks', stated('NumTasks', 'SLURM_NTASKS')),
+    ...option('ntasks-per-node', isUniform && perNode),
+    ...option('cpus-per-task', stated('cpus-per-task', 'SLURM_CPUS_PER_TASK')),
+    ...option('mincpus', Number(fields.MinCpus) > 1 && fields.MinCpus),
+    ...option(isPerCpu ? 'mem-per-cpu' : 'mem', hasMemory && memory),
+    ...option('tmp', fields.MinTmpDisk !== '0' && fields.MinTmpDisk),
+    ...gpuOptions.flatMap(([field, name]) => option(name, gpusIn(fields[field]))),
+    ...option('constraint', fields.Feature),
+    ...option('account', fields.Account),
+    ...option('export', exportedNames(env)),
+    ...(fields.OverSubscribe === 'NO' ? ['--exclusive'] : []),
+    ...(fields.Requeue === '0' ? ['--no-requeue'] : []),
+  ]
+}
+
+/** Slurm's versions write `gpu:2`, `gres:gpu:2`, `gres/gpu:2` and `gres/gpu=2`. */
+function resourcesIn(text: string): string[] {
+  return text.split(',').flatMap((one) => one.replace(/^gres[:/]/, '').replace('=', ':') || [])
+}
+
+function gpusIn(text: string): string {
+  return resourcesIn(text)
+    .filter((one) => /^gpu(:|$)/.test(one))
+    .map((one) => (/:\d+$/.test(one) ? one : `${one}:1`).slice('gpu:'.length))
+    .join(',')
+}
+
+/** Only a variable that --export names is sent if it looks like a secret. */
+function exportedNames(env: Variables): string | undefined {
+  const names = env['SLURM_EXPORT_ENV']?.split(',').map((one) => one.split('=', 1)[0]!)
+  if (!names) return undefined
+  const own = names.filter((name) => Object.hasOwn(env, name))
+  const isWhole = names.some((name) => /^all$/i.test(name)) || !('SLURM_GET_USER_ENV' in env)
+  return [...(isWhole ? ['ALL'] : []), ...own].join(',') || 'NONE'
+}
+
+/** The task sees the IDs and the name that the job has at its home. */
+export function identityVariables({ fields }: SlurmJob, env: Variables): EnvironmentOption[] {
+  return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
+    .filter(([name]) => identityNames.test(name))
+    .map(([name, value]) => ({ name, value }))
+}
+
+export function submittersVariables(env: Variables): Variables {
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !foreignNames.test(name)))
+}

@@ -1,0 +1,108 @@
+// [FORWARD-5] Requeues a job in its own partitions, with the reason in its comment.
+//
+// Invariant: the proxy lives until the partitions have changed, so that it restarts an agent that dies.
+
+import { appendFileSync } from 'node:fs'
+import { isUnreachable } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { openRecords } from '../../results/records.ts'
+import { attempt } from '../../submit/local-paths.ts'
+import { showPhase, type Agent, type Tracked, waitedMs } from './forwarded.ts'
+import type { SlurmJob } from './slurm-job.ts'
+import { endProxy, errorPath, requestLimit, type Proxy, isRecorded } from './spool.ts'
+
+const recordMsMax = 10_000
+
+/** Takes the next step, and returns whether the return is complete. */
+export async function returnHome(
+  agent: Agent,
+  one: Tracked,
+  proxy: Proxy | undefined,
+): Promise<boolean> {
+  const { slurm } = agent
+  const { returning, mayRequeue, partition, restarts } = one.stored!
+  if (!(await isWithdrawn(agent, one, returning!.why))) return false
+  const isEarly = proxy && one.seen?.state === 'running' && !isRecorded(agent.spool, one.id)
+  if (isEarly && waitedMs(agent, one, 'recorded') < recordMsMax) return false
+  const job = await slurm.job(one.id)
+  if (job?.state === 'running' && job.partitions.includes(partition)) {
+    if (proxy) requestLimit(proxy, undefined)
+    if (!mayRequeue) await slurm.update(job, 'Requeue=1')
+    const refusal = await slurm.requeue(job)
+    if (refusal === undefined) return false
+    await reportStranded(agent, one, proxy, refusal)
+    if (proxy) endProxy(proxy, 1)
+    return true
+  }
+  const isRequeued =
+    job?.state === 'pending' || (job?.state === 'completing' && job.restarts > restarts)
+  if (isRequeued && job.partitions.includes(partition)) await move(agent, one, job, proxy)
+  if (proxy) endProxy(proxy)
+  if (!isRequeued) return true
+  const moved = await slurm.job(one.id)
+  if (moved?.state === 'completing') return false
+  // Slurm delays a requeued job, which is necessary only on the node that it has left.
+  if (moved?.state === 'pending' && !moved.partitions.includes(partition)) {
+    await slurm.update(moved, 'StartTime=now')
+  }
+  return true
+}
+
+/** Cancels the job at the daemon. Returns whether the files of its run have been removed. */
+export async function isWithdrawn({ context }: Agent, one: Tracked, why: string): Promise<boolean> {
+  const { job, unsent } = one.stored!
+  if (job === undefined || one.row === null) return true
+  if (one.row?.proxy?.returnedBecause === undefined) {
+    await updateNative(context, job, { stays: asDetail(why) }).catch((error: unknown) => {
+      if (isUnreachable(error) && !unsent) throw error
+    })
+  }
+  const records = openRecords(context.terminal)
+  if (unsent) records.remove(job)
+  // A job that has not started has written nothing, and its host may take long to confirm.
+  return !one.hasStarted || records.get(job)?.whole !== false
+}
+
+async function move(agent: Agent, one: Tracked, job: SlurmJob, proxy: Proxy | undefined) {
+  const { slurm } = agent
+  const { returning, mayRequeue, partition, minutes, homes = [] } = one.stored!
+  const own = [...new Set([...job.partitions, ...homes])].filter((name) => name !== partition)
+  if (!mayRequeue) await slurm.update(job, 'Requeue=0')
+  if (minutes !== undefined && job.minutes !== minutes && one.stored!.extendedMinutes) {
+    await slurm.update(job, `TimeLimit=${minutes}`)
+  }
+  if (own.length === 0 && returning!.isTemporary) {
+    return showPhase(agent, one, `waiting: ${returning!.why}`)
+  }
+  const targets = (await slurm.partitions()).filter(({ name, isDefault }) =>
+    own.length > 0 ? own.includes(name) : isDefault && name !== partition,
+  )
+  // A job without a limit has taken that of the proxy partition, which its own would not accept.
+  const usual = Math.min(...targets.map((target) => target.minutes ?? Infinity))
+  if (minutes === undefined && usual < Infinity) await slurm.update(job, `TimeLimit=${usual}`)
+  await showPhase(agent, one, `returned: ${returning!.why}`)
+  const names = own.length > 0 ? own.join(',') : targets[0]?.name
+  const refusal =
+    names === undefined
+      ? 'the cluster has no default partition'
+      : await slurm.update(job, `Partition=${names}`)
+  if (refusal === undefined) return
+  // The job may have started or been cancelled meanwhile.
+  const state = (await slurm.job(one.id))?.state
+  if (state !== 'pending' && state !== 'completing') return
+  await reportStranded(agent, one, proxy, refusal)
+  await slurm.cancel(job)
+}
+
+/** A job that can run nowhere must not stay in the queue. */
+async function reportStranded(
+  agent: Agent,
+  one: Tracked,
+  proxy: Proxy | undefined,
+  refusal: string,
+): Promise<void> {
+  const text = `not run: ${one.stored!.returning!.why}; it cannot return to this cluster: ${refusal}`
+  if (proxy) attempt(() => appendFileSync(errorPath(proxy), `gridnode: ${printable(text)}\n`))
+  await showPhase(agent, one, text)
+}

@@ -1,0 +1,200 @@
+// [FORWARD-2] Takes the snapshot of a job whose proxy has started, and submits it if another site can
+// start it now.
+
+import { realpathSync } from 'node:fs'
+import { relative } from 'node:path'
+import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
+import { clip } from '../../../protocol/base/clip.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
+import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import { overrideJobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { failure, hasCode, isUnreachable, messageOf } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { defaultOptions } from '../../compat/batch/defaults.ts'
+import { readBatchScript } from '../../compat/batch/script.ts'
+import { prepareBatch, withRetries, type PreparedBatch } from '../../compat/batch/submission.ts'
+import { variableOptions } from '../../compat/batch/variables.ts'
+import { defaultedLimits, requireNoWarning } from '../../compat/native/copies/snapshot.ts'
+import { freeSlots } from '../../compat/native/departure.ts'
+import { gridOptions, hasOwnOptions, understood } from '../../compat/native/native-job.ts'
+import { beginCopyBack } from '../../results/copy-back-helper.ts'
+import { openRecords } from '../../results/records.ts'
+import { signedConstraints } from '../../submit/constraints.ts'
+import { attempt } from '../../submit/local-paths.ts'
+import { limitsFromSlurm } from '../../submit/resource-limits.ts'
+import { scriptText } from '../../submit/script-text.ts'
+import { withheldLines } from '../../submit/variables.ts'
+import { readSettings } from '../settings.ts'
+import { store, waitedMs, type Agent, type Return, type Tracked } from './forwarded.ts'
+import { identityVariables, sbatchArguments, submittersVariables, whyLocal } from './job-request.ts'
+import type { SlurmJob } from './slurm-job.ts'
+import type { Launch } from './spool.ts'
+
+/** [FORWARD-4] A slot of a job that has just ended is free within this time. */
+const slotMsMax = 10_000
+/** Covers a restart of the daemon or of a host. */
+const outageMsMax = 30_000
+const retryMs = 1_000
+const signalVariable = 'GRIDNODE_SIGNAL'
+const temporaryReasons = ['unreachable', 'draining', 'credit', 'gave_back', 'failing']
+const temporaryCodes = ['unreachable', 'busy', 'spool_full', 'too_many_jobs', 'queue_full']
+
+/** Stores the signed job, or why the job returns. */
+export async function prepare(agent: Agent, one: Tracked, launch: Launch): Promise<void> {
+  const job = one.seen!
+  for (;;) {
+    try {
+      await requireShare(agent, one)
+      const prepared = await agent.inTurn(() => snapshotOf(agent.context, job, launch))
+      const returning = await awaitSlot(agent.context, prepared)
+      return returning
+        ? store(agent, one, { returning })
+        : await adopt(agent, one, prepared, launch)
+    } catch (error) {
+      if (!isUnreachable(error) || waitedMs(agent, one, 'unsent') > outageMsMax) {
+        return store(agent, one, { returning: returnFor(error) })
+      }
+      await agent.context.terminal.sleep(retryMs)
+    }
+  }
+}
+
+/** [FORWARD-4] Admission cannot tell users apart. */
+async function requireShare({ table, slurm }: Agent, { stored }: Tracked): Promise<void> {
+  const { proxiesPerUserMax: max = Infinity } = readSettings() ?? {}
+  if (table.keys().length <= max) return
+  const sent = table.keys().filter((key) => table.get(key)?.job !== undefined)
+  if (sent.length < max || !(await slurm.isContended(stored!.partition))) return
+  throw failure('too_many_jobs', `you have ${max} forwarded jobs, and other users are waiting`)
+}
+
+/** Repeating this is harmless, because the daemon recognizes a signed job. */
+export async function submit(agent: Agent, one: Tracked): Promise<void> {
+  const { context } = agent
+  const { job, unsent } = one.stored!
+  const records = openRecords(context.terminal)
+  try {
+    const { obstacle } = await context.client().call('POST /v1/forwarded-jobs', { body: unsent! })
+    const returning = obstacle && { why: `no other site can run it: it ${obstacle.detail}` }
+    store(agent, one, { unsent: undefined, ...(returning && { returning }) })
+  } catch (error) {
+    // The daemon may have the job. FORWARD-7 cancels it after the return.
+    if (isUnreachable(error) && waitedMs(agent, one, 'unsent') < 4 * outageMsMax) throw error
+    records.remove(job!)
+    return store(agent, one, { returning: returnFor(error) })
+  }
+  await beginCopyBack(context, records.get(job!)!)
+}
+
+export function returnFor(error: unknown): Return {
+  const why = messageOf(error)
+    .split('\n', 1)[0]!
+    .replace(/^sbatch: error: /, '')
+  return { why, isTemporary: temporaryCodes.some((code) => hasCode(error, code)) }
+}
+
+async function snapshotOf(own: Context, job: SlurmJob, launch: Launch): Promise<PreparedBatch> {
+  const { directory, umask, args } = launch
+  const env = { ...submittersVariables(launch.env), HOME: own.terminal.env['HOME'] }
+  const err = { ...own.terminal.err, write: async () => undefined }
+  const context = { ...own, terminal: { ...own.terminal, env, cwd: directory, err } }
+  const { text: script, isUtf8 } = portableScript(job, launch)
+  const placed = (path: string): string =>
+    literalPattern(path.startsWith(`${directory}/`) ? relative(directory, path) : path)
+  // Slurm's record does not show --signal.
+  const { environment = [] } = understood('slurm', [], script).options
+  const { job: read } = await readBatchScript(context, 'slurm', sbatchArguments(job, launch.env), {
+    script,
+    command: job.fields.Name,
+    options: {
+      ...gridOptions(script),
+      name: clip(printable(job.fields.Name), 120) || 'job',
+      place: 'remote',
+      stdoutPath: placed(launch.files.stdout),
+      stderrPath: placed(launch.files.stderr),
+      ...(launch.empty.length < 2 && { appendStdout: true, appendStderr: true }),
+      environment: environment.filter(({ name }) => name === signalVariable),
+    },
+  })
+  const batch = { ...read, isUtf8, args, waits: true }
+  const variables = overrideJobOptions(
+    variableOptions(batch, { directory, env, process: { umask, limits: limitsFromSlurm(env) } }),
+    { environment: identityVariables(job, launch.env) },
+  )
+  return withRetries(context, () =>
+    prepareBatch(context, batch, { variables, check: requireNoWarning }),
+  )
+}
+
+/** @throws CommandFailure if the job must run at its home */
+function portableScript(job: SlurmJob, launch: Launch) {
+  const stays = (why: string): Error => failure('not_portable', why)
+  const why = whyLocal(job, launch)
+  if (why !== undefined) throw stays(why)
+  // Slurm starts such a job in /tmp.
+  if (attempt(() => realpathSync(job.fields.WorkDir)) !== launch.directory) {
+    throw stays(`the proxy machine cannot access ${job.fields.WorkDir}`)
+  }
+  const script = scriptText(launch.script)
+  if (!script) throw stays('the script is not a text file')
+  const defaults = defaultOptions(launch.env)
+  if (hasOwnOptions(script.text, defaults)) {
+    throw stays("it has #GRID options that only gridnode's own commands apply")
+  }
+  if ({ ...defaults, ...gridOptions(script.text) }.place === 'home') {
+    throw stays('it is restricted to this site')
+  }
+  return script
+}
+
+/** [FORWARD-4] Returns undefined as soon as a site has a free slot. */
+async function awaitSlot(
+  { client, terminal }: Context,
+  { document, constraints }: PreparedBatch,
+): Promise<Return | undefined> {
+  const job = unshape({ ...document, script: '', args: [], environment: [] })
+  const body = { job, wishes: unshape(constraints ?? {}) }
+  for (const startEpochMs = terminal.nowEpochMs(); ; await terminal.sleep(retryMs)) {
+    const quote: QuoteResponse = await client().call('POST /v1/quotes', { body })
+    if (quote.plans.length > 0 && freeSlots(quote) > 0) return undefined
+    const { site: home } = await client().call('GET /v1/info')
+    const others = quote.sites.filter(({ site }) => site !== home)
+    const details = others.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
+    const list = details.length === 0 ? '' : ` (${details.join('; ')})`
+    if (others.length > 0 && others.every(isLasting)) {
+      return { why: `no other site can run it${list}` }
+    }
+    const isSilent = !others.some(({ verdict }) => verdict === 'bid' || verdict === 'refused')
+    if (terminal.nowEpochMs() - startEpochMs > (isSilent ? outageMsMax : slotMsMax)) {
+      return { why: `no other site can start it now${list}`, isTemporary: true }
+    }
+  }
+}
+
+function isLasting({ verdict, reason = '' }: QuoteResponse['sites'][number]): boolean {
+  return verdict === 'unfit' && !temporaryReasons.includes(reason)
+}
+
+async function adopt(agent: Agent, one: Tracked, prepared: PreparedBatch, launch: Launch) {
+  const { context } = agent
+  const { record, listing, rescan, note, user, constraints, options } = prepared
+  const { job } = record
+  const alter = await signedConstraints(context, { job, user, constraints, isSilent: true })
+  const records = openRecords(context.terminal)
+  // Slurm has opened the files, and appends its own messages to them.
+  const streams = { ...record.streams, append: { out: true, error: true } }
+  const omissions = [...(record.omissions ?? []), ...withheldLines(options, launch.env)]
+  records.put({ ...record, number: one.id, streams, umask: launch.umask, omissions }, listing)
+  records.scheduleRescan(rescan, false)
+  const proxy = {
+    id: one.id,
+    partition: one.stored!.partition,
+    defaulted: defaultedLimits(options),
+  }
+  store(agent, one, {
+    job,
+    unsent: { job: note, ...(alter !== undefined && { alter }), ...proxy },
+    signal: options.environment?.find(({ name }) => name === signalVariable)?.value,
+  })
+}

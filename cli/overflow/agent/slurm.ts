@@ -1,0 +1,89 @@
+// Runs Slurm's commands as the owner of the forwarded jobs. Concurrent queries share one command, so
+// that the load on the controller does not grow with the number of proxies.
+
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
+import { openOwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import { jobFormat, minutesOf, parseJobs, type SlurmJob } from './slurm-job.ts'
+
+export interface Partition {
+  readonly name: string
+  readonly isDefault: boolean
+  /** The time limit of a job that requests none. */
+  readonly minutes: number | undefined
+}
+
+/** Each method throws if the controller does not respond. A control method returns Slurm's refusal. */
+export interface Slurm {
+  /** Returns undefined if Slurm no longer has the job. */
+  job(id: number): Promise<SlurmJob | undefined>
+  /** Returns whether a job of another user is pending in the partition. */
+  isContended(partition: string): Promise<boolean>
+  partitions(): Promise<Partition[]>
+  update(job: SlurmJob, ...settings: string[]): Promise<string | undefined>
+  requeue(job: SlurmJob): Promise<string | undefined>
+  cancel(job: SlurmJob): Promise<string | undefined>
+}
+
+export async function openSlurm(context: Context): Promise<Slurm> {
+  const { shell, signal } = await openOwnerScheduler(context, 'slurm')
+  const { isUnanswered } = await import('../../../node/scheduler/native/observe.ts')
+  const control = async (...argv: string[]): Promise<string | undefined> => {
+    const { code, stdout, stderr } = await shell.run({ argv }, signal)
+    if (code === 0) return undefined
+    const message = (stderr || stdout).trim()
+    if (isUnanswered(message)) throw failure('scheduler_down', `${argv[0]}: ${message}`)
+    return message
+  }
+  const list = async (ids: ReadonlySet<number>): Promise<SlurmJob[]> => {
+    // With several IDs and no user, the controller would send the entire queue.
+    const selection = [`--user=${process.getuid!()}`, `--jobs=${[...ids].join(',')}`]
+    const argv = [
+      'squeue',
+      '--all',
+      '--array',
+      '--noconvert',
+      '-h',
+      '-t',
+      'all',
+      ...selection,
+      '-O',
+      jobFormat,
+    ]
+    const { code, stdout, stderr } = await shell.run({ argv }, signal)
+    if (code === 0 || /invalid job id/i.test(stderr)) return parseJobs(stdout)
+    throw failure('scheduler_down', `squeue: ${stderr.trim()}`)
+  }
+  let next: { readonly ids: Set<number>; readonly jobs: Promise<SlurmJob[]> } | undefined
+  let previous: Promise<unknown> = Promise.resolve()
+  return {
+    async job(id) {
+      if (!next) {
+        const ids = new Set<number>()
+        const jobs = previous.then(() => {
+          next = undefined
+          return list(ids)
+        })
+        ;[next, previous] = [{ ids, jobs }, jobs.catch(() => undefined)]
+      }
+      next.ids.add(id)
+      return (await next.jobs).find((one) => one.id === id)
+    },
+    async isContended(partition) {
+      const argv = ['squeue', '-h', '-t', 'pending', `--partition=${partition}`, '-o', '%U']
+      const users = (await shell.output(argv, signal)).split('\n')
+      return users.some((uid) => uid !== '' && Number(uid) !== process.getuid!())
+    },
+    async partitions() {
+      const text = await shell.output(['sinfo', '--all', '-h', '-o', '%P %L %l'], signal)
+      return text.split('\n').map((line) => {
+        const [name = '', usual = '', most = ''] = line.split(' ')
+        const minutes = minutesOf(usual) ?? minutesOf(most)
+        return { name: name.replace(/\*$/, ''), isDefault: name.endsWith('*'), minutes }
+      })
+    },
+    update: ({ name }, ...settings) => control('scontrol', 'update', `JobId=${name}`, ...settings),
+    requeue: ({ name }) => control('scontrol', 'requeue', name),
+    cancel: ({ name }) => control('scancel', name),
+  }
+}

@@ -1,0 +1,169 @@
+// Reads and writes the files that a user's proxies share with the agent. Each proxy has a directory,
+// named by its job's ID:
+//   start        the proxy's process ID, umask and flags, the script's path and its arguments
+//   environment  the job's variables
+//   signals      one line for each signal that the proxy has received
+//   wake         a FIFO that the proxy reads while it lives
+//   accepted     the agent has seen the job; contains the number of signals that it has handled
+//   running      the job occupies cores at another site, for admission
+//   limit        the time limit that the agent asks the service for, in minutes
+//   exit         the exit code, or -1 if the job has no outcome
+//   done         the proxy has exited with that code
+// A proxy touches `bell` beside these directories when it has news.
+
+import {
+  closeSync,
+  constants,
+  existsSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import { replaceThrough } from '../../base/shared-files.ts'
+import type { StreamName } from '../../results/write-streams.ts'
+import { attempt } from '../../submit/local-paths.ts'
+
+export interface Proxy {
+  readonly path: string
+  readonly pid: number
+  readonly umask: number
+  /** An earlier proxy has completed the job, which has been requeued since. */
+  readonly isRerun: boolean
+  /** The streams whose files were empty when the proxy started. */
+  readonly empty: readonly StreamName[]
+  readonly scriptPath: string
+  readonly args: readonly string[]
+  readonly isAlive: boolean
+  readonly isDone: boolean
+}
+
+/** What Slurm has prepared for the job's script. */
+export interface Launch extends Pick<Proxy, 'umask' | 'args' | 'empty'> {
+  readonly script: Uint8Array
+  readonly env: Readonly<Record<string, string>>
+  readonly directory: string
+  readonly files: Readonly<Record<'stdin' | StreamName, string>>
+}
+
+export function proxyIds(spool: string): number[] {
+  return readdirSync(spool)
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number)
+}
+
+export function bellOf(spool: string): number | undefined {
+  return statSync(join(spool, 'bell'), { throwIfNoEntry: false })?.mtimeMs
+}
+
+export function readProxy(spool: string, id: number): Proxy | undefined {
+  const path = join(spool, String(id))
+  const [pid, umask = '', flags = '', scriptPath = '', ...args] = fieldsOf(
+    join(path, 'start'),
+    '\0',
+  )
+  if (pid === undefined) return undefined
+  const isAlive = withFifo(path, () => undefined)
+  return {
+    path,
+    pid: Number(pid),
+    umask: Number.parseInt(umask, 8),
+    isRerun: flags.includes('rerun'),
+    empty: (['stdout', 'stderr'] as const).filter((name) => flags.includes(name)),
+    scriptPath,
+    args,
+    isAlive,
+    isDone: existsSync(join(path, 'done')),
+  }
+}
+
+export function readLaunch({ path, pid, scriptPath, umask, args, empty }: Proxy): Launch {
+  const link = (name: string): string => readlinkSync(`/proc/${pid}/${name}`)
+  const variables = fieldsOf(join(path, 'environment'), '\0').flatMap((entry) => {
+    const at = entry.indexOf('=')
+    return at > 0 ? [[entry.slice(0, at), entry.slice(at + 1)] as const] : []
+  })
+  return {
+    umask,
+    args,
+    empty,
+    script: readFileSync(scriptPath),
+    env: Object.fromEntries(variables),
+    directory: link('cwd'),
+    // The shell redirects descriptors 0 to 2 for its own commands, so the proxy keeps copies.
+    files: { stdin: link('fd/5'), stdout: link('fd/6'), stderr: errorPath({ pid }) },
+  }
+}
+
+export function errorPath({ pid }: Pick<Proxy, 'pid'>): string {
+  return readlinkSync(`/proc/${pid}/fd/7`)
+}
+
+/** Returns the signals that have not been handled, oldest first. */
+export function pendingSignals(proxy: Proxy): string[] {
+  return fieldsOf(join(proxy.path, 'signals'), '\n').slice(handledCount(proxy))
+}
+
+export function takeSignal(proxy: Proxy): void {
+  write(proxy, 'accepted', handledCount(proxy) + 1)
+}
+
+export function accept(proxy: Proxy): void {
+  write(proxy, 'accepted', handledCount(proxy))
+}
+
+export function requestLimit(proxy: Proxy, minutes: number | undefined): void {
+  if (minutes === undefined) rmSync(join(proxy.path, 'limit'), { force: true })
+  else write(proxy, 'limit', minutes)
+}
+
+export function markRunning(proxy: Proxy, isRunning: boolean): void {
+  const path = join(proxy.path, 'running')
+  if (!isRunning) rmSync(path, { force: true })
+  else if (!existsSync(path)) write(proxy, 'running', 1)
+}
+
+/** Returns whether the service has noted the job's place in the queue, which a requeue erases. */
+export function isRecorded(spool: string, id: number): boolean {
+  return existsSync(join(spool, '../../recorded', String(id)))
+}
+
+/** Without a code, the job has no outcome: it is being requeued or cancelled. */
+export function endProxy(proxy: Proxy, code = -1): void {
+  write(proxy, 'exit', code)
+  withFifo(proxy.path, (descriptor) => writeSync(descriptor, '\n'))
+}
+
+export function removeProxy(spool: string, id: number): void {
+  rmSync(join(spool, String(id)), { recursive: true, force: true })
+}
+
+function handledCount({ path }: Proxy): number {
+  return Number(fieldsOf(join(path, 'accepted'), '\n')[0] ?? 0)
+}
+
+function write({ path }: Proxy, name: string, value: number): void {
+  replaceThrough({ path: join(path, name), part: join(path, `${name}.part`) }, `${value}\n`)
+}
+
+/** Returns false if the FIFO has no reader. */
+function withFifo(path: string, use: (descriptor: number) => unknown): boolean {
+  let descriptor: number
+  try {
+    descriptor = openSync(join(path, 'wake'), constants.O_WRONLY | constants.O_NONBLOCK)
+  } catch (error) {
+    if (['ENXIO', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) return false
+    throw error
+  }
+  attempt(() => use(descriptor))
+  closeSync(descriptor)
+  return true
+}
+
+function fieldsOf(path: string, terminator: string): string[] {
+  return existsSync(path) ? readFileSync(path, 'utf8').split(terminator).slice(0, -1) : []
+}

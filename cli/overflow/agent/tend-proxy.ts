@@ -1,0 +1,157 @@
+// Takes the next step for one job, from the state of its proxy, its Slurm job and its job at the daemon.
+
+import { readFileSync } from 'node:fs'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
+import { openRecords } from '../../results/records.ts'
+import { showPhase, store, type Agent, type Tracked } from './forwarded.ts'
+import { deliver } from './outcome.ts'
+import { extendLimit, followRun, request } from './remote-run.ts'
+import { isWithdrawn, returnHome } from './return-home.ts'
+import { prepare, returnFor, submit } from './send.ts'
+import type { SlurmJob } from './slurm-job.ts'
+import {
+  accept,
+  endProxy,
+  pendingSignals,
+  readLaunch,
+  readProxy,
+  removeProxy,
+  type Proxy,
+  markRunning,
+} from './spool.ts'
+
+/** `soon`: the next step waits for something that nothing reports, and that takes little time. */
+export type Next = 'soon' | 'later' | 'never'
+
+/** The intervals of the queries for a job with a proxy, and for one without. */
+const [attachedPollMs, detachedPollMs] = [60_000, 4_000]
+
+export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
+  const found = readProxy(agent.spool, one.id)
+  if (found?.isDone) return forget(agent, one, found)
+  const proxy = found?.isAlive ? found : undefined
+  const job = await observe(agent, one, proxy)
+  if (proxy && job?.state === 'running' && !one.sending) await attach(agent, one, proxy, job)
+  const { stored } = one
+  if (!stored) {
+    if (proxy) endProxy(proxy)
+    // A proxy creates its directory before it has written all files.
+    return job?.state === 'running' ? 'later' : forget(agent, one, found)
+  }
+  one.hasStarted ||= one.row?.taskRows.some(({ startedEpochMs }) => startedEpochMs) ?? false
+  const isAttached = proxy !== undefined && job?.state === 'running'
+  if (isAttached && (!stored.returning || one.hasStarted)) extendLimit(agent, one, proxy)
+  if (proxy) markRunning(proxy, (one.row?.tasks.running ?? 0) > 0)
+  if (one.sending) {
+    if (proxy && !isAttached) endProxy(proxy)
+    return 'soon'
+  }
+  if (stored.returning) {
+    return (await returnHome(agent, one, proxy)) ? forget(agent, one, found) : 'soon'
+  }
+  if (isAttached) return advance(agent, one, proxy)
+  const isOver = await settleDetached(agent, one, job)
+  if (proxy) endProxy(proxy)
+  return isOver ? forget(agent, one, found) : 'later'
+}
+
+/** Slurm signals a proxy whenever it takes its job away, so a quiet one needs few queries. */
+async function observe(agent: Agent, one: Tracked, proxy: Proxy | undefined) {
+  const pollMs = proxy && one.seen?.state === 'running' ? attachedPollMs : detachedPollMs
+  const period = Math.floor(agent.context.terminal.nowEpochMs() / pollMs)
+  const seenAt = `${period} ${proxy?.pid} ${proxy ? pendingSignals(proxy).join() : ''}`
+  if (seenAt === one.seenAt) return one.seen
+  if (proxy) accept(proxy)
+  one.seen = await agent.slurm.job(one.id)
+  one.seenAt = seenAt
+  return one.seen
+}
+
+/** [FORWARD-8] Begins a new job, or continues the run of one that has been requeued. */
+async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): Promise<void> {
+  if (one.pid === proxy.pid) return
+  const { stored } = one
+  const { restarts, minutes, fields } = job
+  const script = readFileSync(proxy.scriptPath, 'latin1')
+  const digest = sha256Hex(JSON.stringify([script, proxy.args, fields.WorkDir]))
+  const isSame = stored?.digest === digest
+  if (isSame && restarts > stored.restarts && stored.job !== undefined && !proxy.isRerun) {
+    store(agent, one, { restarts, emptied: proxy.empty })
+  } else if (!isSame || restarts !== stored.restarts) {
+    if (stored?.job !== undefined) await request(agent, one, 'cancel')
+    const [partition = ''] = job.partitions
+    Object.assign(one, { row: undefined, hasStarted: false, isHeld: false })
+    one.stored = { partition, minutes, mayRequeue: fields.Requeue !== '0', restarts, digest }
+    store(agent, one, {})
+  }
+  Object.assign(one, { pid: proxy.pid, since: {}, phase: undefined })
+}
+
+async function advance(agent: Agent, one: Tracked, proxy: Proxy): Promise<Next> {
+  const { row, stored } = one
+  if (stored!.job === undefined) {
+    beginSending(agent, one, proxy)
+    await showPhase(agent, one, 'sending files')
+  } else if (stored!.unsent) await submit(agent, one)
+  else if (row === null || row?.proxy?.returnedBecause !== undefined) {
+    const why = row?.proxy!.returnedBecause ?? 'the daemon no longer has its results'
+    store(agent, one, { returning: { why } })
+  } else if (row) {
+    const isEnded = row.endedEpochMs !== undefined
+    if (isEnded && openRecords(agent.context.terminal).get(row.job)?.whole !== false) {
+      await deliver(agent, one, proxy, row)
+    } else await followRun(agent, one, proxy, row)
+    if (!isEnded) return 'later'
+  }
+  return 'soon'
+}
+
+/** The proxy needs attention during a long upload too. */
+function beginSending(agent: Agent, one: Tracked, proxy: Proxy): void {
+  try {
+    one.sending = prepare(agent, one, readLaunch(proxy)).finally(() => (one.sending = undefined))
+  } catch (error) {
+    if (!readProxy(agent.spool, one.id)?.isAlive) return
+    store(agent, one, { returning: returnFor(error) })
+  }
+}
+
+/** Handles a job that has no running proxy. Returns whether it needs nothing more. */
+async function settleDetached(
+  agent: Agent,
+  one: Tracked,
+  job: SlurmJob | undefined,
+): Promise<boolean> {
+  const { job: id, partition, restarts, unsent, homes = [] } = one.stored!
+  if (id === undefined) return job?.state !== 'running' || !job.partitions.includes(partition)
+  if (job && !job.partitions.includes(partition)) {
+    return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')
+  }
+  if (!job || job.state === 'ended' || (job.state === 'completing' && job.restarts === restarts)) {
+    if (unsent) return isWithdrawn(agent, one, 'it was cancelled')
+    // [FORWARD-7] Slurm waits for the proxy until KillWait.
+    await request(agent, one, 'cancel')
+    await copyCancelledBack(agent.context, [{ job: id }])
+    return true
+  }
+  if (job.state === 'running') return false
+  // [FORWARD-8] The job would otherwise start here as well.
+  const others = job.partitions.filter((name) => name !== partition)
+  if (others.length > 0) {
+    store(agent, one, { homes: [...new Set([...homes, ...others])] })
+    await agent.slurm.update(job, `Partition=${partition}`)
+  }
+  await showPhase(agent, one, 'reattaching to its run at another site')
+  return false
+}
+
+/** A proxy needs its directory until it has exited. */
+function forget({ table, spool }: Agent, one: Tracked, proxy: Proxy | undefined): Next {
+  if (one.stored) table.remove(String(one.id))
+  one.stored = undefined
+  const current = readProxy(spool, one.id)
+  if (current?.isAlive || current?.pid !== proxy?.pid) return 'later'
+  removeProxy(spool, one.id)
+  return 'never'
+}

@@ -1,0 +1,36 @@
+// [FORWARD-7] Cancels forwarded jobs whose Slurm jobs have ended or have left the proxy partition. The
+// owner's agent does that sooner, unless it has died with the proxy machine.
+
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { Loop } from '../../loop/loop.ts'
+import { viewOf } from '../../loop/tables.ts'
+import type { NativeShell } from '../../scheduler/native/native-dialect.ts'
+import { observeProxies } from '../../scheduler/native/slurm-proxies.ts'
+
+/** An argument must stay below the kernel's limit of 128 KiB. */
+const jobsPerCall = 5_000
+
+const ifForwarded = ({ proxy, state }: Job): string | undefined =>
+  proxy && state.kind === 'open' ? 'open' : undefined
+
+export function forwardedJobs(loop: Loop): Job[] {
+  return viewOf(loop.tables)
+    .having('jobs', ifForwarded, 'open')
+    .map(([, job]) => job)
+}
+
+export async function pollProxies(
+  loop: Loop,
+  shell: NativeShell,
+  signal: AbortSignal,
+): Promise<void> {
+  const groups = Map.groupBy(forwardedJobs(loop), (_, at) => Math.floor(at / jobsPerCall))
+  for (const jobs of groups.values()) {
+    const proxies = jobs.map(({ proxy }) => proxy!)
+    for (const [at, seen] of (await observeProxies(shell, proxies, signal)).entries()) {
+      if (seen !== 'home' && seen !== 'ended') continue
+      const row = { tasks: '', state: seen === 'home' ? 'running' : 'cancelled' } as const
+      loop.push({ kind: 'nativeObserved', job: jobs[at]!.id, rows: [row], isIncomplete: false })
+    }
+  }
+}

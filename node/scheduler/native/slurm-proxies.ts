@@ -1,0 +1,47 @@
+// [FORWARD-7] Finds the forwarded jobs that their Slurm jobs no longer wait for.
+
+import { requireSuccess, unreadable } from '../batch/shell.ts'
+import { phaseOf } from '../slurm/output.ts'
+import type { NativeShell } from './native-dialect.ts'
+
+interface Proxy {
+  readonly id: number
+  readonly partition: string
+}
+
+/** `home`: the job has left the proxy partition. `hidden`: Slurm may have it, but does not list it. */
+export type ProxyState = 'waiting' | 'home' | 'ended' | 'hidden'
+
+const activePhases = ['queued', 'held', 'stuck', 'running', 'suspended']
+
+/** Returns the state of each job, in the same order. */
+export async function observeProxies(
+  shell: NativeShell,
+  proxies: readonly Proxy[],
+  signal: AbortSignal,
+): Promise<ProxyState[]> {
+  const ids = proxies.map(({ id }) => id).join(',')
+  const argv = ['squeue', '--all', '-h', '-t', 'all', '-j', ids, '-o', '%A|%T|%P']
+  const result = await shell.run({ argv }, signal)
+  const isUnknown = result.code !== 0 && /invalid job id/i.test(result.stderr)
+  const states = proxyStates(isUnknown ? '' : requireSuccess('squeue', result), proxies)
+  if (!states.includes('hidden')) return states
+  const settings = await shell.output(['scontrol', 'show', 'config'], signal)
+  if (/^PrivateData\s*=.*\bjobs\b/m.test(settings)) return states
+  return states.map((state) => (state === 'hidden' ? 'ended' : state))
+}
+
+export function proxyStates(text: string, proxies: readonly Proxy[]): ProxyState[] {
+  const lines = text.split('\n').map((line) => line.split('|'))
+  const rows = new Map(lines.map((fields) => [Number(fields[0]), fields]))
+  return proxies.map(({ id, partition }) => {
+    const [, state, partitions = ''] = rows.get(id) ?? []
+    if (state === undefined) return 'hidden'
+    if (!partitions.split(',').includes(partition)) return 'home'
+    // A job that is being requeued is completing too.
+    if (state === 'COMPLETING') return 'waiting'
+    const phase = phaseOf(state, 'None', undefined)
+    if (phase === undefined) throw unreadable('squeue', state)
+    return activePhases.includes(phase) ? 'waiting' : 'ended'
+  })
+}

@@ -1,0 +1,171 @@
+// Tests jobs that the cluster's own sbatch sends to the proxy partition. Plain Slurm is the reference.
+
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus } from '../campus.ts'
+import { setUpOverflow, slurmDirectory } from './overflow-site.ts'
+
+let campus: Campus
+const t = suite('campus: forwarded jobs')
+t.before(async (ctx) => {
+  // Slurm delays a requeued job until its credential has expired.
+  const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
+  campus = await openCampus(ctx, { sites: { slurm: { slurm: { configuration } }, embedded: {} } })
+  await setUpOverflow(campus.site('slurm'))
+})
+
+function directory(cwd: string, script: string) {
+  const ada = campus.site('slurm').user('ada')
+  ada.write(`${cwd}/job.sh`, `#!/bin/bash\n${script}\n`)
+  const run = async (line: string) => (await ada.run(`PATH=/usr/bin:/bin; ${line}`, { cwd })).trim()
+  const show = (id: string) => run(`squeue -h -t all -j ${id} -O State:\\|,Partition:\\|,Comment:`)
+  const read = (name: string) => ada.read(`${cwd}/${name}`)
+  return {
+    run,
+    read,
+    exists: (name: string) => ada.exists(`${cwd}/${name}`),
+    submit: (options: string, args = '') => run(`sbatch --parsable ${options} job.sh ${args}`),
+    until: (id: string, state: RegExp) =>
+      eventually(async () => (assert.match(await show(id), state), true)),
+    untilOutput: (text: string) => eventually(() => read('out').includes(text)),
+    spool: `/run/gridnode-overflow/users/${ada.uid}`,
+  }
+}
+
+const status = (id: string) => campus.site('slurm').client.get<JobDetail>(`/v1/jobs/${id}`)
+const waits = 'until [ -e stop ]; do sleep 1 & wait; done'
+
+async function whileFull(work: () => Promise<void>): Promise<void> {
+  const bob = campus.site('slurm').user('bob')
+  await bob.run("sbatch -n 8 -o /dev/null --wrap 'sleep 900'")
+  await eventually(() => bob.run('squeue -h -u bob -t running | grep .'))
+  await work().finally(() => bob.run('scancel -u bob'))
+}
+
+t('[FORWARD-2] [FORWARD-3] a job has the same files and exit code as under Slurm', async () => {
+  const script = `#SBATCH -c 1 -J directive
+    echo "$SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE \${SLURM_NTASKS-none} $COLOR"
+    printf '<%s>' "$@"; umask; ulimit -s; echo $SLURM_JOB_ID >id; echo $API_TOKEN >&2
+    mkdir made; tr a-z A-Z <input >made/result; rm input; exit 7`
+  const seen = []
+  for (const partition of ['main', 'grid']) {
+    const one = directory(`same-${partition}`, script)
+    const id = await one.run(`echo text >input; umask 027; ulimit -s 16000
+      COLOR='a b' sbatch --parsable -p ${partition} -t 5 -c 2 --mem 200 -J 'my job' --comment mine \\
+        --export ALL,API_TOKEN=named -o '100%%.out' -e err job.sh '' "two words" '$x'`)
+    await one.until(
+      id,
+      partition === 'main' ? /^FAILED/ : /^FAILED.*mine; gridnode: ran at embedded/,
+    )
+    assert.equal(one.read('id'), `${id}\n`)
+    seen.push(
+      await one.run(`find . -printf '%p %m\\n' | sort; cat *.out err made/*
+        squeue -h -t all -j ${id} -O exit_code,TimeLimit`),
+    )
+  }
+  assert.equal(seen[1], seen[0])
+})
+
+t('[FORWARD-1] an array overflows, and a native afterok job sees its results', async () => {
+  const one = directory(
+    'array',
+    'echo $SLURM_ARRAY_JOB_ID $GRIDNODE_SITE >part.$SLURM_ARRAY_TASK_ID; echo $SLURM_ARRAY_TASK_ID | tee -a log',
+  )
+  let [id, after] = ['', '']
+  await whileFull(async () => {
+    id = await one.submit('-p main,grid -t 5 -a 1-3')
+    after = await one.run(`sbatch --parsable -d afterok:${id} -o all --wrap 'cat part.*; sort log'`)
+    await one.until(id, /^(COMPLETED\|grid.*\n?){3}$/)
+  })
+  await one.until(after, /^COMPLETED\|main/)
+  assert.equal(one.read('all'), `${`${id} embedded.example\n`.repeat(3)}1\n2\n3\n`)
+  assert.equal(await one.run(`cat slurm-${id}_?.out`), '1\n2\n3')
+})
+
+t('[FORWARD-6] [FORWARD-7] signals arrive, and scancel returns the partial results', async () => {
+  const one = directory(
+    'cancel',
+    `sleep 900 & child=$!; trap 'sleep 1; kill -0 $child && echo child lives; echo got' USR1
+    printf '\\0' >partial; echo started; ${waits}`,
+  )
+  const id = await one.submit('-p grid -t 10 -o out')
+  await one.untilOutput('started')
+  await one.until(id, /^RUNNING.*gridnode: running at embedded.example$/)
+  await one.run(`scancel -b -s USR1 ${id}`)
+  await one.untilOutput('got')
+  await one.run(`scancel ${id}`)
+  await one.until(id, /^CANCELLED/)
+  assert.equal([one.exists('partial'), (await status(id)).state], [true, 'cancelled'])
+  assert.match(one.read('out'), /^started\nchild lives\ngot\n/)
+})
+
+t('[FORWARD-4] [FORWARD-5] a job that cannot travel, or misses a file, runs at home', async () => {
+  const hidden = Buffer.from('../data/x').toString('hex')
+  const cases = [
+    ['', `python3 -c "print(open(bytes.fromhex('${hidden}')).read(1))"`, 'it needed ~/data/x'],
+    ['--no-requeue -i ../data/x', 'cat', 'standard input'],
+    ['-p grid -t 5', 'module load absent 2>/dev/null; echo 7', 'no other site can run it'],
+  ] as const
+  const all = cases.map(([, line], at) =>
+    directory(`returns-${at}`, `echo "at $GRIDNODE_SITE" >>ran; ${line}`),
+  )
+  await all[0]!.run('mkdir ../data; echo 7 >../data/x')
+  const ids: string[] = []
+  await whileFull(async () => {
+    for (const [at, [options]] of cases.entries())
+      ids.push(await all[at]!.submit(`-p main,grid -o out ${options}`))
+    for (const [at, [, , why]] of cases.entries())
+      await all[at]!.until(ids[at]!, new RegExp(`^PENDING\\|main\\|gridnode: returned: .*${why}`))
+  })
+  for (const [at, one] of all.entries()) {
+    await one.until(ids[at]!, /^COMPLETED\|main/)
+    assert.equal([one.read('ran'), one.read('out')], ['at \n', '7\n'])
+  }
+  assert.equal(await all[1]!.run(`squeue -h -t all -j ${ids[1]} -O Requeue`), '0')
+})
+
+t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', async () => {
+  const one = directory(
+    'reattach',
+    `trap 'touch stop' USR1; echo run >>ran; echo started; ${waits}; echo ended`,
+  )
+  let id = ''
+  await whileFull(async () => {
+    id = await one.submit('-p main,grid -t 10 -o out')
+    await one.untilOutput('started')
+  })
+  await one.run(`kill -9 $(cut -d '' -f 1 ${one.spool}/${id}/start)`)
+  await eventually(() => one.run(`squeue -h -t running -j ${id} -O RestartCnt | grep 1`))
+  await one.until(id, /^RUNNING\|grid.*running at/)
+  await one.run(`kill -9 $(cat ${one.spool}/agent); scancel -b -s USR1 ${id}`)
+  await one.until(id, /^COMPLETED/)
+  assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\nended\n'])
+  await one.run(`scontrol requeue ${id}`)
+  await one.until(id, /^COMPLETED/)
+  assert.equal(one.read('ran'), 'run\nrun\n')
+})
+
+t('[FORWARD-7] the daemon cancels a job whose proxy and agent are gone', async () => {
+  const one = directory('orphan', `echo started; ${waits}`)
+  const id = await one.submit('-p grid -t 10 -o out --no-requeue')
+  await one.untilOutput('started')
+  await one.run(`kill -9 $(cut -d '' -f 1 ${one.spool}/${id}/start) $(cat ${one.spool}/agent)
+    scancel ${id} || :`)
+  await eventually(async () => (await status(id)).state === 'cancelled')
+  assert.equal((await status(id)).proxy, { id })
+})
+
+t(
+  '[FORWARD-6] a timeout at the other site is TIMEOUT, with the files and one warning',
+  async () => {
+    const one = directory(
+      'timeout',
+      `#SBATCH --signal=B:USR1@40\ntrap 'echo warned >>log' USR1; printf '\\0' >partial; ${waits}`,
+    )
+    const id = await one.submit('-p grid -t 1 -o out')
+    await one.until(id, /gridnode: ran at/)
+    await one.until(id, /^TIMEOUT/)
+    assert.equal([one.exists('partial'), one.read('log')], [true, 'warned\n'])
+    assert.equal(await one.run(`squeue -h -t all -j ${id} -o %l`), '1:00')
+  },
+)
