@@ -5,6 +5,7 @@ import { baseTargets } from './base-targets.ts'
 import { elfTarget } from './cli/elf-target.ts'
 import { errorLineTarget } from './cli/error-line-target.ts'
 import { keptListingTarget } from './cli/kept-listing-target.ts'
+import { overflowServiceTargets } from './cli/overflow-service-targets.ts'
 import { secretTarget } from './cli/secret-target.ts'
 import { tesTarget } from './cli/tes-target.ts'
 import { consoleTargets } from './console-targets.ts'
@@ -50,6 +51,7 @@ export function allTargets(): Target[] {
     elfTarget,
     secretTarget,
     tesTarget,
+    ...overflowServiceTargets,
     keptListingTarget,
     errorLineTarget,
     scanTarget,

@@ -10,6 +10,7 @@ import { root } from '../../../protocol/base/merkle.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { Tables, View } from '../../../protocol/base/tables.ts'
 import { formatCredits, formatDuration } from '../../../protocol/base/units.ts'
+import { hasOtherLoad } from '../../../protocol/machine/home/copies/eligibility.ts'
 import { isFrozen } from '../../../protocol/machine/ledger/evidence.ts'
 import { mayBeReachable, type LinkContext } from '../../../protocol/machine/links/reach.ts'
 import { awaitsOurClose, isRecovering } from '../../../protocol/machine/links/readiness.ts'
@@ -49,6 +50,7 @@ export function offerRow(
     ...(offer.gpus_total && { gpusTotal: offer.gpus_total, gpusFree: offer.gpus_free ?? 0 }),
     ...(offer.licences?.length && { licences: offer.licences }),
     tasksQueued: offer.tasks_queued,
+    ...(offer.tasks_queued > 0 && hasOtherLoad({ view }, offer.site) && { contended: true }),
     tasksRunning: offer.tasks_running,
     coresPerTaskMax: offer.cores_per_task_max,
     memoryMibPerTaskMax: offer.memory_mib_per_task_max,

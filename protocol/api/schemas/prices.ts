@@ -114,6 +114,7 @@ export const offerRow = named(
     gpusFree: optional(integer()),
     licences: optional(list(object({ name: string(), count: integer() }), 'Software licenses.')),
     tasksQueued: integer(),
+    contended: flag('Jobs wait at a site with other workloads, which may get its free cores.'),
     tasksRunning: integer(),
     coresPerTaskMax: integer(),
     memoryMibPerTaskMax: integer(),

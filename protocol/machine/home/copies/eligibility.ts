@@ -42,7 +42,7 @@ export function acceptsCopyOf(turn: Turn, job: Job, site: SiteName): boolean {
 }
 
 /** Returns whether the site has jobs that its bids cannot account for. */
-export function hasOtherLoad({ view }: Turn, site: SiteName): boolean {
+export function hasOtherLoad({ view }: Pick<Turn, 'view'>, site: SiteName): boolean {
   const offer = view.get('offers', site)?.offer
   return !!offer?.cores_other && traitsOf(offer.scheduler).hasOtherUsers
 }

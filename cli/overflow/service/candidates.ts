@@ -1,0 +1,47 @@
+// [ADMIT-7] Decides which pending jobs automatic overflow may move, and whose turn it is.
+
+import type { QueuedJob } from './slurm.ts'
+
+/** A job that would start at home within this time stays. */
+export const marginSeconds = 60
+
+/** Guest jobs are not portable, because the driver submits them with `--no-requeue`. */
+export function isMovable(job: QueuedJob, partition: string, barred: ReadonlySet<number>): boolean {
+  return (
+    job.isReady &&
+    job.isPortable &&
+    job.mark === undefined &&
+    !job.partitions.includes(partition) &&
+    !barred.has(job.arrayId)
+  )
+}
+
+/**
+ * Yields the tasks that gain by leaving, or '' for a job that is no array. Without an estimate, the
+ * past wait stands for the future one. Slurm's estimate for an array is that of its first task.
+ */
+export function* lateTasks(job: QueuedJob, now: number): Generator<string> {
+  const hasWaited = now - (job.accrued || job.submitted) >= marginSeconds
+  const hasEstimate = job.starts > now - marginSeconds
+  const isFirstLate = hasEstimate ? job.starts > now + marginSeconds : hasWaited
+  const tasks = tasksOf(job)
+  if (!isFirstLate) tasks.next()
+  if (isFirstLate || hasWaited) yield* tasks
+}
+
+export function* tasksOf({ tasks }: Pick<QueuedJob, 'tasks'>): Generator<string> {
+  if (tasks === '') yield ''
+  for (const [, first, last = first, step] of tasks.matchAll(
+    /(\d{1,9})(?:-(\d{1,9}))?(?::(\d+))?/g,
+  )) {
+    for (let task = Number(first); task <= Number(last); task += Number(step) || 1)
+      yield String(task)
+  }
+}
+
+/** Returns the user with the fewest cores at other sites, and then the longest time since a turn. */
+export function nextUser<T extends { readonly cores: number; readonly servedMs: number }>(
+  users: Iterable<T>,
+): T | undefined {
+  return [...users].toSorted((a, b) => a.cores - b.cores || a.servedMs - b.servedMs)[0]
+}

@@ -1,0 +1,80 @@
+// [ADMIT-6] Stores who has chosen automatic overflow. A user's choice is in their home directory,
+// so that they can make it on any login node. The administrator's is on the proxy machine.
+
+import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { run } from '../../../node/scheduler/processes/exec.ts'
+import { parseJson } from '../../../node/system/decoding.ts'
+import { orTimeout } from '../../../node/system/waiting.ts'
+import { list, openRecord, shaped, text, type Shaped } from '../../../protocol/base/shape.ts'
+import { failure } from '../../base/failure.ts'
+
+export type Choice = 'on' | 'off' | 'unset'
+
+export interface Owner {
+  readonly name: string
+  readonly choice: Choice
+}
+
+const names = list(text({ bytesMax: 256, pattern: /^[^\s,]+$/ }), { max: 100_000 })
+const enrolledShape = openRecord({ users: names, accounts: names })
+
+/** The users and Slurm accounts that the administrator has opted in. */
+export type Enrolled = Shaped<typeof enrolledShape>
+
+/** Relative to the home directory in the user database; the service cannot know $XDG_CONFIG_HOME. */
+export const choiceFile = '.config/gridnode/overflow'
+
+const timeoutMs = 5_000
+
+export const enrolledFile = (state: string): string => join(state, 'service', 'opt-in.json')
+
+export function readEnrolled(state: string): Enrolled {
+  const file = enrolledFile(state)
+  return existsSync(file)
+    ? parseEnrolled(parseJson(readFileSync(file, 'utf8')), file)
+    : { users: [], accounts: [] }
+}
+
+export function parseEnrolled(value: unknown, source: string): Enrolled {
+  const outcome = shaped(enrolledShape, value)
+  if (outcome.ok) return outcome.value
+  throw failure('invalid_settings', `${source}: ${outcome.refusal.detail}`)
+}
+
+export function isOptedIn(
+  { name, choice }: Owner,
+  account: string,
+  { users, accounts }: Enrolled,
+): boolean {
+  return choice === 'unset' ? users.includes(name) || accounts.includes(account) : choice === 'on'
+}
+
+/**
+ * Reads the choice with the user's rights, which also works where NFS squashes root. A choice that
+ * cannot be read counts as `off`. Returns undefined for an unknown user.
+ */
+export async function readOwner(user: number | string): Promise<Owner | undefined> {
+  const env = { PATH: '/usr/bin:/bin' }
+  const { code, stdout } = await run(['getent', 'passwd', '--', String(user)], { timeoutMs, env })
+  const [name, , uid, gid, , home] = stdout.split(':')
+  if (code !== 0 || !name || !home) return undefined
+  const script =
+    'cd "$1" || exit; if [ -e "$2" ]; then [ -f "$2" ] && exec head -c 8 "$2"; else echo unset; fi'
+  const reading = promisify(execFile)('/bin/sh', ['-c', script, 'sh', home, choiceFile], {
+    ...(process.getuid!() === 0 && { uid: Number(uid), gid: Number(gid) }),
+    env,
+    cwd: '/',
+    timeout: timeoutMs,
+    killSignal: 'SIGKILL',
+  })
+  const word = (
+    await orTimeout(
+      reading.catch(() => undefined),
+      timeoutMs,
+    )
+  )?.stdout.trim()
+  return { name, choice: word === 'on' || word === 'unset' ? word : 'off' }
+}
