@@ -379,7 +379,12 @@ export type DriverFinding = Pick<Finding, 'text' | 'todo'> &
 /** The health checks to which drivers contribute. */
 export type DriverCheck = Extract<
   HealthCheck,
-  'submissions' | 'kubernetes' | 'test_pod' | 'federation' | 'federation_costs'
+  | 'submissions'
+  | 'kubernetes'
+  | 'test_pod'
+  | 'federation'
+  | 'federation_costs'
+  | `overflow_${string}`
 >
 
 export type DriverFindings = { readonly [Check in DriverCheck]?: DriverFinding | undefined }

@@ -12,6 +12,8 @@ export const healthChecks = {
   kubernetes: 'critical',
   submissions: 'warning',
   partitions: 'warning',
+  overflow_nodes: 'warning',
+  overflow_settings: 'warning',
   task_failures: 'warning',
   failing_hosts: 'warning',
   probe: 'warning',

@@ -38,7 +38,7 @@ Installed-Size: ${Number.parseInt(runTool('du', ['-sk', '--apparent-size', tree]
 Pre-Depends: passwd
 Depends: libc6 (>= 2.28), libstdc++6 (>= 6), libgcc-s1 | libgcc1
 Recommends: bubblewrap, procps, sudo
-Suggests: squashfs-tools, umoci
+Suggests: gcc | c-compiler, libc6-dev, squashfs-tools, umoci
 Section: admin
 Priority: optional
 Description: ${[summary, ...plan.description].join('\n ')}

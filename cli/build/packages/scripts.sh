@@ -12,6 +12,8 @@ archive_entries='cli docs lib node node_modules package.json LICENSE README.md'
 data=/srv/gridnode
 unit=gridnode.service
 local_unit=/etc/systemd/system/$unit
+overflow_unit=gridnode-overflow.service
+overflow_settings=/etc/gridnode-overflow/settings.json
 was_running=/run/gridnode-package.restart
 was_archive=/run/gridnode-package.archive
 
@@ -40,13 +42,17 @@ create_data_directory() {
     note "create $data with owner gridnode and mode 0700"
 }
 
+is_forbidden() {
+  policy=0
+  [ ! -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d "$@" || policy=$?
+  [ $policy = 101 ]
+}
+
 # The daemon starts workers from its files, so it must not run while they are replaced.
 stop_service() {
   has_systemd || return 0
   case $(systemctl is-active $unit) in active | activating | reloading) ;; *) return 0 ;; esac
-  policy=0
-  [ ! -x /usr/sbin/policy-rc.d ] || /usr/sbin/policy-rc.d $unit stop || policy=$?
-  if [ $policy = 101 ]; then
+  if is_forbidden $unit stop; then
     note 'policy-rc.d forbids stopping the daemon; restart or stop it now'
     return
   fi
@@ -61,6 +67,16 @@ resume_service() {
   systemctl start $unit && return
   note "the daemon did not start again; see 'journalctl -u gridnode'"
   return 1
+}
+
+has_overflow() { grep -qsF "\"$(readlink -f $program)/cli/gridnode\"" $overflow_settings; }
+
+# The service rebuilds the hook when it starts. Proxies and agents keep running.
+restart_overflow() {
+  has_overflow || return 0
+  has_systemd && ! is_forbidden $overflow_unit restart && reload_units &&
+    systemctl try-restart $overflow_unit && return
+  note "the overflow service was not restarted; restart it now"
 }
 
 # A command that waits for a job loads modules of its own version after the upgrade. Their names
@@ -149,10 +165,16 @@ before_install() {
 after_install() {
   mkdir -p $local_unit.d
   adopt_unit
+  restart_overflow
   resume_service
 }
 
 before_removal() {
+  # Forwarded jobs need the program to finish, and only it can remove the proxy nodes safely.
+  if has_overflow; then
+    note "Slurm's proxy nodes use this program; run 'gridnode overflow remove' first"
+    exit 1
+  fi
   stop_service
   rm -f $was_running
   if command -v systemctl >/dev/null; then systemctl disable $unit || true; fi

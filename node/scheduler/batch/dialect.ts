@@ -17,6 +17,7 @@ import type {
   DriverKind,
   LocalAccount,
   DriverFinding,
+  DriverFindings,
   PreemptionTerms,
   Resources,
   Submission,
@@ -432,6 +433,8 @@ export interface SchedulerDialect {
     terms: PreemptionTerms,
     signal: AbortSignal,
   ): Promise<DriverFinding | undefined>
+  /** The problems that the last capacity query has found. */
+  findings?(): DriverFindings
 
   capacity(shell: BatchShell, signal: AbortSignal): Promise<Capacity>
   /** Makes the next `capacity` call read the settings that are otherwise read rarely. */

@@ -163,7 +163,8 @@ export class BatchDriver implements Driver {
   }
 
   async findings(): Promise<DriverFindings> {
-    return { submissions: this.#reservations?.fault() ?? promotionFault(this.#session) }
+    const submissions = this.#reservations?.fault() ?? promotionFault(this.#session)
+    return { ...this.#dialect.findings?.(), submissions }
   }
 
   /** Succeeds even if the scheduler is unreachable. */

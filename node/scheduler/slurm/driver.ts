@@ -8,7 +8,7 @@ import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { routedDriver } from '../batch/routed-dialect.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import type { QueueCapacity, Route } from '../capacity.ts'
-import { SchedulerFailure, type Abilities } from '../driver.ts'
+import { SchedulerFailure, type Abilities, type DriverFindings } from '../driver.ts'
 import { querySlurmAccounting } from './accounting.ts'
 import { withUnit } from './allocation.ts'
 import { parseAllNodeRows, parseCounts, parseLicenses, parseNodes } from './capacity.ts'
@@ -37,6 +37,7 @@ import {
   withoutProxies,
   type Proxies,
 } from './proxies.ts'
+import { proxyFindings } from './proxy-findings.ts'
 import { reservesWholeNodes, slurmReservations } from './reservations.ts'
 import { hasSubmitFilter, openSettings, type SettingsReader } from './settings.ts'
 import { testOnly } from './test-only.ts'
@@ -79,6 +80,7 @@ export function slurmDriver(config: SlurmConfig): BatchDriver {
 interface ClusterSeen {
   proxies?: Proxies
   hasFilter?: boolean
+  findings?: DriverFindings
 }
 
 interface DialectParts {
@@ -230,6 +232,7 @@ export function slurmDialect(
     },
     repair: (rows) =>
       startAgainArguments(rows, clock.now()).map((args) => ({ argv: ['scontrol', ...args] })),
+    findings: () => seen.findings ?? {},
     clearCache: settings.clear,
     async capacity(shell, signal) {
       const [text, counts, licenses] = await Promise.all([
@@ -240,10 +243,12 @@ export function slurmDialect(
       ])
       const nodes = parseNodes(text, partition, route?.constraint)
       if (!nodes) throw unreadable('sinfo', text)
-      seen.proxies = proxiesOf(parseAllNodeRows(text)!)
+      const rows = parseAllNodeRows(text)!
+      seen.proxies = proxiesOf(rows)
       const { queued, running } = parseCounts(counts, seen.proxies)
       const policy = await settings.read(shell, signal)
       seen.hasFilter = hasSubmitFilter(policy.config)
+      seen.findings = proxyFindings(rows, policy)
       const withPart = (queue: QueueCapacity): QueueCapacity => {
         if (queue.coresTotal === nodes.coresTotal) return queue
         const { nodesTotal, gpusTotal, gpusFree, gpuModels } = parseNodes(

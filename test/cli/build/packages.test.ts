@@ -7,6 +7,7 @@ import { basename, join } from 'node:path'
 import { stageProgram } from '../../../cli/build/archive.ts'
 import { missingTools, writePackages } from '../../../cli/build/packages.ts'
 import { runTool } from '../../../cli/build/run-tool.ts'
+import { overflowPaths } from '../../../cli/overflow/settings.ts'
 import { bootMachine } from '../../campus/machine.ts'
 import { root as checkout } from '../../docs/pages.ts'
 import { openStar, requireNamespaces } from '../../e2e/namespaces.ts'
@@ -113,6 +114,13 @@ for (const format of formats) {
     assert.ok(root.read('/run/gridnode.pid') !== pid, 'the upgrade restarts the daemon')
     assert.match(await ada.run(`gridnode status ${job}`), /held/)
     assert.equal(await modules(), 'only-RELEASE1.js only-RELEASE2.js\n')
+
+    assert.ok(root.exists('/opt/gridnode/cli/overflow/setup/hook.c'))
+    root.write(overflowPaths.settings, JSON.stringify({ launcher: '/opt/gridnode/cli/gridnode' }))
+    const refused = await root.attempt(`${manager.remove} gridnode`)
+    assert.match(refused.err, "run 'gridnode overflow remove' first")
+    assert.equal([refused.code, await state()], [1, 'active\n'])
+    await root.run(`rm ${overflowPaths.settings}`)
 
     await root.run('gridnode stop')
     assert.match((await ada.attempt('gridnode sites')).err, /systemctl\sstart\sgridnode/)

@@ -5,6 +5,8 @@ import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
 import { gatewayFindings } from '../../../node/scheduler/federation/findings.ts'
 import { podFindings } from '../../../node/scheduler/kubernetes/checks/cluster-watch.ts'
+import { parseAllNodeRows } from '../../../node/scheduler/slurm/capacity.ts'
+import { proxyFindings } from '../../../node/scheduler/slurm/proxy-findings.ts'
 import { healthChecks, type HealthCheck } from '../../../protocol/api/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
@@ -159,6 +161,8 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   kubernetes: () => ({
     driverFindings: podFindings({ kind: 'passed', arch: 'aarch64', missing: [] }, 'x86_64'),
   }),
+  overflow_nodes: () => withProxyNode('idle*', 'JobRequeue = 1'),
+  overflow_settings: () => withProxyNode('reserved', 'JobRequeue = 0'),
   test_pod: () => ({
     driverFindings: podFindings(
       { kind: 'passed', arch: 'x86_64', missing: ['/bin/bash'] },
@@ -322,6 +326,11 @@ function owe(site: Site, creditor: string, debtor: string): void {
   }
   const accounts = site.tables.get('ledgerAccounts') ?? new Map<string, unknown>()
   site.tables.set('ledgerAccounts', accounts.set(`${creditor}>${debtor}`, account))
+}
+
+function withProxyNode(state: string, config: string) {
+  const rows = parseAllNodeRows(`grid1|grid|${state}|0/4/0/4|9|0|infinite|||up||gridnode-proxy|`)!
+  return { driverFindings: proxyFindings(rows, { config, partitions: [] }) }
 }
 
 t('a healthy site reports no problems', () => {

@@ -20,6 +20,7 @@ let tags = 0
 t.before(async (ctx) => {
   cluster = await openCluster(ctx, {
     omitsMain: true,
+    configuration: ['JobRequeue=0'],
     nodes: [
       { name: 'grid1', cpus: 16, gpus: 2, gpuModel: 'a100', features: 'avx2,gridnode-proxy' },
       { name: 'n1', cpus: 2 },
@@ -27,7 +28,7 @@ t.before(async (ctx) => {
     // Slurm prefers the proxy node wherever it may use it.
     partitions: [
       'PartitionName=main Nodes=n1 Default=YES',
-      'PartitionName=grid Nodes=grid1 PriorityTier=9',
+      'PartitionName=grid Nodes=grid1 PriorityTier=9 DefMemPerCPU=1 OverTimeLimit=0',
       'PartitionName=mixed Nodes=ALL',
     ],
   })
@@ -115,6 +116,26 @@ t("[NATIVE-2] a user's job that ended on a proxy node is marked as forwarded", a
     assert.equal(marks, [1, undefined])
   }
   assert.equal(bench.asked('sinfo'), 1)
+})
+
+t('health reports unavailable proxy nodes and harmful settings, with remedies', async (ctx) => {
+  const update = (words: string) => cluster.command(['scontrol', 'update', ...words.split(' ')])
+  const findings = async () => {
+    const { driver } = await siteWith(ctx, { routes: [routeTo('main', 0)] })
+    await driver.capacity(never)
+    return driver.findings!({ config: {}, arch: '', outage: undefined, charged: () => 0n })
+  }
+  const { overflow_settings: settings } = await findings()
+  assert.equal(settings!.count, 3)
+  assert.match(settings!.text, /^partition mixed contains proxy.*PriorityTier=9.*JobRequeue=0/)
+  assert.match(settings!.todo, /Nodes=ALL; set PriorityTier=0 .*; set JobRequeue=1/)
+
+  await update('NodeName=grid1 State=DRAIN Reason=test')
+  await update('PartitionName=grid State=DOWN')
+  const { text, todo } = (await findings()).overflow_nodes!
+  assert.match(text, /grid has the state down; the proxy node grid1 is drained$/)
+  for (const [, words] of todo.matchAll(/'scontrol update (.*?)'/g)) await update(words!)
+  await eventually(async () => (await findings()).overflow_nodes === undefined)
 })
 
 t('drafted routes, the calendar and reservations omit proxy nodes', async (ctx) => {

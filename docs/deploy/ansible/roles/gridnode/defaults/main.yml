@@ -30,3 +30,8 @@ gridnode_root_key_file: ""
 # role overwrites or deletes drop-ins with the package's names, and leaves all others unchanged.
 gridnode_drop_ins: [batch.conf, setuid.conf]
 gridnode_writable_paths: []
+
+# On Slurm, true sets up overflow with this host as the proxy machine, false removes it, and null
+# leaves it unchanged. The options are those of `gridnode overflow setup`.
+gridnode_overflow: null
+gridnode_overflow_options: ""

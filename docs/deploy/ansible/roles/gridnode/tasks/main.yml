@@ -12,3 +12,8 @@
   loop_control:
     loop_var: gridnode_step
   when: gridnode_daemon | bool and (gridnode_program.stat.exists or not ansible_check_mode)
+
+- name: Manage overflow
+  ansible.builtin.import_tasks: overflow.yml
+  when: gridnode_daemon | bool and gridnode_overflow is not none
+  tags: gridnode_overflow

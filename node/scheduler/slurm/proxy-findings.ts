@@ -1,0 +1,105 @@
+// Checks Slurm's side of overflow for `gridnode health`: the proxy nodes and their partition. Pure.
+
+import type { DriverFinding, DriverFindings } from '../driver.ts'
+import type { NodeRow } from './capacity.ts'
+import { isProxy, proxiesOf } from './proxies.ts'
+import { settingOf, type SlurmSettings } from './settings.ts'
+
+/** Admission reserves the nodes, so `reserved` and `maint` are normal. */
+const unavailable = /down|drain|fail|inval|unknown|\*/
+
+/** The first value is the recommended one. */
+const partitionRules: readonly (readonly [key: string, values: readonly string[], harm: string])[] =
+  [
+    ['Default', ['NO'], 'jobs leave the site although their owners did not ask for it'],
+    ['PriorityTier', ['0'], 'jobs may leave although they could start here'],
+    ['MaxTime', ['UNLIMITED'], 'a job without a time limit appears to request that one'],
+    [
+      'DefaultTime',
+      ['UNLIMITED', 'NONE'],
+      'a job without a time limit appears to request that one',
+    ],
+    ['DefMemPerCPU', ['1'], 'a job without a memory request appears to have one'],
+    ['OverTimeLimit', ['0'], 'a job that exceeds its time limit may not end as TIMEOUT'],
+    [
+      'OverSubscribe',
+      ['NO'],
+      'the number of proxies does not follow the free cores of other sites',
+    ],
+    ['PreemptMode', ['OFF'], 'Slurm may preempt forwarded jobs'],
+  ]
+
+/** @param rows all nodes of the cluster */
+export function proxyFindings(
+  rows: readonly NodeRow[],
+  settings: Pick<SlurmSettings, 'config' | 'partitions'>,
+): DriverFindings {
+  if (!rows.some(isProxy)) return {}
+  return {
+    overflow_nodes: joinedFindings([...nodeFaults(rows)]),
+    overflow_settings: joinedFindings([...settingFaults(rows, settings)]),
+  }
+}
+
+/** A check has one finding, which describes its first three faults. */
+export function joinedFindings(faults: readonly DriverFinding[]): DriverFinding | undefined {
+  if (faults.length === 0) return undefined
+  const joined = (key: 'text' | 'todo'): string =>
+    [...new Set(faults.slice(0, 3).map((one) => one[key]))].join('; ')
+  const more = faults.length > 3 ? ` (+${faults.length - 3})` : ''
+  return { text: joined('text') + more, todo: joined('todo'), count: faults.length }
+}
+
+function* nodeFaults(rows: readonly NodeRow[]): Iterable<DriverFinding> {
+  for (const name of proxiesOf(rows).partitions) {
+    const { available } = rows.find(({ partition }) => partition === name)!
+    if (available === 'up') continue
+    yield {
+      text: `the overflow partition ${name} has the state ${available}`,
+      todo: `run 'scontrol update PartitionName=${name} State=UP', or finish 'gridnode overflow remove'`,
+    }
+  }
+  const down = rows.filter((row) => isProxy(row) && unavailable.test(row.state))
+  const states = new Map(down.map(({ node, state }) => [node, state]))
+  const todo =
+    "check 'sinfo -R' and 'systemctl status gridnode-overflow' on the proxy machine, then run " +
+    `'scontrol update NodeName=${[...states.keys()].join()} State=RESUME'`
+  for (const [node, state] of states) yield { text: `the proxy node ${node} is ${state}`, todo }
+}
+
+function* settingFaults(
+  rows: readonly NodeRow[],
+  { config, partitions }: Pick<SlurmSettings, 'config' | 'partitions'>,
+): Iterable<DriverFinding> {
+  const proxies = proxiesOf(rows)
+  for (const name of proxies.mixed) {
+    yield {
+      text: `partition ${name} contains proxy nodes, so its jobs may leave the site`,
+      todo: `list only compute nodes for partition ${name} in slurm.conf, and do not use Nodes=ALL`,
+    }
+  }
+  if (proxies.partitions.length > 1) {
+    yield {
+      text: `several partitions consist of proxy nodes: ${proxies.partitions.join(', ')}`,
+      todo: "keep only the partition that 'gridnode overflow setup' prints",
+    }
+  }
+  for (const fields of partitions) {
+    const name = fields.get('PartitionName')!
+    if (!proxies.partitions.includes(name)) continue
+    for (const [key, values, harm] of partitionRules) {
+      const value = fields.get(key)
+      if (values.includes(value ?? '')) continue
+      yield {
+        text: `partition ${name} has ${value ? `${key}=${value}` : `no ${key}`}, so ${harm}`,
+        todo: `set ${key}=${values[0]} for partition ${name} in slurm.conf`,
+      }
+    }
+  }
+  if (/^(0|no)$/i.test(settingOf(config, 'JobRequeue'))) {
+    yield {
+      text: 'with JobRequeue=0, overflow cannot move or requeue jobs that lack --requeue',
+      todo: 'set JobRequeue=1 in slurm.conf',
+    }
+  }
+}
