@@ -19,6 +19,7 @@ import {
 import { age, jsonText, printable } from '../base/output.ts'
 import { hasConfig } from '../base/site-selection.ts'
 import type { Terminal } from '../base/terminal.ts'
+import type { ProxyFinding } from '../overflow/health.ts'
 
 export const health: Command = {
   usage: ['[options]'],
@@ -56,6 +57,10 @@ export const health: Command = {
 const codes = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const
 const timeoutSecondsMax = 120
 
+type Report = Omit<HealthResponse, 'findings'> & {
+  readonly findings: readonly (Finding | ProxyFinding)[]
+}
+
 /** The daemon is not running or does not respond. */
 class DaemonDown extends CommandFailure {}
 
@@ -64,10 +69,26 @@ async function runHealth(context: Context): Promise<number> {
   rejectWords(args)
   const to = args.value('test-mail')
   if (to !== undefined) return sendTestMail(context, to)
-  const response = await requestHealth(context, timeoutSeconds(args.value('timeout') ?? '10'))
+  const seconds = timeoutSeconds(args.value('timeout') ?? '10')
+  const response = await withOverflow(context, await requestHealth(context, seconds), seconds)
   const isQuiet = args.flag('quiet') && response.state === 'ok'
   if (!isQuiet) await terminal.out.write(json ? jsonText(response) : healthText(context, response))
   return codes[response.state]
+}
+
+async function withOverflow(
+  context: Context,
+  response: HealthResponse,
+  seconds: number,
+): Promise<Report> {
+  const { proxyMachineFindings } = await import('../overflow/health.ts')
+  const own = await proxyMachineFindings(context, AbortSignal.timeout(seconds * 1000))
+  // A stopped service is the cause of proxy nodes that are down, so it comes first.
+  const findings = ['critical', 'warning', 'info'].flatMap((wanted) =>
+    [...own, ...response.findings].filter(({ severity }) => severity === wanted),
+  )
+  const isWorse = response.state === 'ok' && own.some(({ severity }) => severity === 'warning')
+  return { ...response, findings, ...(isWorse && { state: 'warning' }) }
 }
 
 /** A number without a unit is in seconds, as in other monitoring plugins. */
@@ -132,7 +153,7 @@ async function sendTestMail({ client, terminal, json }: Context, to: string): Pr
   return codes.ok
 }
 
-function healthText(context: Context, response: HealthResponse): string {
+function healthText(context: Context, response: Report): string {
   const { site, state, findings, peersUp, peersKnown } = response
   const [worst] = findings
   const problemCount = findings.filter(({ severity }) => severity !== 'info').length
@@ -159,7 +180,7 @@ function firstLine(text: string): string {
 
 function findingText(
   { terminal, style }: Context,
-  { check, severity, text, todo, sinceEpochMs }: Finding,
+  { check, severity, text, todo, sinceEpochMs }: Finding | ProxyFinding,
 ): string {
   const width = Math.min(terminal.out.columns(), 100) - 4
   const paint = severity === 'critical' ? style.red : severity === 'warning' ? style.yellow : plain

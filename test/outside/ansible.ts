@@ -8,6 +8,7 @@ import { bootMachine, type Account } from '../campus/machine.ts'
 import { blocksOf, read, root, section } from '../docs/pages.ts'
 import { openStar, requireNamespaces } from '../e2e/namespaces.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
+import { addProxyNodes } from '../manual/overflow.ts'
 import { buildPackages, preparePackageHost } from '../manual/packages.ts'
 import { openTerminal, type RootShell, type Terminal } from '../manual/terminal.ts'
 import { bootVirtualMachine } from '../manual/virtual-machine.ts'
@@ -57,6 +58,8 @@ const systemctl = `#!/bin/sh
 case $* in
   'show gridnode') echo LoadState=loaded; echo "ActiveState=$(/usr/bin/systemctl is-active gridnode)" ;;
   'is-enabled gridnode -l') exec /usr/bin/systemctl is-enabled gridnode ;;
+  *'start gridnode-overflow.service') setsid -f gridnode overflow serve </dev/null >>/var/log/gridnode.log 2>&1 ;;
+  *gridnode-overflow.service) ;;
   *MainPID*) cat /run/gridnode.pid ;;
   *) exec /usr/bin/systemctl "$@" ;;
 esac
@@ -186,6 +189,25 @@ campus('a new price is shown in check mode, and applied without a restart', asyn
   await play(head)
   assert.match(await head.run('gridnode', 'gridnode sites prices'), '4.25')
   assert.equal(await daemonPid(), pid)
+})
+
+campus('overflow is set up and removed, each only once, and is kept by default', async () => {
+  const playWith = (more: string) => play(head, { options: `--tags gridnode_overflow ${more}` })
+  const [on, off] = ['-e gridnode_overflow=true', '-e gridnode_overflow=false']
+  const isAbsent = () =>
+    asRoot('test ! -e /etc/gridnode-overflow -a ! -e /var/lib/gridnode-overflow')
+  await playWith(`${on} --check`)
+  await isAbsent()
+  const first = await playWith(on)
+  assert.equal(first.changed, 1)
+  await addProxyNodes(head, first.output)
+  const second = await playWith(on)
+  assert.equal([second.changed, second.output.includes('Add to slurm.conf')], [0, false])
+  assert.equal((await playWith('')).changed, 0)
+  assert.equal((await playWith(`${off} --check`)).changed, 1)
+  assert.match((await playWith(off)).output, 'Delete the lines of grid')
+  await isAbsent()
+  assert.equal((await playWith(off)).changed, 0)
 })
 
 testRestart(campus)

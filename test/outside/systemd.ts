@@ -7,7 +7,8 @@ import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
 import { read, root } from '../docs/pages.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { addProxyNodes } from '../manual/overflow.ts'
 import { buildReleases, download } from '../manual/packages.ts'
 import { openTerminal, type Terminal } from '../manual/terminal.ts'
 import { bootVirtualMachine } from '../manual/virtual-machine.ts'
@@ -187,9 +188,45 @@ manual("the manual's remaining commands and config examples work", () => followT
 
 const install = 'apt-get install -y --reinstall ./gridnode_*.deb 2>&1'
 
-async function unitProperty(name: string): Promise<string> {
-  return (await site.quietly('root', `systemctl show --value -p ${name} gridnode`)).trim()
+async function unitProperty(name: string, unit = 'gridnode'): Promise<string> {
+  return (await site.quietly('root', `systemctl show --value -p ${name} ${unit}`)).trim()
 }
+
+manual(
+  'a forwarded job survives an upgrade, and overflow keeps the package installed',
+  async (ctx) => {
+    const unit = 'gridnode-overflow'
+    const poll = (command: string) => site.quietly('ada', `sleep 2; ${command}`)
+    const health = () => poll('gridnode health --timeout 120 || true')
+    await addProxyNodes(site, await site.run('root', 'gridnode overflow setup --nodes 1'))
+    ctx.after(async () => {
+      await eventually(() => site.run('root', 'scancel -u ada; gridnode overflow remove'))
+      assert.equal(await unitProperty('LoadState', unit), 'not-found')
+    })
+    await site.run('root', `systemctl is-enabled ${unit}`)
+    const script = 'id -un; sleep 1777; echo 42 >answer'
+    const sbatch = `sbatch --parsable -p grid -t 30 --mem 64M -o log --wrap '${script}'`
+    const job = (await site.run('ada', `mkdir work && cd work && ${sbatch}`)).trim()
+    const reaches = (pattern: RegExp) =>
+      eventually(async () => {
+        assert.match(await poll(`scontrol -o show job ${job}; cat work/log`), pattern)
+        return true
+      })
+    await reaches(/running at a\.example[^]*^other$/m)
+    assert.notMatch(await health(), /overflow_(service|settings)/)
+
+    const pid = await unitProperty('MainPID', unit)
+    await site.run('root', install)
+    assert.ok(![pid, '0'].includes(await unitProperty('MainPID', unit)), 'a new service runs')
+    assert.match((await site.attempt('root', 'dpkg -r gridnode')).err, 'gridnode overflow remove')
+    await site.run('other', "kill $(pgrep -u other -fx 'sleep 1777')")
+    await reaches(/JobState=COMPLETED .* Restarts=0 /)
+    assert.equal(await site.run('ada', 'cat work/answer; grep -cx other work/log'), '42\n1\n')
+
+    await site.run('root', `systemctl stop ${unit}`)
+    assert.match(await health(), /^WARNING: the overflow service is not running[^]*systemctl start/)
+  },
+)
 
 manual('the package leaves the daemon alone if policy-rc.d forbids a restart', async () => {
   const [pid, policy] = [await unitProperty('MainPID'), '/usr/sbin/policy-rc.d']

@@ -6,7 +6,7 @@ import { findRealCommand } from '../../base/real-command.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
 import { fieldsOf, type Fields } from './slurm-conf.ts'
 
-type Slurm = Parameters<typeof slurmEnvironment>[0]
+type Slurm = Parameters<typeof slurmEnvironment>[0] & { readonly signal?: AbortSignal }
 
 const commandMsMax = 120_000
 
@@ -25,7 +25,12 @@ export function programPath(
 /** Returns the standard output. @throws if the program fails */
 export async function outputOf(slurm: Slurm, ...argv: readonly string[]): Promise<string> {
   const env = slurmEnvironment(slurm)
-  const { code, stdout, stderr } = await run(argv, { env, cwd: '/', timeoutMs: commandMsMax })
+  const { code, stdout, stderr } = await run(argv, {
+    env,
+    cwd: '/',
+    timeoutMs: commandMsMax,
+    ...(slurm.signal && { signal: slurm.signal }),
+  })
   if (code === 0) return stdout
   throw failure('command_failed', `${argv.join(' ')}: ${(stderr || stdout).trim()}`)
 }

@@ -42,7 +42,7 @@ export function proxyFindings(
 }
 
 /** A check has one finding, which describes its first three faults. */
-export function joinedFindings(faults: readonly DriverFinding[]): DriverFinding | undefined {
+function joinedFindings(faults: readonly DriverFinding[]): DriverFinding | undefined {
   if (faults.length === 0) return undefined
   const joined = (key: 'text' | 'todo'): string =>
     [...new Set(faults.slice(0, 3).map((one) => one[key]))].join('; ')
