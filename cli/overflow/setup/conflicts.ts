@@ -61,7 +61,8 @@ export function warningsOf(
     ],
     [
       /limits|safe|all/i.test(settingOf(conf, 'accountingstorageenforce')),
-      'forwarded jobs count toward the job and CPU limits of their association and QOS',
+      'forwarded jobs count toward the job and CPU limits of their association and QOS; ' +
+ `a QOS on the line of ${partition} can give them higher ones`,
     ],
     [
       /tree|block/i.test(settingOf(conf, 'topologyplugin')),

@@ -7,7 +7,7 @@ import { proxyFeature } from '../../../node/scheduler/slurm/proxies.ts'
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
 import { offeredGpuModels } from '../../../protocol/rules/jobs/gpu-model.ts'
-import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
+import { cpuFeatureNamed, cpuFeatureNames } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import type { OverflowSettings } from '../settings.ts'
 import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
 import type { LiveNode } from './slurm-programs.ts'
@@ -53,7 +53,7 @@ export function namesOf(fields: Fields): readonly string[] {
   return expandHostlist(fields.get('nodename') ?? '') ?? []
 }
 
-export function featuresOf(fields: Fields | undefined): readonly string[] {
+function featuresOf(fields: Fields | undefined): readonly string[] {
   return (fields?.get('features') ?? fields?.get('feature'))?.split(',') ?? []
 }
 
@@ -87,25 +87,26 @@ export function planLayout(
     : []
   const cpus = Math.max(
     previous?.cpusPerNode ?? 256,
-    offers.reduce((sum, one) => sum + one.coresTotal, 0) / nodeCount,
-    ...offers.map((one) => one.coresPerTaskMax),
+    // [ADMIT-3] Half of each node is kept for proxies that reattach.
+    (2 * offers.reduce((sum, one) => sum + one.coresTotal, 0)) / nodeCount,
+    ...offers.map((one) => 2 * one.coresPerTaskMax),
     ...matched.map((members) => members.reduce((sum, one) => sum + one.cpus, 0) / nodeCount),
   )
   const [defined] = previous ? definedNodes(previous, conf).values() : []
   const offered = offers.flatMap((one) => words(one.attributes['cpu_features']))
   // A node set would add the proxy nodes to the partitions that use it.
   const selecting = recordsOf(conf, 'nodeset').flatMap((set) => words(set.get('feature')))
-  const features = [...offered, 'avx512', ...nodes.flatMap((one) => one.features)].filter((name) =>
+  const features = [...new Set([...cpuFeatureNames, 'avx512', ...nodes.flatMap((one) => one.features)])].filter((name) =>
     offered.includes(cpuFeatureNamed(name) ?? ''),
   )
   const models = [
-    ...[...(defined?.get('gres') ?? '').matchAll(/gpu:([^:,]+):/g)].map(([, model]) => model!),
+    ...((defined?.get('gres') ?? '').match(/(?<=gpu:)[^:,]+(?=:)/g) ?? []),
     ...offers
       .filter(({ gpusTotal = 0 }) => gpusTotal > 0)
       .flatMap(({ attributes }) => {
         const named = offeredGpuModels(attributes)
         if (named.length === 0) return [unknownModel]
-        return named.map((model) => (/^\w[\w.-]{0,63}$/.test(model) ? model : unknownModel))
+        return named.map((model) => (/^(?!\d+[kmgtp]?$|no_consume$)\w[\w.-]{0,63}$/i.test(model) ? model : unknownModel))
       }),
   ]
   return {

@@ -63,6 +63,10 @@ export async function setup(context: Context): Promise<number> {
       `--partition: overflow uses ${previous.partition}; run 'gridnode overflow remove' first`,
     )
   }
+  const nodeCount = countOption(context, 'nodes', 64)
+  if (previous && nodeCount !== undefined && nodeCount < previous.nodes.length) {
+    throw usageFailure(`--nodes: jobs may need the ${previous.nodes.length} existing nodes; run 'gridnode overflow remove' first`)
+  }
   const slurm = findSlurm(context, previous)
   const conf = readSlurmConf(slurm.slurmConf)
   const launcher = fileURLToPath(new URL('../../gridnode', import.meta.url))
@@ -72,7 +76,7 @@ export async function setup(context: Context): Promise<number> {
   const cluster = { conf, release, nodes: nodes.filter((one) => one.partition !== partition) }
   const layout = planLayout(cluster, offers, {
     previous,
-    nodeCount: countOption(context, 'nodes', 64),
+    nodeCount,
   })
   const settings = parseSettings(
     {

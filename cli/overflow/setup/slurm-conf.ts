@@ -16,7 +16,7 @@ export interface SlurmConf {
 }
 
 const filesMax = 1_000
-const pair = /(\w+)\s*\+?=\s*(?:"([^"]*)"|(\S*))/g
+const pair = /\b(\w+)\s*\+?=\s*(?:"([^"]*)"|(\S*))/g
 const recordLine = /^(NodeName|PartitionName|NodeSet|DownNodes|FrontendName)\s*=/i
 
 /** These would run programs on the proxy machine, confine or measure proxies, or need other files. */
@@ -24,7 +24,7 @@ const droppedKey = new RegExp(
   '^(Prolog|Epilog|PrologFlags|PrEp.*|Task.*|HealthCheck.*|RebootProgram|UnkillableStepProgram|' +
     'JobContainerType|NamespaceType|(Job)?AcctGather.*|CoreSpecPlugin|NodeFeaturesPlugins|' +
     '[CG]puFreqDef|Mpi.*|Topology.*|RoutePlugin|UsePAM|VSizeFactor|PropagatePrioProcess|TmpFS|' +
-    'LaunchParameters|DebugFlags|SlurmdLogFile|SlurmdSyslogDebug)$',
+    'LaunchParameters|DebugFlags|GetEnvTimeout|SlurmdLogFile|SlurmdSyslogDebug)$',
   'i',
 )
 

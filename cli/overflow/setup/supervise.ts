@@ -119,7 +119,8 @@ async function prepare(settings: OverflowSettings) {
     ? []
     : [`${settings.slurmConf} lacks the lines that 'gridnode overflow setup' prints`]
   return {
-    nodes: conflicts.length > 0 ? [] : [...defined.keys()],
+    // A node without a port is still defined as a filler.
+    nodes: conflicts.length > 0 ? [] : [...defined.keys()].filter((node) => defined.get(node)!.has('port')),
     problem: [...conflicts, ...lacking].join('; '),
     isCurrent: () => hasSameInputs() && hasSameOutputs() && existsSync(overflowPaths.spool),
   }
