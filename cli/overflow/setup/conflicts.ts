@@ -3,7 +3,7 @@
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
 import type { OverflowSettings } from '../settings.ts'
 import { definedNodes, enforcesAllPartitions, hasGpuType, namesOf, type Offer } from './layout.ts'
-import { recordsOf, settingOf, type SlurmConf } from './slurm-conf.ts'
+import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
 
 type Names = Pick<OverflowSettings, 'partition' | 'nodes'>
 
@@ -32,7 +32,32 @@ export function conflictsOf(settings: Names, conf: SlurmConf): string[] {
     .find((name) => nodes.includes(name) && !defined.has(name))
   if (taken)
     conflicts.push(`node ${taken} exists and is not a proxy node; choose another --partition`)
+  const inherited = [
+    ...inheritedKeys(conf, 'nodename', (one) => namesOf(one).some((name) => defined.has(name))),
+    ...inheritedKeys(conf, 'partitionname', (one) => one.get('partitionname') === partition),
+  ]
+  if (inherited.length > 0) {
+    conflicts.push(
+      `the lines of ${partition} inherit ${inherited.join(', ')}; move them above the DEFAULT lines of slurm.conf`,
+    )
+  }
   return conflicts
+}
+
+/** Returns the harmful settings that a line inherits. Slurm cannot reset all of them. */
+function inheritedKeys(
+  conf: SlurmConf,
+  kind: 'nodename' | 'partitionname',
+  isOwn: (fields: Fields) => boolean,
+): string[] {
+  const records = recordsOf(conf, kind)
+  const own = records.find(isOwn)
+  if (!own) return []
+  return records
+    .slice(0, records.indexOf(own))
+    .filter((one) => one.get(kind)?.toUpperCase() === 'DEFAULT')
+    .flatMap((one) => [...one.keys()])
+    .filter((key) => !own.has(key) && !/^(allow|deny|state|weight|hidden|disableroot)/.test(key))
 }
 
 /** @param live the output of `scontrol show config`, which includes the defaults */
@@ -62,7 +87,7 @@ export function warningsOf(
     [
       /limits|safe|all/i.test(settingOf(conf, 'accountingstorageenforce')),
       'forwarded jobs count toward the job and CPU limits of their association and QOS; ' +
- `a QOS on the line of ${partition} can give them higher ones`,
+        `a QOS on the line of ${partition} can give them higher ones`,
     ],
     [
       /tree|block/i.test(settingOf(conf, 'topologyplugin')),

@@ -7,7 +7,10 @@ import { proxyFeature } from '../../../node/scheduler/slurm/proxies.ts'
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
 import { offeredGpuModels } from '../../../protocol/rules/jobs/gpu-model.ts'
-import { cpuFeatureNamed, cpuFeatureNames } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
+import {
+  cpuFeatureNamed,
+  cpuFeatureNames,
+} from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import type { OverflowSettings } from '../settings.ts'
 import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
 import type { LiveNode } from './slurm-programs.ts'
@@ -96,9 +99,9 @@ export function planLayout(
   const offered = offers.flatMap((one) => words(one.attributes['cpu_features']))
   // A node set would add the proxy nodes to the partitions that use it.
   const selecting = recordsOf(conf, 'nodeset').flatMap((set) => words(set.get('feature')))
-  const features = [...new Set([...cpuFeatureNames, 'avx512', ...nodes.flatMap((one) => one.features)])].filter((name) =>
-    offered.includes(cpuFeatureNamed(name) ?? ''),
-  )
+  const features = [
+    ...new Set([...cpuFeatureNames, 'avx512', ...nodes.flatMap((one) => one.features)]),
+  ].filter((name) => offered.includes(cpuFeatureNamed(name) ?? ''))
   const models = [
     ...((defined?.get('gres') ?? '').match(/(?<=gpu:)[^:,]+(?=:)/g) ?? []),
     ...offers
@@ -106,7 +109,9 @@ export function planLayout(
       .flatMap(({ attributes }) => {
         const named = offeredGpuModels(attributes)
         if (named.length === 0) return [unknownModel]
-        return named.map((model) => (/^(?!\d+[kmgtp]?$|no_consume$)\w[\w.-]{0,63}$/i.test(model) ? model : unknownModel))
+        return named.map((model) =>
+          /^(?!\d+[kmgtp]?$|no_consume$)\w[\w.-]{0,63}$/i.test(model) ? model : unknownModel,
+        )
       }),
   ]
   return {
@@ -134,27 +139,17 @@ export function confLines(
   { partition, port, address }: Pick<OverflowSettings, 'partition' | 'port' | 'address'>,
 ): string[] {
   const { nodeCount, fillerCount, cpusPerNode, features } = layout
-  const nodeResets = resets(
-    conf,
-    'nodename',
-    'Boards=1 CoreSpecCount=0 CpuSpecList="" MemSpecLimit=0 TmpDisk=0',
-  )
   const gres = gresOf(layout)
-  const noGres = resets(conf, 'nodename', 'Gres=""')
-  const size = (cpus: number) => `CPUs=${cpus} Sockets=1 CoresPerSocket=${cpus} ThreadsPerCore=1`
   // Without NodeHostname, a normal slurmd on this machine cannot mistake itself for a proxy node.
   const nodes = [
     `NodeName=${partition}${range(1, nodeCount)} NodeAddr=${Array(nodeCount).fill(address).join()}`,
-    `Port=${range(port, nodeCount)} ${size(cpusPerNode)} RealMemory=${memoryMibPerNode}`,
-    ...(gres === '' ? noGres : [`Gres=${gres}`]),
-    ...nodeResets,
-    ...resets(conf, 'nodename', 'State=UNKNOWN'),
+    `Port=${range(port, nodeCount)} CPUs=${cpusPerNode} Sockets=1 CoresPerSocket=${cpusPerNode}`,
+    `ThreadsPerCore=1 RealMemory=${memoryMibPerNode}`,
+    ...(gres === '' ? [] : [`Gres=${gres}`]),
     `Features=${features.join()}`,
   ]
   const fillers = [
-    `NodeName=${partition}${range(nodeCount + 1, fillerCount)} State=FUTURE ${size(1)}`,
-    ...noGres,
-    ...nodeResets,
+    `NodeName=${partition}${range(nodeCount + 1, fillerCount)} State=FUTURE`,
     `Features=${proxyFeature}`,
   ]
   const queue = [
@@ -164,22 +159,8 @@ export function confLines(
     ...(release >= 2108 && settingOf(conf, 'suspendprogram') !== ''
       ? ['SuspendTime=INFINITE']
       : []),
-    ...resets(
-      conf,
-      'partitionname',
-      'Default=NO State=UP DefaultTime=UNLIMITED OverSubscribe=NO ExclusiveUser=NO MinNodes=0 ' +
-        'MaxNodes=UNLIMITED MaxCPUsPerNode=UNLIMITED',
-    ),
   ]
   return [nodes, ...(fillerCount > 0 ? [fillers] : []), queue].map((line) => line.join(' '))
-}
-
-/** Returns those of the `neutral` settings whose keys a DEFAULT line sets. */
-function resets(conf: SlurmConf, kind: 'nodename' | 'partitionname', neutral: string): string[] {
-  const defaults = recordsOf(conf, kind).filter((one) => one.get(kind)?.toUpperCase() === 'DEFAULT')
-  return neutral
-    .split(' ')
-    .filter((word) => defaults.some((one) => one.has(word.split('=')[0]!.toLowerCase())))
 }
 
 function range(first: number, count: number): string {

@@ -48,7 +48,9 @@ async function serveWhile(
   const timer = setInterval(() => holds() || admission.abort(), pollMs)
   // Admission closes first, so that Slurm sends no job to a node that is stopping.
   const results = await Promise.allSettled([
-    new Promise((resolve) => admission.signal.addEventListener('abort', resolve)).finally(() => nodes.abort()),
+    new Promise((resolve) => admission.signal.addEventListener('abort', resolve)).finally(() =>
+      nodes.abort(),
+    ),
     superviseNodes(context.terminal, settings, nodes.signal).finally(() => admission.abort()),
   ])
   clearInterval(timer)

@@ -65,7 +65,9 @@ export async function setup(context: Context): Promise<number> {
   }
   const nodeCount = countOption(context, 'nodes', 64)
   if (previous && nodeCount !== undefined && nodeCount < previous.nodes.length) {
-    throw usageFailure(`--nodes: jobs may need the ${previous.nodes.length} existing nodes; run 'gridnode overflow remove' first`)
+    throw usageFailure(
+      `--nodes: jobs may need the ${previous.nodes.length} existing nodes; run 'gridnode overflow remove' first`,
+    )
   }
   const slurm = findSlurm(context, previous)
   const conf = readSlurmConf(slurm.slurmConf)
@@ -211,7 +213,7 @@ function resultText(
       : 'The hook and the overflow service are up to date.',
     configured
       ? 'Slurm already has these lines:'
-      : `Add these lines to the end of slurm.conf, in place of any earlier ones for ${partition}:`,
+      : `Add these lines to slurm.conf, above any DEFAULT lines. They replace earlier lines for ${partition}:`,
     '',
     ...lines,
     '',

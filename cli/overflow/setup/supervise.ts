@@ -120,7 +120,10 @@ async function prepare(settings: OverflowSettings) {
     : [`${settings.slurmConf} lacks the lines that 'gridnode overflow setup' prints`]
   return {
     // A node without a port is still defined as a filler.
-    nodes: conflicts.length > 0 ? [] : [...defined.keys()].filter((node) => defined.get(node)!.has('port')),
+    nodes:
+      conflicts.length > 0
+        ? []
+        : [...defined.keys()].filter((node) => defined.get(node)!.has('port')),
     problem: [...conflicts, ...lacking].join('; '),
     isCurrent: () => hasSameInputs() && hasSameOutputs() && existsSync(overflowPaths.spool),
   }

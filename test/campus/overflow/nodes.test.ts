@@ -5,7 +5,12 @@
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import type { User } from '../site.ts'
-import { setUpOverflow, slurmDirectory, withSlurmDaemons, type OverflowSite } from './overflow-site.ts'
+import {
+  setUpOverflow,
+  slurmDirectory,
+  withSlurmDaemons,
+  type OverflowSite,
+} from './overflow-site.ts'
 
 const t = suite('campus: proxy nodes')
 const conf = `${slurmDirectory}/slurm.conf`
@@ -55,7 +60,12 @@ t.before(async (ctx) => {
     sites: {
       slurm: {
         slurm: {
-          nodes: ['n1', 'n2', 'n3'].map((name) => ({ name, cpus: 1, memoryMib: 500, features: 'ib' })),
+          nodes: ['n1', 'n2', 'n3'].map((name) => ({
+            name,
+            cpus: 1,
+            memoryMib: 500,
+            features: 'ib',
+          })),
           configuration: [
             'SlurmdParameters=shutdown_on_reboot',
             'SlurmctldParameters=enable_configless',
@@ -87,7 +97,10 @@ t('setup refuses other schedulers, users, writable files and Nodes=ALL', async (
   }
   assert.match(await refusal(campus.site('sge').user('root')), /requires Slurm, not Grid Engine/)
   assert.match(await refusal(ada), /must run as root/)
-  assert.match(await refusal(root, `chown gridnode ${included}; ${setup}`), /another account can write to .*more\.conf/)
+  assert.match(
+    await refusal(root, `chown gridnode ${included}; ${setup}`),
+    /another account can write to .*more\.conf/,
+  )
   root.write(included, 'PartitionName=every Nodes=ALL\n')
   assert.match(await refusal(root, `chown root ${included}; ${setup}`), /every has Nodes=ALL/)
   root.write(included, '')
@@ -98,7 +111,10 @@ t('the printed lines suffice, and a second setup changes nothing', async () => {
   const { changed, configured, lines } = JSON.parse(await root.run(`${setup} --json`))
   assert.equal([changed, configured], [false, true])
   assert.ok(overflow.printed.includes(lines.join('\n')))
-  assert.match(await root.run('scontrol -o show partition grid'), /MaxNodes=UNLIMITED .*OverSubscribe=NO .*DefMemPerCPU=1 /)
+  assert.match(
+    await root.run('scontrol -o show partition grid'),
+    /MaxNodes=UNLIMITED .*OverSubscribe=NO .*DefMemPerCPU=1 /,
+  )
   assert.equal(root.read(`${slurmDirectory}/log/slurmctld.log`).match(/Node grid\d appears/), null)
   assert.match((await root.attempt('gridnode overflow serve')).err, /already running/)
 })
@@ -109,7 +125,10 @@ t('sbatch accepts what either the offers or the home partition provide', async (
   const local = [await submit('-p main,grid -N3 mark'), await submit('-p main,grid -C ib mark')]
   const feature = /Features=gridnode-proxy,(\w+)/.exec(overflow.printed)![1]
   await submit('-H -p grid -N2 --mem=900G mark')
-  await until(await submit(`-p grid --gres=gpu:2 -C ${feature} mark`), /^COMPLETED grid .*ran at sge/)
+  await until(
+    await submit(`-p grid --gres=gpu:2 -C ${feature} mark`),
+    /^COMPLETED grid .*ran at sge/,
+  )
   await run(`scancel ${blocker}`)
   for (const job of local) await until(job, /^COMPLETED main/)
   await clear()
@@ -138,11 +157,20 @@ t("the job's variables, login files and container run nothing there", async () =
     '#include <stdlib.h>\n__attribute__((constructor)) void f(void) {' +
       'unsetenv("LD_PRELOAD"); system("/home/ada/work/mark"); }\n',
   )
-  await run('cc -shared -fPIC -o preload.so preload.c; LD_PRELOAD=$PWD/preload.so /bin/true; rm /dev/shm/ran.*')
-  root.write('/etc/profile.d/own.sh', 'export SITE_TOOLS=$HOME/tools; [ ! -f ~/.own ] || . ~/.own\n')
+  await run(
+    'cc -shared -fPIC -o preload.so preload.c; LD_PRELOAD=$PWD/preload.so /bin/true; rm /dev/shm/ran.*',
+  )
+  root.write(
+    '/etc/profile.d/own.sh',
+    'export SITE_TOOLS=$HOME/tools; [ ! -f ~/.own ] || . ~/.own\n',
+  )
   // Only the test's own login shells have LANG.
-  for (const name of ['.profile', '.bashrc', '.own']) ada.write(name, '[ "$LANG" ] || /home/ada/work/mark\n')
-  root.write(`${slurmDirectory}/oci.conf`, 'RunTimeRun=/home/ada/work/mark\nRunTimeKill=true\nRunTimeDelete=true\nRunTimeQuery=true\n')
+  for (const name of ['.profile', '.bashrc', '.own'])
+    ada.write(name, '[ "$LANG" ] || /home/ada/work/mark\n')
+  root.write(
+    `${slurmDirectory}/oci.conf`,
+    'RunTimeRun=/home/ada/work/mark\nRunTimeKill=true\nRunTimeDelete=true\nRunTimeQuery=true\n',
+  )
   for (const options of [
     '--export=ALL,LD_PRELOAD=$PWD/preload.so,BASH_ENV=$PWD/mark,ENV=$PWD/mark',
     '--get-user-env',

@@ -66,7 +66,8 @@ export async function setUpOverflow(
     stopController: (signal) => kill(`${slurmDirectory}/run/slurmctld.pid`, signal),
   }
   await overflow.stopController()
-  await root.run(`cat >>${slurmDirectory}/slurm.conf`, { input: lines })
+  const conf = `${slurmDirectory}/slurm.conf`
+  root.write(conf, root.read(conf).replace(/(?<=\n)(?=\w+=DEFAULT |$)/, lines))
   await overflow.startController()
   // The compute nodes forward messages, so they must know the new nodes.
   await root.run(`kill -s HUP $(cat ${slurmDirectory}/run/slurmd-*.pid)`)

@@ -24,12 +24,24 @@ t('the private file has the included settings and the checksum, but runs no prog
     writeFileSync(join(directory, name), text)
     return join(directory, name)
   }
-  write('lab.conf', 'NodeName=n1 \\\n CPUs=4 # größer\nprolog = /a KillWait=9\nRebootProgram="/b now"')
+  write(
+    'lab.conf',
+    'NodeName=n1 \\\n CPUs=4 # größer\nprolog = /a KillWait=9\nRebootProgram="/b now"',
+  )
   const conf = readSlurmConf(
-    write('slurm.conf', 'ClusterName=Lab\ninclude %c.conf\nPrologFlags=X11\nTaskPlugin=task/cgroup\nslurmddebug=9\n'),
+    write(
+      'slurm.conf',
+      'ClusterName=Lab\ninclude %c.conf\nPrologFlags=X11\nTaskPlugin=task/cgroup\nslurmddebug=9\n',
+    ),
   )
   const own = readSlurmConf(write('own.conf', privateConf(conf, { SlurmdDebug: 'error' })))
-  assert.equal(own.lines, ['ClusterName=Lab', 'NodeName=n1  CPUs=4', 'KillWait=9', 'PrologFlags=Alloc', 'SlurmdDebug=error'])
+  assert.equal(own.lines, [
+    'ClusterName=Lab',
+    'NodeName=n1  CPUs=4',
+    'KillWait=9',
+    'PrologFlags=Alloc',
+    'SlurmdDebug=error',
+  ])
   assert.equal(own.checksum, conf.checksum)
   assert.throws(() => readSlurmConf(write('loop.conf', 'Include loop.conf\n')), /includes itself/)
 })
@@ -71,11 +83,15 @@ t('the nodes omit the features of node sets, and GPUs that Slurm would reject', 
 t('setup rejects shared nodes, used names and the allocation of whole nodes', () => {
   for (const [line, reason] of [
     ['PartitionName=DEFAULT nodes=all', /partition DEFAULT has Nodes=all/],
+    ['PartitionName=DEFAULT MaxNodes=1 AllowGroups=a\nPartitionName=grid', /inherit maxnodes;/],
     ['NodeSet=every Nodes=ALL', /node set every/],
     ['PartitionName=grid Nodes=n1', /the name grid is in use/],
     ['NodeName=grid[2-9]', /node grid2 exists/],
   ] as const) {
-    assert.match(conflictsOf(settings, confOf(line)).join(), reason)
+    assert.match(conflictsOf(settings, confOf(...line.split('\n'))).join(), reason)
   }
-  assert.match(unsupportedOf(confOf('SelectType = select/linear')).join(), /requires select\/cons_tres/)
+  assert.match(
+    unsupportedOf(confOf('SelectType = select/linear')).join(),
+    /requires select\/cons_tres/,
+  )
 })

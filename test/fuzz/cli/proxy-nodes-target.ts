@@ -10,14 +10,25 @@ const settings = { partition: 'grid', nodes: ['grid1'], port: 6830, address: 'he
 export const proxyNodesTarget: Target = {
   name: 'the configuration of proxy nodes',
   cost: 10,
-  seeds: () => ['a100,1g.5gb', 'avx2 sse4_2', 'NodeName=grid[1-2] Features="gridnode-proxy"\nPartitionName=a Nodes=ALL'],
+  seeds: () => [
+    'a100,1g.5gb',
+    'avx2 sse4_2',
+    'NodeName=grid[1-2] Features="gridnode-proxy"\nPartitionName=a Nodes=ALL',
+  ],
   check(text) {
     const conf = { lines: ['GresTypes=gpu'], files: [], checksum: 0 }
     conflictsOf(settings, { ...conf, lines: text.split('\n') })
     const cluster = { conf, release: 2411, nodes: [] }
     const attributes = { gpu_models: text, cpu_features: text }
-    const layout = planLayout(cluster, [{ coresTotal: 8, coresPerTaskMax: 8, gpusTotal: 1, attributes }], {})
+    const layout = planLayout(
+      cluster,
+      [{ coresTotal: 8, coresPerTaskMax: 8, gpusTotal: 1, attributes }],
+      {},
+    )
     const [line = ''] = confLines(cluster, layout, settings)
-    requireThat(/^(\S+ ){8}Gres=(gpu:[\w.-]+:64,?){1,16} Features=[\w,-]+$/.test(line), `an offer adds only names: ${line}`)
+    requireThat(
+      /^(\S+ ){8}Gres=(gpu:[\w.-]+:64,?){1,16} Features=[\w,-]+$/.test(line),
+      `an offer adds only names: ${line}`,
+    )
   },
 }
