@@ -6,6 +6,7 @@ import { elfTarget } from './cli/elf-target.ts'
 import { errorLineTarget } from './cli/error-line-target.ts'
 import { keptListingTarget } from './cli/kept-listing-target.ts'
 import { overflowServiceTargets } from './cli/overflow-service-targets.ts'
+import { proxyNodesTarget } from './cli/proxy-nodes-target.ts'
 import { secretTarget } from './cli/secret-target.ts'
 import { tesTarget } from './cli/tes-target.ts'
 import { consoleTargets } from './console-targets.ts'
@@ -49,6 +50,7 @@ export function allTargets(): Target[] {
     billingTarget,
     tableBlockTarget,
     elfTarget,
+    proxyNodesTarget,
     secretTarget,
     tesTarget,
     ...overflowServiceTargets,
