@@ -3,6 +3,7 @@
 import type { OptionTable } from '../base/arguments.ts'
 import { underHeading, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
+import { off, on, optInOptions, status } from '../overflow/service/commands.ts'
 import { remove } from '../overflow/setup/remove.ts'
 import { serve } from '../overflow/setup/serve.ts'
 import { setup } from '../overflow/setup/setup.ts'
@@ -25,6 +26,9 @@ const setupOptions: OptionTable = {
 }
 
 const subcommands: Readonly<Record<string, Pick<Command, 'run' | 'options'>>> = {
+  status: { run: status, options: optInOptions },
+  on: { run: on, options: optInOptions },
+  off: { run: off, options: optInOptions },
   setup: { run: setup, options: setupOptions },
   remove: { run: remove, options: {} },
   serve: { run: serve, options: {} },
@@ -36,7 +40,7 @@ export const overflow: Command = {
     "Forwards jobs from the cluster's own Slurm queue to other sites. A job submitted with " +
     "'sbatch -p main,grid' runs elsewhere if it would wait here. After 'on', your waiting jobs " +
     'are forwarded without that option.',
-  options: { ...underHeading('Options of setup', setupOptions) },
+  options: { ...optInOptions, ...underHeading('Options of setup', setupOptions) },
   examples: [
     ['gridnode overflow on', 'let your waiting jobs run at other sites'],
     ['gridnode overflow setup --dir /srv/gridnode', 'as root: install the proxy nodes'],

@@ -10,7 +10,7 @@ import { sum } from './gate.ts'
 import { isOptedIn, readEnrolled, readOwner, type Owner } from './opt-in.ts'
 import { byTurn, placeOf } from './place.ts'
 import { recordReturn } from './returns.ts'
-import { nameOf, readJobs, updateJob, type QueuedJob } from './slurm.ts'
+import { nameOf, readJobs, setPartitions, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Move, type Service } from './state.ts'
 
 interface Automatic {
@@ -18,8 +18,8 @@ interface Automatic {
   /** Until when a user, a job or a kind of request is skipped. */
   readonly pauses: Map<string, number>
   readonly servedMs: Map<number, number>
-  /** The entries of the last list of jobs that have nothing left to move. */
-  readonly exhausted: WeakSet<QueuedJob>
+  /** The tasks that have not been tried, for the entries of the last list of jobs. */
+  readonly untried: WeakMap<QueuedJob, string[]>
 }
 
 interface Round {
@@ -52,7 +52,7 @@ export function openAutomatic(service: Service): () => Promise<void> {
     service,
     pauses: new Map(),
     servedMs: new Map(),
-    exhausted: new WeakSet(),
+    untried: new WeakMap(),
   }
   return async () => {
     const { pauses } = automatic
@@ -71,16 +71,23 @@ export function openAutomatic(service: Service): () => Promise<void> {
 
 export async function withdraw(service: Service, move: Move): Promise<void> {
   const { settings, records } = service
-  const job = (await readJobs(settings, move.arrayId)).find((one) => nameOf(one) === nameOf(move))
+  const job = await readTask(service, move)
   const others = job?.partitions.filter((name) => name !== settings.partition) ?? []
   if (job?.state === 'PENDING' && job.restarts === move.restarts && others.length > 0) {
-    await updateJob(settings, job, `Partition=${others.join()}`)
+    await setPartitions(settings, job, others)
     // Under MaxJobsAccrue, a change of partitions resets the age.
     if (job.accrued !== move.place.accrued) recordReturn(service, job, move.place, move.since)
     service.log(`job ${nameOf(job)}: removed ${settings.partition}, where it did not start`)
   }
   records.moves.delete(move)
   records.save()
+}
+
+async function readTask(
+  { settings }: Service,
+  task: Pick<Move, 'arrayId' | 'tasks'>,
+): Promise<QueuedJob | undefined> {
+  return (await readJobs(settings, nameOf(task))).find((one) => nameOf(one) === nameOf(task))
 }
 
 function pause({ pauses }: Automatic, kind: keyof typeof pauseSeconds, key: string | number): void {
@@ -120,14 +127,14 @@ async function moveJobs(automatic: Automatic): Promise<void> {
       turn.cores += job.cores
       turn.proxies++
       round.cores -= job.cores
-      if (automatic.exhausted.has(job)) turn.jobs.pop()
+      if (automatic.untried.get(job)?.length === 0) turn.jobs.pop()
     } else {
       turn.jobs.pop()
     }
   }
 }
 
-function turnsOf({ service, pauses, servedMs, exhausted }: Automatic, coresMax: number): Set<Turn> {
+function turnsOf({ service, pauses, servedMs, untried }: Automatic, coresMax: number): Set<Turn> {
   const { settings, records, queue } = service
   const now = nowSeconds()
   const candidates = queue.jobs.filter(
@@ -135,11 +142,10 @@ function turnsOf({ service, pauses, servedMs, exhausted }: Automatic, coresMax: 
       job.cores <= coresMax &&
       job.nodes <= settings.nodes.length &&
       isMovable(job, settings.partition, records.barred) &&
-      !exhausted.has(job) &&
       !pauses.has(`user ${job.uid}`) &&
       !pauses.has(`job ${job.arrayId}`) &&
       !pauses.has(`quote ${kindOf(job)}`) &&
-      !lateTasks(job, now).next().done,
+      (untried.get(job) ?? lateTasks(job, now)).length > 0,
   )
   const away = Map.groupBy([...records.proxies.values(), ...records.moves], ({ uid }) => uid)
   return new Set(
@@ -158,14 +164,14 @@ function kindOf({ uid, account, cores, nodes, memoryMib, gpus, limitMinutes }: Q
   return [uid, account, cores, nodes, memoryMib, gpus, limitMinutes].join()
 }
 
-/** Moves the job, or the next task of an array. Returns whether it did. */
+/** Moves the job, or the last task of an array, which would wait longest. Returns whether it did. */
 async function moveTask(
   automatic: Automatic,
   round: Round,
   user: string,
   listed: QueuedJob,
 ): Promise<boolean> {
-  const { service, exhausted } = automatic
+  const { service, untried } = automatic
   const { settings, records, market } = service
   const kind = kindOf(listed)
   const slots = round.slots.get(kind) ?? (await quote(automatic, round, user, listed))
@@ -176,19 +182,20 @@ async function moveTask(
     pause(automatic, 'job', listed.arrayId)
     return false
   }
+  if (!untried.has(listed)) untried.set(listed, lateTasks(listed, nowSeconds()))
+  const tasks = untried.get(listed)!.pop()
+  if (tasks === undefined) return false
   // The list may be minutes old.
-  const job = (await readJobs(settings, listed.id)).find(({ id }) => id === listed.id)
-  const isSame = job && kindOf(job) === kind && isMovable(job, settings.partition, records.barred)
-  const [tasks] = isSame ? lateTasks(job, nowSeconds()) : []
-  if (!job || tasks === undefined || tasks === job.tasks) exhausted.add(listed)
-  if (!job || tasks === undefined) return false
+  const job = await readTask(service, { ...listed, tasks })
+  if (!job || kindOf(job) !== kind || !isMovable(job, settings.partition, records.barred))
+    return false
   const { arrayId, uid, cores, restarts } = job
   const since = nowSeconds()
   const move = { arrayId, tasks, uid, cores, restarts, since, place: placeOf(job, since) }
   records.moves.add(move)
   records.save()
   try {
-    await updateJob(settings, move, `Partition=${[...job.partitions, settings.partition].join()}`)
+    await setPartitions(settings, move, [...job.partitions, settings.partition])
   } catch (error) {
     service.log(`job ${nameOf(move)} stays: ${messageOf(error)}`)
     pause(automatic, 'job', arrayId)

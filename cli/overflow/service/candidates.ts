@@ -17,26 +17,14 @@ export function isMovable(job: QueuedJob, partition: string, barred: ReadonlySet
 }
 
 /**
- * Yields the tasks that gain by leaving, or '' for a job that is no array. Without an estimate, the
+ * Returns the tasks that gain by leaving, or '' for a job that is no array. Without an estimate, the
  * past wait stands for the future one. Slurm's estimate for an array is that of its first task.
  */
-export function* lateTasks(job: QueuedJob, now: number): Generator<string> {
+export function lateTasks(job: QueuedJob, now: number): string[] {
   const hasWaited = now - (job.accrued || job.submitted) >= marginSeconds
   const hasEstimate = job.starts > now - marginSeconds
   const isFirstLate = hasEstimate ? job.starts > now + marginSeconds : hasWaited
-  const tasks = tasksOf(job)
-  if (!isFirstLate) tasks.next()
-  if (isFirstLate || hasWaited) yield* tasks
-}
-
-export function* tasksOf({ tasks }: Pick<QueuedJob, 'tasks'>): Generator<string> {
-  if (tasks === '') yield ''
-  for (const [, first, last = first, step] of tasks.matchAll(
-    /(\d{1,9})(?:-(\d{1,9}))?(?::(\d+))?/g,
-  )) {
-    for (let task = Number(first); task <= Number(last); task += Number(step) || 1)
-      yield String(task)
-  }
+  return isFirstLate || hasWaited ? job.tasks.split(',').slice(isFirstLate ? 0 : 1) : []
 }
 
 /** Returns the user with the fewest cores at other sites, and then the longest time since a turn. */

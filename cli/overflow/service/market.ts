@@ -7,6 +7,7 @@ import { clock } from '../../../node/system/clock.ts'
 import { isRecord } from '../../../node/system/decoding.ts'
 import { Failure } from '../../../node/system/failure.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
+import { projectPattern } from '../../../protocol/rules/jobs/users/account-map.ts'
 import { domainLogin } from '../../../protocol/rules/jobs/users/login-name.ts'
 import { jobDefaults } from '../../../protocol/scripts/job-document.ts'
 import { openClient } from '../../base/client.ts'
@@ -109,6 +110,7 @@ function documentOf(user: string, job: QueuedJob, count: number) {
       limitMinutes > 0 && limitMinutes < yearMinutes
         ? limitMinutes * 60
         : jobDefaults.walltimeSeconds,
+    ...(projectPattern.test(job.account) && { project: job.account }),
     inputs: '',
     inputs_bytes: 0,
     outputs: [],

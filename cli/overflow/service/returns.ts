@@ -45,6 +45,9 @@ export async function restorePlace(
   }
   // With priority/basic, a new nice value would release a held job.
   if (job.priority === 0) return false
+  // Slurm may still count the age from the end of its delay for requeued jobs.
+  if (job.accrued > nowSeconds() && rule.kind === 'multifactor')
+    await updateJob(settings, job, 'ResetAccrueTime')
   const points = lostPoints(rule, job, { ...known, bonus: given }, nowSeconds())
   const restored = { ...job, priority: job.priority - given + points }
   const mayTie = rule.kind === 'multifactor' && queue.at > known.place.submitted

@@ -4,6 +4,7 @@
 
 import { run } from '../../../node/scheduler/processes/exec.ts'
 import { parseSeconds, parseTime } from '../../../node/scheduler/slurm/output.ts'
+import { clock } from '../../../node/system/clock.ts'
 import { entropy } from '../../../node/system/entropy.ts'
 import { codeOf, Failure } from '../../../node/system/failure.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
@@ -44,7 +45,7 @@ export interface QueuedJob {
   readonly id: number
   /** Equals `id` outside an array. */
   readonly arrayId: number
-  /** Such as `3` or `1-9:2,12`; '' outside an array. */
+  /** Such as `3` or `1,3,4`; '' outside an array. */
   readonly tasks: string
   readonly uid: number
   readonly account: string
@@ -129,17 +130,38 @@ export async function updateJob(
   await scontrol(settings, 'update', `JobId=${nameOf(job)}`, change)
 }
 
+/** Without slurmdbd, slurmctld rejects this change at random, with an `errno` of an earlier call. */
+export async function setPartitions(
+  settings: OverflowSettings,
+  job: Pick<QueuedJob, 'arrayId' | 'tasks'>,
+  partitions: readonly string[],
+): Promise<void> {
+  const deadline = clock.deadline(10_000)
+  for (let triesLeft = 9; ; triesLeft--) {
+    try {
+      return await updateJob(settings, job, `Partition=${partitions.join()}`)
+    } catch (error) {
+      if (triesLeft === 0 || deadline.aborted) throw error
+    }
+  }
+}
+
 export async function cancelJob(settings: OverflowSettings, job: QueuedJob): Promise<void> {
   await command(settings, ['scancel', nameOf(job)])
 }
 
 /** Lists unfinished jobs. With any filter but a single ID, slurmctld would still send all jobs. */
-export async function readJobs(settings: OverflowSettings, id?: number): Promise<QueuedJob[]> {
+export async function readJobs(
+  settings: OverflowSettings,
+  id?: number | string,
+): Promise<QueuedJob[]> {
   const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
   // Users can read the arguments of a process, but not its environment.
   const env = {
     SQUEUE_FORMAT2: jobFields.map((field) => `${field}:${separator}`).join(),
     SLURM_BITSTR_LEN: '0',
+    // Otherwise squeue hides a requeued task in the row of its array.
+    SQUEUE_ARRAY: '1',
   }
   const argv = ['squeue', '--all', '--local', '--noheader', '--states=PD,R,S,CG,CF,ST', '--sort=i']
   try {
@@ -165,7 +187,11 @@ export function parseQueue(text: string, separator: string): QueuedJob[] {
       row[field] = value === '(null)' || value === 'N/A' ? '' : value
       at = end + separator.length
     }
-    jobs.push(jobOf(row))
+    const [job, last] = [jobOf(row), jobs.at(-1)]
+    // The tasks that have no record of their own yet share an ID.
+    if (job.id === last?.id)
+      jobs[jobs.length - 1] = { ...last, tasks: `${last.tasks},${job.tasks}` }
+    else jobs.push(job)
   }
   return jobs
 }
@@ -173,10 +199,10 @@ export function parseQueue(text: string, separator: string): QueuedJob[] {
 type JobRow = Record<(typeof jobFields)[number], string>
 
 function jobOf(row: JobRow): QueuedJob {
-  const tasks = row.ArrayTaskID.split('%')[0]!
+  const tasks = row.ArrayTaskID
   if (
     ![row.JobID, row.ArrayJobID, row.UserID].every((id) => /^\d{1,10}$/.test(id)) ||
-    !/^[\d,:-]*$/.test(tasks)
+    !/^\d{0,10}$/.test(tasks)
   ) {
     throw new Failure('malformed', 'squeue printed an invalid ID')
   }

@@ -6,6 +6,7 @@ import { dirname } from 'node:path'
 import { printResult, type Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
+import { removeReservations } from '../service/gate.ts'
 import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
 import { requireRoot } from './root-files.ts'
 import { livePartitions, outputOf } from './slurm-programs.ts'
@@ -47,6 +48,7 @@ export async function remove(context: Context): Promise<number> {
     throw failure('running', "stop 'gridnode overflow serve', and run this command again")
   release()
   await stopOrphans(settings)
+  await removeReservations(settings)
   // This also removes the partition from the lists of jobs that run in another one. Otherwise
   // slurmctld would kill them when it starts without the partition.
   if (exists) await outputOf(settings, 'scontrol', 'delete', `PartitionName=${partition}`)

@@ -5,6 +5,7 @@ import { chmodSync, mkdirSync } from 'node:fs'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
+import { runService } from '../service/run.ts'
 import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
 import { requireRoot, requireTrusted } from './root-files.ts'
 import { superviseNodes, watch } from './supervise.ts'
@@ -48,9 +49,7 @@ async function serveWhile(
   const timer = setInterval(() => holds() || admission.abort(), pollMs)
   // Admission closes first, so that Slurm sends no job to a node that is stopping.
   const results = await Promise.allSettled([
-    new Promise((resolve) => admission.signal.addEventListener('abort', resolve)).finally(() =>
-      nodes.abort(),
-    ),
+    runService(context, settings, admission.signal).finally(() => nodes.abort()),
     superviseNodes(context.terminal, settings, nodes.signal).finally(() => admission.abort()),
   ])
   clearInterval(timer)

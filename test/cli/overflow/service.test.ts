@@ -145,12 +145,11 @@ t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
 })
 
 t('[ADMIT-7] a job moves only if it gains more than the margin', () => {
-  const late = (now: number, StartTime: string, ArrayTaskID = 'N/A') => [
-    ...lateTasks(queued({ StartTime, ArrayTaskID }), now),
-  ]
+  const late = (now: number, StartTime: string, tasks = '') =>
+    lateTasks({ ...queued({ StartTime }), tasks }, now)
   assert.equal([late(1_000, '1061'), late(1_000, '1060'), late(5_000, '5030')], [[''], [], []])
   assert.equal([late(1_059, 'N/A'), late(1_060, 'N/A')], [[], ['']])
-  assert.equal(late(5_000, '5030', '1-5:2,8%2'), ['3', '5', '8'])
+  assert.equal(late(5_000, '5030', '1,3,5,8'), ['3', '5', '8'])
 })
 
 t('[ADMIT-7] the user with the fewest cores is next', () => {

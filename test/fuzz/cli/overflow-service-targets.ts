@@ -1,6 +1,5 @@
 // Fuzzes what the overflow service reads as root: Slurm's output and the daemon's responses.
 
-import { tasksOf } from '../../../cli/overflow/service/candidates.ts'
 import { parseOffers, parseSlots } from '../../../cli/overflow/service/market.ts'
 import {
   nameOf,
@@ -20,7 +19,7 @@ export const overflowServiceTargets: readonly Target[] = [
     name: 'overflow-slurm',
     cost: 3,
     seeds: () => [
-      queueRow() + queueRow({ ArrayTaskID: '1-9:2,12%3', Comment: 'a\ngridnode: returned' }),
+      queueRow() + queueRow({ ArrayTaskID: '12', Comment: 'a\ngridnode: returned' }),
       'NodeName=grid1 CPUAlloc=6 CPUTot=256 State=MIXED+RESERVED\n',
       `ReservationName=${reservationPrefix}a EndTime=9 Nodes=grid1 CoreCnt=2 CoreIDs=0-1\n`,
       'PriorityMaxAge  = 7-00:00:00\nPriorityWeightAge  = 1000\n',
@@ -38,8 +37,7 @@ export const overflowServiceTargets: readonly Target[] = [
         requireThat(numbers.every(Number.isSafeInteger), 'a number is no integer')
       }
       for (const job of jobs) {
-        const [tasks] = tasksOf(job)
-        if (tasks !== undefined) {
+        for (const tasks of job.tasks.split(',')) {
           requireThat(
             /^\d+(_\d+)?$/.test(nameOf({ ...job, tasks })),
             'a name is not that of one job',
