@@ -56,7 +56,7 @@ export function namesOf(fields: Fields): readonly string[] {
   return expandHostlist(fields.get('nodename') ?? '') ?? []
 }
 
-function featuresOf(fields: Fields | undefined): readonly string[] {
+export function featuresOf(fields: Fields | undefined): readonly string[] {
   return (fields?.get('features') ?? fields?.get('feature'))?.split(',') ?? []
 }
 
