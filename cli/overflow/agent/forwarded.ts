@@ -4,8 +4,11 @@
 
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { ProxySubmission } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { JobAction } from '../../../protocol/rules/jobs/request.ts'
 import type { Context } from '../../base/command.ts'
+import { CommandFailure, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
+import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import type { StreamName } from '../../results/write-streams.ts'
 import { commentWith, type SlurmJob } from './slurm-job.ts'
 import type { Slurm } from './slurm.ts'
@@ -92,4 +95,19 @@ export async function showPhase({ slurm }: Agent, one: Tracked, phase: string): 
   const job = await slurm.job(one.id)
   if (job) await slurm.update(job, `Comment=${commentWith(job.fields.Comment, phase)}`)
   one.phase = phase
+}
+
+/** A refusal means that the task is no longer in a state for the request. */
+export async function request(
+  { context }: Agent,
+  one: Tracked,
+  verb: JobAction,
+  params: RequestParams = {},
+): Promise<void> {
+  try {
+    await requestValue(context, { site: '', job: one.stored!.job!, verb, params })
+  } catch (error) {
+    if (!(error instanceof CommandFailure) || error.code === 'busy' || isUnreachable(error))
+      throw error
+  }
 }

@@ -11,6 +11,7 @@ const localFields: readonly (readonly [Field, string])[] = [
   ['Licenses', 'it uses licenses of this cluster'],
   ['Reservation', 'it uses a reservation of this cluster'],
   ['HetJobID', 'it is a heterogeneous job'],
+  ['Container', 'it uses a container runtime of this cluster'],
   ['BurstBuffer', 'it uses a burst buffer'],
 ]
 

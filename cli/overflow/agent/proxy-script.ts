@@ -37,9 +37,18 @@ give_up() {
 rm -rf -- "$job" && mkdir -- "$job" && mkfifo -- "$job/wake" && exec 4<>"$job/wake" &&
   cat <&3 >"$job/environment" || give_up "cannot write to $job"
 exec 3<&- 5<&0 6>&1 7>&2
-for name in HUP INT QUIT ABRT USR1 USR2 ALRM TERM URG XCPU WINCH; do
-  trap "echo $name >>\\"\\$job/signals\\"; echo >\\"\\$user/bell\\"" "$name"
-done
+note_signal() {
+  echo "$1" >>"$job/signals"
+  echo >"$user/bell"
+}
+trap_signals() {
+  for name in HUP INT QUIT ABRT USR1 USR2 ALRM TERM URG XCPU WINCH; do
+    trap "note_signal $1$name" "$name"
+  done
+}
+# A child gets only the signals that are meant for all processes of the job. It ends with the proxy.
+exec 8> >(exec 4<&-; trap_signals +; while read -r -t 1 || (($? > 128)); do :; done)
+trap_signals ''
 printf '%s\\0' "$$" "$mask" "$flags" "$@" >"$job/part" && mv -- "$job/part" "$job/start" &&
   echo >"$user/bell" || give_up "cannot write to $job"
 
@@ -55,7 +64,7 @@ until [[ -s $job/exit ]]; do
       cd -- "$user" && umask "$mask" || exit
       setsid flock -n -o agent.lock sh -c 'echo $$ >agent; exec "$@" >agent.log 2>&1' sh \\
         ${singleQuoted(launcher)} compat --dir ${singleQuoted(directory)} --as own/forward -- &
-    ) </dev/null >/dev/null 2>&1 4<&- 5<&- 6>&- 7>&-
+    ) </dev/null >/dev/null 2>&1 4<&- 5<&- 6>&- 7>&- 8>&-
   fi
   read -r -t 2 -u 4
 done

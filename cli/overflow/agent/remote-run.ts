@@ -3,13 +3,10 @@
 
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
-import { signalNames, type JobAction } from '../../../protocol/rules/jobs/request.ts'
-import { CommandFailure, isUnreachable } from '../../base/failure.ts'
-import { signalNumber } from '../../compat/batch/job-requests.ts'
 import { queuedMsMax, unplacedMsMax } from '../../compat/native/departure.ts'
-import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
-import { showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
-import { pendingSignals, requestLimit, takeSignal, type Proxy } from './spool.ts'
+import { request, showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
+import { forwardSignal } from './signals.ts'
+import { requestLimit, type Proxy } from './spool.ts'
 
 /** [FORWARD-6] An earlier extension would postpone the signal of `--signal`. */
 const extendBeforeMs = 30_000
@@ -18,7 +15,7 @@ const extensionMinutes = 2
 export async function followRun(agent: Agent, one: Tracked, proxy: Proxy, row: BatchRow) {
   const [task] = row.taskRows
   if (task?.state === 'running' || task?.state === 'suspended') {
-    await forwardSignals(agent, one, proxy)
+    await forwardSignal(agent, one, proxy)
   }
   if (!one.hasStarted) await recallIfLate(agent, one, row)
   else if (one.isHeld) {
@@ -61,24 +58,6 @@ async function recallIfLate(agent: Agent, one: Tracked, row: BatchRow): Promise<
   store(agent, one, { returning: { why, isTemporary: true } })
 }
 
-async function forwardSignals(agent: Agent, one: Tracked, proxy: Proxy): Promise<void> {
-  for (const name of pendingSignals(proxy)) {
-    // Slurm also sends TERM to requeue or cancel the job.
-    if (name === 'TERM' && (await agent.slurm.job(one.id))?.state !== 'running') return
-    const signal = signalNames.find((known) => known === name)
-    if (signal && !isWarning(agent, one, name)) await request(agent, one, 'signal', { signal })
-    takeSignal(proxy)
-  }
-}
-
-/** Detects Slurm's signal for a `--signal` that the host applies. It comes up to a minute early. */
-function isWarning({ context }: Agent, one: Tracked, name: string): boolean {
-  const [, own, seconds] = /^B:(\w+)@(\d+)$/.exec(one.stored!.signal ?? '') ?? []
-  if (own !== name && Number(own) !== signalNumber(name)) return false
-  const endEpochMs = one.seen!.startEpochMs + (one.stored!.minutes ?? Infinity) * minuteMs
-  return endEpochMs - context.terminal.nowEpochMs() <= Number(seconds) * 1_000 + minuteMs
-}
-
 /** [FORWARD-6] The host enforces the job's limit, so the proxy's must not include other delays. */
 export function extendLimit(agent: Agent, one: Tracked, proxy: Proxy): void {
   const { minutes, extendedMinutes } = one.stored!
@@ -90,19 +69,4 @@ export function extendLimit(agent: Agent, one: Tracked, proxy: Proxy): void {
   const wanted = Math.ceil(elapsedMs / minuteMs) + extensionMinutes
   requestLimit(proxy, wanted)
   store(agent, one, { extendedMinutes: wanted })
-}
-
-/** A refusal means that the task is no longer in a state for the request. */
-export async function request(
-  { context }: Agent,
-  one: Tracked,
-  verb: JobAction,
-  params: RequestParams = {},
-): Promise<void> {
-  try {
-    await requestValue(context, { site: '', job: one.stored!.job!, verb, params })
-  } catch (error) {
-    if (!(error instanceof CommandFailure) || error.code === 'busy' || isUnreachable(error))
-      throw error
-  }
 }

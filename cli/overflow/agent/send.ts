@@ -7,7 +7,10 @@ import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
-import { overrideJobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import {
+  overrideJobOptions,
+  type JobOptions,
+} from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, hasCode, isUnreachable, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
@@ -24,6 +27,7 @@ import { signedConstraints } from '../../submit/constraints.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { limitsFromSlurm } from '../../submit/resource-limits.ts'
 import { scriptText } from '../../submit/script-text.ts'
+import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withheldLines } from '../../submit/variables.ts'
 import { readSettings } from '../settings.ts'
 import { store, waitedMs, type Agent, type Return, type Tracked } from './forwarded.ts'
@@ -99,7 +103,7 @@ async function snapshotOf(own: Context, job: SlurmJob, launch: Launch): Promise<
   const env = { ...submittersVariables(launch.env), HOME: own.terminal.env['HOME'] }
   const err = { ...own.terminal.err, write: async () => undefined }
   const context = { ...own, terminal: { ...own.terminal, env, cwd: directory, err } }
-  const { text: script, isUtf8 } = portableScript(job, launch)
+  const { text: script, isUtf8 } = portableScript(job, launch, await siteDefaults(context))
   const placed = (path: string): string =>
     literalPattern(path.startsWith(`${directory}/`) ? relative(directory, path) : path)
   // Slurm's record does not show --signal.
@@ -128,7 +132,7 @@ async function snapshotOf(own: Context, job: SlurmJob, launch: Launch): Promise<
 }
 
 /** @throws CommandFailure if the job must run at its home */
-function portableScript(job: SlurmJob, launch: Launch) {
+function portableScript(job: SlurmJob, launch: Launch, site: JobOptions) {
   const stays = (why: string): Error => failure('not_portable', why)
   const why = whyLocal(job, launch)
   if (why !== undefined) throw stays(why)
@@ -138,7 +142,8 @@ function portableScript(job: SlurmJob, launch: Launch) {
   }
   const script = scriptText(launch.script)
   if (!script) throw stays('the script is not a text file')
-  const defaults = defaultOptions(launch.env)
+  const defaults = { ...site, ...defaultOptions(launch.env) }
+  // Images and remote data would also run the user's programs on this machine.
   if (hasOwnOptions(script.text, defaults)) {
     throw stays("it has #GRID options that only gridnode's own commands apply")
   }

@@ -4,14 +4,14 @@ import { clip } from '../../../protocol/base/clip.ts'
 import { readSlurmTime } from '../../../protocol/scripts/options/quantities.ts'
 import { printable } from '../../base/output.ts'
 
-/** Fields of `squeue --Format` that Slurm 20.11 has. */
+/** Fields of `squeue --Format` that Slurm 20.11 has, except Container, which it leaves empty. */
 const fields = [
   ...(['JobID', 'ArrayJobID', 'ArrayTaskID', 'State', 'Partition', 'RestartCnt'] as const),
   ...(['StartTime', 'TimeLimit', 'Requeue', 'Account', 'NumNodes', 'NumTasks'] as const),
   ...(['cpus-per-task', 'MinCpus', 'MinMemory', 'MinTmpDisk', 'OverSubscribe', 'Feature'] as const),
   ...(['tres-per-node', 'tres-per-job', 'tres-per-task', 'tres-per-socket'] as const),
   ...(['cpus-per-tres', 'mem-per-tres', 'Licenses', 'Reservation', 'HetJobID'] as const),
-  ...(['BurstBuffer', 'Reason', 'WorkDir', 'Name', 'Comment'] as const),
+  ...(['BurstBuffer', 'Container', 'Reason', 'WorkDir', 'Name', 'Comment'] as const),
 ] as const
 
 export type Field = (typeof fields)[number]

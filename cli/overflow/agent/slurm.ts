@@ -20,10 +20,12 @@ export interface Slurm {
   /** Returns whether a job of another user is pending in the partition. */
   isContended(partition: string): Promise<boolean>
   partitions(): Promise<Partition[]>
-  update(job: SlurmJob, ...settings: string[]): Promise<string | undefined>
+  update(job: SlurmJob, setting: string): Promise<string | undefined>
   requeue(job: SlurmJob): Promise<string | undefined>
   cancel(job: SlurmJob): Promise<string | undefined>
 }
+
+const partitionRetries = 30
 
 export async function openSlurm(context: Context): Promise<Slurm> {
   const { shell, signal } = await openOwnerScheduler(context, 'slurm')
@@ -82,7 +84,14 @@ export async function openSlurm(context: Context): Promise<Slurm> {
         return { name: name.replace(/\*$/, ''), isDefault: name.endsWith('*'), minutes }
       })
     },
-    update: ({ name }, ...settings) => control('scontrol', 'update', `JobId=${name}`, ...settings),
+    async update({ name }, setting) {
+      // Without slurmdbd, Slurm 24.11 refuses a change of partitions at random.
+      for (let left = setting.startsWith('Partition=') ? partitionRetries : 0; ; left--) {
+        const refusal = await control('scontrol', 'update', `JobId=${name}`, setting)
+        if (refusal === undefined || left === 0) return refusal
+        await context.terminal.sleep(100)
+      }
+    },
     requeue: ({ name }) => control('scontrol', 'requeue', name),
     cancel: ({ name }) => control('scancel', name),
   }

@@ -2,7 +2,7 @@
 // named by its job's ID:
 //   start        the proxy's process ID, umask and flags, the script's path and its arguments
 //   environment  the job's variables
-//   signals      one line for each signal that the proxy has received
+//   signals      one line for each signal that the proxy has received, and with `+` if its child has
 //   wake         a FIFO that the proxy reads while it lives
 //   accepted     the agent has seen the job; contains the number of signals that it has handled
 //   running      the job occupies cores at another site, for admission

@@ -34,6 +34,9 @@ export function hasPreface({ dialect, seen_at: seenAt }: JobDocument): boolean {
 // The path is absolute, as under a scheduler, so that $0 is valid after a change of directory.
 const runScript = 'exec "$PWD/.gridnode/script" "$@"\n'
 
+/** [FORWARD-6] Lets a session signal only the script, as `scancel --batch` does. */
+const pidSetup = 'echo "$$ $(readlink /proc/self/ns/pid 2>/dev/null)" >.gridnode/pid'
+
 /** Returns the preface of a task, or undefined if the job needs none. */
 export function dialectPreface(facts: TaskFacts): string | undefined {
   const { dialect } = facts.document
@@ -72,7 +75,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     slotsSetup(facts.document),
     ...lines,
     stepSetup,
-    ...(dialect === 'slurm' ? [] : [slurmNodesSetup()]),
+    ...(dialect === 'slurm' ? [pidSetup] : [slurmNodesSetup()]),
     ...signalSetup(dialect, facts.document),
     ...processSetup(facts.document),
     ...setuidWarning(facts.document),

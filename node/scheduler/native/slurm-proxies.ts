@@ -21,7 +21,8 @@ export async function observeProxies(
   signal: AbortSignal,
 ): Promise<ProxyState[]> {
   const ids = proxies.map(({ id }) => id).join(',')
-  const argv = ['squeue', '--all', '-h', '-t', 'all', '-j', ids, '-o', '%A|%T|%P']
+  // Without --array, a requeued task shares the row of the other pending tasks.
+  const argv = ['squeue', '--all', '--array', '-h', '-t', 'all', '-j', ids, '-o', '%A|%T|%P']
   const result = await shell.run({ argv }, signal)
   const isUnknown = result.code !== 0 && /invalid job id/i.test(result.stderr)
   const states = proxyStates(isUnknown ? '' : requireSuccess('squeue', result), proxies)

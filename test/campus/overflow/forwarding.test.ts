@@ -44,14 +44,14 @@ async function whileFull(work: () => Promise<void>): Promise<void> {
 
 t('[FORWARD-2] [FORWARD-3] a job has the same files and exit code as under Slurm', async () => {
   const script = `#SBATCH -c 1 -J directive
-    echo "$SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE \${SLURM_NTASKS-none} $COLOR"
+    echo "$SLURM_JOB_NAME $SLURM_CPUS_PER_TASK $SLURM_MEM_PER_NODE $SLURM_NTASKS $COLOR"
     printf '<%s>' "$@"; umask; ulimit -s; echo $SLURM_JOB_ID >id; echo $API_TOKEN >&2
     mkdir made; tr a-z A-Z <input >made/result; rm input; exit 7`
   const seen = []
   for (const partition of ['main', 'grid']) {
     const one = directory(`same-${partition}`, script)
     const id = await one.run(`echo text >input; umask 027; ulimit -s 16000
-      COLOR='a b' sbatch --parsable -p ${partition} -t 5 -c 2 --mem 200 -J 'my job' --comment mine \\
+      COLOR='a b' sbatch --parsable -p ${partition} -t 5 -n 2 -c 2 --mem 200 -J 'my job' --comment mine \\
         --export ALL,API_TOKEN=named -o '100%%.out' -e err job.sh '' "two words" '$x'`)
     await one.until(
       id,
@@ -93,6 +93,8 @@ t('[FORWARD-6] [FORWARD-7] signals arrive, and scancel returns the partial resul
   await one.until(id, /^RUNNING.*gridnode: running at embedded.example$/)
   await one.run(`scancel -b -s USR1 ${id}`)
   await one.untilOutput('got')
+  await one.run(`scancel -f -s USR1 ${id}`)
+  await one.untilOutput('No such process')
   await one.run(`scancel ${id}`)
   await one.until(id, /^CANCELLED/)
   assert.equal([one.exists('partial'), (await status(id)).state], [true, 'cancelled'])

@@ -2,12 +2,15 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { sbatchArguments } from '../../../cli/overflow/agent/job-request.ts'
+import { commentWith, parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
 import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'
 import { lsfAccounted, lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
 import type { ListedRow } from '../../../node/scheduler/native/native-dialect.ts'
 import { dependentIn, pbsListed } from '../../../node/scheduler/native/pbs.ts'
+import { proxyStates } from '../../../node/scheduler/native/slurm-proxies.ts'
 import { parseHistory, parseLog, parseQueue } from '../../../node/scheduler/native/slurm.ts'
 import { torqueListed } from '../../../node/scheduler/native/torque.ts'
 import { parsePbsJson } from '../../../node/scheduler/pbs/output.ts'
@@ -19,6 +22,7 @@ import {
   nativeUpdateShape,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { slurmRecord } from '../../cli/overflow/slurm-record.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 
@@ -102,6 +106,30 @@ export const nativeTargets: readonly Target[] = [
         ),
       ),
     (input) => htcondorListed(input, now),
+  ),
+  {
+    name: "Slurm's record of a forwarded job",
+    cost: 2,
+    seeds: () => [slurmRecord({}) + slurmRecord({ 'tres-per-node': 'gres/gpu:a:2', Comment: 'a' })],
+    check(input) {
+      for (const job of parseJobs(input)) {
+        const args = sbatchArguments(job, { SLURM_EXPORT_ENV: job.fields.Comment })
+        requireThat(
+          args.every((one) => one.startsWith('--')),
+          'only options',
+        )
+        const once = commentWith(job.fields.Comment, 'a')
+        requireThat(commentWith(once, 'a') === once, 'a comment that does not grow')
+      }
+    },
+  },
+  listing(
+    'the proxy partition',
+    () => ['1|RUNNING|grid\n2|PENDING|a,grid\n'],
+    (input) => {
+      requireThat(proxyStates(input, [{ id: 1, partition: 'grid' }]).length === 1, 'one state')
+      return []
+    },
   ),
   {
     name: "reports of a job's owner",

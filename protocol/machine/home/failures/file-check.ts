@@ -29,8 +29,9 @@ function hasHome({ view }: Turn, job: JobId): boolean {
 
 /** Returns whether the outcome of a task that has a record waits for its owner's check. */
 export function needsCheck(turn: Turn, task: HomeTask): boolean {
-  const { native, isOwnerAbsent } = turn.view.get('jobs', task.job) ?? {}
-  const waits = native !== undefined || checkOf(documentOf(turn, task.job))?.waits === true
+  const { native, proxy, isOwnerAbsent } = turn.view.get('jobs', task.job) ?? {}
+  const waits =
+    (native ?? proxy) !== undefined || checkOf(documentOf(turn, task.job))?.waits === true
   return waits && !isOwnerAbsent && mayRunAgain(turn, task)
 }
 
