@@ -16,7 +16,8 @@ export const compatNotes = [
   "Job ids. A job that enters your site's scheduler directly has that scheduler's id. The site " +
     'numbers other jobs from 100000001, above those ids and ' +
     'below 2^31. Each array task has a number of its own, which is SLURM_JOB_ID, JobIDRaw and %j. ' +
-    'A finished job can be queried as long as the site retains its record.',
+    'A finished job can be queried as long as the site retains its record. ' +
+    'GRIDNODE_SHORT_IDS no longer has an effect.',
   'Working directory. The submission directory is sent with the job, and tasks see it under ' +
     'the same path; this requires bubblewrap or Apptainer at the host. The directory is rescanned one or two seconds ' +
     'after submission, and the job starts with its contents at that time. If that fails, it ' +
