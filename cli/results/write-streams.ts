@@ -11,6 +11,7 @@ import { mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/prom
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
+import { shownId } from '../../protocol/base/decimal-id.ts'
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { confirmLocks } from '../base/lock-file.ts'
@@ -186,15 +187,34 @@ function streamReader(
   }
 }
 
-/** Writes the entire output of a task that has been copied back, to a file that has lost it. */
+/**
+ * Writes the entire output of a task that has been copied back, to a file that has lost its start. The
+ * file is replaced only if it contains nothing but the end of that output.
+ *
+ * @param lostBytes the size of the output minus that of the file
+ */
 export async function writeAgain(
   context: Context,
   file: OutputFile,
-  tree: ResultTree,
+  { tree, lostBytes }: { readonly tree: ResultTree; readonly lostBytes: number },
 ): Promise<void> {
   const read = streamReader(context, file, tree)
   await create(file)
-  await using handle = await open(file.target, file.appends ? 'a' : 'w')
+  await using handle = await open(file.target, 'a+')
+  let [at, isOwn] = [-lostBytes, true]
+  for (const stream of lostBytes < 0 ? [] : file.streams) {
+    for await (const piece of read(stream)) {
+      const kept = piece.subarray(Math.max(0, -at))
+      const { buffer } = await handle.read(Buffer.alloc(kept.length), { position: Math.max(0, at) })
+      isOwn &&= buffer.equals(kept)
+      at += piece.length
+    }
+  }
+  if (lostBytes < 0 || !isOwn || (await handle.stat()).size !== at) {
+    const job = shownId(file.record)
+    await handle.writeFile(`gridnode: job ${job} was requeued; its entire output follows\n`)
+  } else if (lostBytes === 0) return
+  else if (at > 0) await handle.truncate()
   for (const stream of file.streams) await writeRest(handle, read(stream), undefined)
 }
 

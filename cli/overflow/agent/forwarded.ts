@@ -53,6 +53,16 @@ export interface Agent {
   inTurn<Result>(work: () => Promise<Result>): Promise<Result>
 }
 
+type Wait =
+  | 'waiting'
+  | 'queued'
+  | 'held'
+  | 'unsent'
+  | 'timeout'
+  | 'recorded'
+  | 'withdrawn'
+  | 'refused'
+
 /** One job, as the agent last saw it. */
 export interface Tracked {
   readonly id: number
@@ -67,7 +77,8 @@ export interface Tracked {
   sending?: Promise<void> | undefined
   phase?: string | undefined
   /** The start of the current wait of each kind. */
-  since: { [Kind in 'waiting' | 'queued' | 'unsent' | 'timeout' | 'recorded']?: number }
+  since: { [Kind in Wait]?: number | undefined }
+  stagedBytes?: number | undefined
   isHeld?: boolean
   hasStarted?: boolean
 }
@@ -83,7 +94,7 @@ export function store({ table }: Agent, one: Tracked, change: Partial<Forwarded>
   one.stored = stored
 }
 
-export function waitedMs({ context }: Agent, one: Tracked, kind: keyof Tracked['since']): number {
+export function waitedMs({ context }: Agent, one: Tracked, kind: Wait): number {
   const now = context.terminal.nowEpochMs()
   return now - (one.since[kind] ??= now)
 }

@@ -1,7 +1,6 @@
 // [FORWARD-6] Gives the Slurm job the outcome of its run at another site, once the results are in place.
 
 import { appendFileSync, statSync } from 'node:fs'
-import { basename } from 'node:path'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration, minuteMs } from '../../../protocol/base/units.ts'
@@ -64,18 +63,18 @@ async function restoreOutput(agent: Agent, one: Tracked, row: BatchRow): Promise
     .catch((error: unknown) => {
       if (!hasCode(error, 'not_found')) throw error
     })
-  const { ArrayTaskID: index } = one.seen!.fields
   for (const file of tree ? outputFilesOf({ record, row, task: 0 }) : []) {
     const bytes = tree!.files
       .filter(({ path }) => file.streams.some((stream) => stream === path))
       .reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-    const size = statSync(file.target, { throwIfNoEntry: false })?.size ?? 0
-    if (size >= bytes && !emptied.includes(file.streams[0]!)) continue
-    // The output of other tasks must stay, even if some lines are then repeated.
-    const numbers = basename(file.target).match(/\d+/g)?.map(Number) ?? []
-    const isShared = index !== '' && !numbers.some((n) => n === one.id || n === Number(index))
-    await writeAgain(context, { ...file, appends: isShared }, tree!)
-    if (file.streams.includes('stderr')) appendFileSync(file.target, records.takeNotes([row.job]))
+    const status = statSync(file.target, { throwIfNoEntry: false })
+    if (!status?.isFile()) continue
+    if (status.size < bytes || (bytes > 0 && emptied.includes(file.streams[0]!))) {
+      await writeAgain(context, file, { tree: tree!, lostBytes: bytes - status.size })
+    }
+    if (status.size === 0 && file.streams.includes('stderr')) {
+      appendFileSync(file.target, records.takeNotes([row.job]))
+    }
   }
   store(agent, one, { emptied: undefined })
 }

@@ -14,9 +14,16 @@ interface ProxyPaths {
 /** The exit code for a proxy whose job is being requeued or cancelled, as after SIGTERM. */
 const terminatedCode = 143
 
-export function proxyScript({ launcher, directory, spool }: ProxyPaths): string {
+/** Starts the agent unless it is running. The working directory must be the user's spool. */
+export function agentCommand({ launcher, directory }: Omit<ProxyPaths, 'spool'>): string[] {
+  const locked = ['setsid', 'flock', '-n', '-o', 'agent.lock']
+  const logged = ['sh', '-c', 'echo $$ >agent; exec "$@" >agent.log 2>&1', 'sh']
+  return [...locked, ...logged, launcher, 'compat', '--dir', directory, '--as', 'own/forward', '--']
+}
+
+export function proxyScript(paths: ProxyPaths): string {
   return `# Waits in place of a job that gridnode forwards to another site.
-user=${singleQuoted(spool)}/$UID
+user=${singleQuoted(paths.spool)}/$UID
 job=$user/$GRIDNODE_PROXY_JOB
 mask=$(umask)
 umask 077
@@ -25,17 +32,29 @@ flags=
 [[ -s /proc/$$/fd/1 ]] || flags+=' stdout'
 [[ -s /proc/$$/fd/2 ]] || flags+=' stderr'
 
-# The job has not run, so it must not fail.
+field() {
+  squeue --all --array -h -t all -j "$GRIDNODE_PROXY_JOB" -o "%A $1" | sed -n "s/^$GRIDNODE_PROXY_JOB //p"
+}
+# Returns the job without the agent's help. It has not run, so it must not fail.
 give_up() {
   echo "gridnode: cannot forward this job: $1" >&2
-  trap - TERM
-  scontrol requeue "$(squeue -h -j "$GRIDNODE_PROXY_JOB" -o '%A %i' |
-    sed -n "s/^$GRIDNODE_PROXY_JOB //p")" && sleep 60
-  exit 1
+  trap '' TERM
+  name=$(field %i) grid=$(field %P) comment=$(field %k | sed 's/^(null)$//; s/\\(^\\|; \\)gridnode: .*//')
+  requeue=$(squeue --all -h -j "$name" -O Requeue:1)
+  for _ in {1..20}; do [[ -e $user/../../recorded/$GRIDNODE_PROXY_JOB ]] || sleep 0.5; done
+  scontrol update "JobId=$name" Requeue=1 && scontrol requeue "$name" || exit 1
+  homes=$(field %P | tr , '\\n' | grep -vxF -- "$grid" | paste -sd ,)
+  [[ $homes ]] || homes=$(sinfo --all -h -o %P | sed -n 's/\\*$//p')
+  scontrol update "JobId=$name" "Requeue=$requeue" "Comment=\${comment:+$comment; }gridnode: returned: $1"
+  for _ in {1..30}; do scontrol update "JobId=$name" "Partition=$homes" && break; done 2>/dev/null
+  (setsid sh -c 'sleep 3; scontrol update "JobId=$0" StartTime=now' "$name" &) </dev/null &>/dev/null
+  exit ${terminatedCode}
 }
 
 rm -rf -- "$job" && mkdir -- "$job" && mkfifo -- "$job/wake" && exec 4<>"$job/wake" &&
   cat <&3 >"$job/environment" || give_up "cannot write to $job"
+# The agent creates the results of all jobs with one group.
+[[ \${GROUPS[0]} == "$(id -g -- "$USER")" ]] || give_up 'it was not submitted with your primary group'
 exec 3<&- 5<&0 6>&1 7>&2
 note_signal() {
   echo "$1" >>"$job/signals"
@@ -62,8 +81,7 @@ until [[ -s $job/exit ]]; do
     # The agent serves other jobs too, so it leaves this job's session and process tree.
     (
       cd -- "$user" && umask "$mask" || exit
-      setsid flock -n -o agent.lock sh -c 'echo $$ >agent; exec "$@" >agent.log 2>&1' sh \\
-        ${singleQuoted(launcher)} compat --dir ${singleQuoted(directory)} --as own/forward -- &
+      ${agentCommand(paths).map(singleQuoted).join(' ')} &
     ) </dev/null >/dev/null 2>&1 4<&- 5<&- 6>&- 7>&- 8>&-
   fi
   read -r -t 2 -u 4

@@ -17,10 +17,12 @@ export async function followRun(agent: Agent, one: Tracked, proxy: Proxy, row: B
   if (task?.state === 'running' || task?.state === 'suspended') {
     await forwardSignal(agent, one, proxy)
   }
-  if (!one.hasStarted) await recallIfLate(agent, one, row)
-  else if (one.isHeld) {
-    await request(agent, one, 'release')
-    one.isHeld = false
+  // A job whose host was lost waits again. One with a checkpoint would lose it by a return.
+  const isPending = row.tasks.waiting + row.tasks.queued > 0 && !task?.restarts
+  if (isPending) await recallIfLate(agent, one, row)
+  else {
+    if (one.isHeld) await request(agent, one, 'release')
+    Object.assign(one, { isHeld: false, since: {} })
   }
   await showPhase(agent, one, phaseOf(row) + limitNote(one))
 }
@@ -46,14 +48,18 @@ function limitNote({ seen, stored }: Tracked): string {
 async function recallIfLate(agent: Agent, one: Tracked, row: BatchRow): Promise<void> {
   const [task] = row.taskRows
   const isPlaced = task !== undefined && task.state !== 'waiting'
-  if (row.staging) one.since = {}
+  if (row.staging?.unpacking ?? row.staging?.bytesDone !== one.stagedBytes) one.since = {}
+  one.stagedBytes = row.staging?.bytesDone
   const isLate = isPlaced
     ? waitedMs(agent, one, 'queued') > queuedMsMax
     : waitedMs(agent, one, 'waiting') > unplacedMsMax
   if (!isLate && !one.isHeld) return
   if (!one.isHeld) await request(agent, one, 'hold')
   one.isHeld = true
-  if (isPlaced ? !row.tasksHeld : row.onHold === '') return
+  const isConfirmed = isPlaced ? row.tasksHeld : row.onHold !== ''
+  // A silent host may have started the job, so only one that may run again returns regardless.
+  if (!isConfirmed && (waitedMs(agent, one, 'held') < queuedMsMax || !one.stored!.mayRequeue))
+    return
   const why = isPlaced ? `${task.site} has not started it` : 'no other site has taken it'
   store(agent, one, { returning: { why, isTemporary: true } })
 }

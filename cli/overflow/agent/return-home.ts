@@ -13,6 +13,9 @@ import type { SlurmJob } from './slurm-job.ts'
 import { endProxy, errorPath, requestLimit, type Proxy, isRecorded } from './spool.ts'
 
 const recordMsMax = 10_000
+const refusedRetryMs = 60_000
+/** An unreachable host confirms no cancellation. */
+const withdrawalMsMax = 120_000
 
 /** Takes the next step, and returns whether the return is complete. */
 export async function returnHome(
@@ -22,6 +25,8 @@ export async function returnHome(
 ): Promise<boolean> {
   const { slurm } = agent
   const { returning, mayRequeue, partition, restarts } = one.stored!
+  if (one.since.refused && waitedMs(agent, one, 'refused') < refusedRetryMs) return false
+  one.since.refused = undefined
   if (!(await isWithdrawn(agent, one, returning!.why))) return false
   const isEarly = proxy && one.seen?.state === 'running' && !isRecorded(agent.spool, one.id)
   if (isEarly && waitedMs(agent, one, 'recorded') < recordMsMax) return false
@@ -39,7 +44,7 @@ export async function returnHome(
     job?.state === 'pending' || (job?.state === 'completing' && job.restarts > restarts)
   if (isRequeued && job.partitions.includes(partition)) await move(agent, one, job, proxy)
   if (proxy) endProxy(proxy)
-  if (!isRequeued) return true
+  if (!isRequeued || one.since.refused) return !isRequeued
   const moved = await slurm.job(one.id)
   if (moved?.state === 'completing') return false
   // Slurm delays a requeued job, which is necessary only on the node that it has left.
@@ -50,8 +55,8 @@ export async function returnHome(
 }
 
 /** Cancels the job at the daemon. Returns whether the files of its run have been removed. */
-export async function isWithdrawn({ context }: Agent, one: Tracked, why: string): Promise<boolean> {
-  const { job, unsent } = one.stored!
+export async function isWithdrawn(agent: Agent, one: Tracked, why: string): Promise<boolean> {
+  const [{ context }, { job, unsent }] = [agent, one.stored!]
   if (job === undefined || one.row === null) return true
   if (one.row?.proxy?.returnedBecause === undefined) {
     await updateNative(context, job, { stays: asDetail(why) }).catch((error: unknown) => {
@@ -61,7 +66,8 @@ export async function isWithdrawn({ context }: Agent, one: Tracked, why: string)
   const records = openRecords(context.terminal)
   if (unsent) records.remove(job)
   // A job that has not started has written nothing, and its host may take long to confirm.
-  return !one.hasStarted || records.get(job)?.whole !== false
+  if (!one.hasStarted || records.get(job)?.whole !== false) return true
+  return waitedMs(agent, one, 'withdrawn') > withdrawalMsMax
 }
 
 async function move(agent: Agent, one: Tracked, job: SlurmJob, proxy: Proxy | undefined) {
@@ -88,6 +94,8 @@ async function move(agent: Agent, one: Tracked, job: SlurmJob, proxy: Proxy | un
       ? 'the cluster has no default partition'
       : await slurm.update(job, `Partition=${names}`)
   if (refusal === undefined) return
+  // Its own partitions have accepted it before, and may only be closed for maintenance.
+  if (own.length > 0) return void waitedMs(agent, one, 'refused')
   // The job may have started or been cancelled meanwhile.
   const state = (await slurm.job(one.id))?.state
   if (state !== 'pending' && state !== 'completing') return

@@ -6,6 +6,7 @@ import { relative } from 'node:path'
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
+import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import {
   overrideJobOptions,
@@ -35,10 +36,13 @@ import { identityVariables, sbatchArguments, submittersVariables, whyLocal } fro
 import type { SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
 
+type Prepared = PreparedBatch & { readonly defaulted: DefaultedLimits }
+
 /** [FORWARD-4] A slot of a job that has just ended is free within this time. */
 const slotMsMax = 10_000
 /** Covers a restart of the daemon or of a host. */
 const outageMsMax = 30_000
+const snapshotMsMax = 30 * 60_000
 const retryMs = 1_000
 const signalVariable = 'GRIDNODE_SIGNAL'
 const temporaryReasons = ['unreachable', 'draining', 'credit', 'gave_back', 'failing']
@@ -46,22 +50,37 @@ const temporaryCodes = ['unreachable', 'busy', 'spool_full', 'too_many_jobs', 'q
 
 /** Stores the signed job, or why the job returns. */
 export async function prepare(agent: Agent, one: Tracked, launch: Launch): Promise<void> {
-  const job = one.seen!
   for (;;) {
     try {
       await requireShare(agent, one)
-      const prepared = await agent.inTurn(() => snapshotOf(agent.context, job, launch))
+      const prepared = await snapshotInTurn(agent, one, launch)
       const returning = await awaitSlot(agent.context, prepared)
       return returning
         ? store(agent, one, { returning })
         : await adopt(agent, one, prepared, launch)
     } catch (error) {
+      // The job is sent again when it has a proxy, and the controller responds.
+      if (one.seen?.state !== 'running' || hasCode(error, 'scheduler_down')) return
       if (!isUnreachable(error) || waitedMs(agent, one, 'unsent') > outageMsMax) {
         return store(agent, one, { returning: returnFor(error) })
       }
       await agent.context.terminal.sleep(retryMs)
     }
   }
+}
+
+async function snapshotInTurn(agent: Agent, one: Tracked, launch: Launch): Promise<Prepared> {
+  const { context, slurm } = agent
+  const [job, stop] = [one.seen!, new AbortController()]
+  const late = failure('busy', 'its files were not sent within 30 minutes')
+  const usual = (await slurm.partitions()).find(({ isDefault }) => isDefault)?.defaults ?? {}
+  return Promise.race([
+    agent.inTurn(() => {
+      if (stop.signal.aborted || one.seen?.state !== 'running') throw late
+      return snapshotOf(context, job, launch, usual)
+    }),
+    context.terminal.sleep(snapshotMsMax, stop.signal).then(() => Promise.reject(late)),
+  ]).finally(() => stop.abort())
 }
 
 /** [FORWARD-4] Admission cannot tell users apart. */
@@ -98,7 +117,12 @@ export function returnFor(error: unknown): Return {
   return { why, isTemporary: temporaryCodes.some((code) => hasCode(error, code)) }
 }
 
-async function snapshotOf(own: Context, job: SlurmJob, launch: Launch): Promise<PreparedBatch> {
+async function snapshotOf(
+  own: Context,
+  job: SlurmJob,
+  launch: Launch,
+  usual: JobOptions,
+): Promise<Prepared> {
   const { directory, umask, args } = launch
   const env = { ...submittersVariables(launch.env), HOME: own.terminal.env['HOME'] }
   const err = { ...own.terminal.err, write: async () => undefined }
@@ -121,14 +145,21 @@ async function snapshotOf(own: Context, job: SlurmJob, launch: Launch): Promise<
       environment: environment.filter(({ name }) => name === signalVariable),
     },
   })
-  const batch = { ...read, isUtf8, args, waits: true }
+  const batch = {
+    ...read,
+    options: overrideJobOptions(usual, read.options),
+    isUtf8,
+    args,
+    waits: true,
+  }
   const variables = overrideJobOptions(
     variableOptions(batch, { directory, env, process: { umask, limits: limitsFromSlurm(env) } }),
     { environment: identityVariables(job, launch.env) },
   )
-  return withRetries(context, () =>
+  const prepared = await withRetries(context, () =>
     prepareBatch(context, batch, { variables, check: requireNoWarning }),
   )
+  return { ...prepared, defaulted: defaultedLimits(read.options) }
 }
 
 /** @throws CommandFailure if the job must run at its home */
@@ -181,7 +212,7 @@ function isLasting({ verdict, reason = '' }: QuoteResponse['sites'][number]): bo
   return verdict === 'unfit' && !temporaryReasons.includes(reason)
 }
 
-async function adopt(agent: Agent, one: Tracked, prepared: PreparedBatch, launch: Launch) {
+async function adopt(agent: Agent, one: Tracked, prepared: Prepared, launch: Launch) {
   const { context } = agent
   const { record, listing, rescan, note, user, constraints, options } = prepared
   const { job } = record
@@ -195,7 +226,7 @@ async function adopt(agent: Agent, one: Tracked, prepared: PreparedBatch, launch
   const proxy = {
     id: one.id,
     partition: one.stored!.partition,
-    defaulted: defaultedLimits(options),
+    defaulted: prepared.defaulted,
   }
   store(agent, one, {
     job,

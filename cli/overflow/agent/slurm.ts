@@ -2,16 +2,10 @@
 // that the load on the controller does not grow with the number of proxies.
 
 import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { failure, messageOf } from '../../base/failure.ts'
 import { openOwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
-import { jobFormat, minutesOf, parseJobs, type SlurmJob } from './slurm-job.ts'
-
-export interface Partition {
-  readonly name: string
-  readonly isDefault: boolean
-  /** The time limit of a job that requests none. */
-  readonly minutes: number | undefined
-}
+import { parsePartitions, type Partition } from './partitions.ts'
+import { jobFormat, parseJobs, type SlurmJob } from './slurm-job.ts'
 
 /** Each method throws if the controller does not respond. A control method returns Slurm's refusal. */
 export interface Slurm {
@@ -25,6 +19,7 @@ export interface Slurm {
   cancel(job: SlurmJob): Promise<string | undefined>
 }
 
+const partitionsMsMax = 60_000
 const partitionRetries = 30
 
 export async function openSlurm(context: Context): Promise<Slurm> {
@@ -56,6 +51,11 @@ export async function openSlurm(context: Context): Promise<Slurm> {
     if (code === 0 || /invalid job id/i.test(stderr)) return parseJobs(stdout)
     throw failure('scheduler_down', `squeue: ${stderr.trim()}`)
   }
+  const output = (...argv: string[]): Promise<string> =>
+    shell.output(argv, signal).catch((error: unknown) => {
+      throw failure('scheduler_down', messageOf(error))
+    })
+  let known: { readonly epochMs: number; readonly partitions: Partition[] } | undefined
   let next: { readonly ids: Set<number>; readonly jobs: Promise<SlurmJob[]> } | undefined
   let previous: Promise<unknown> = Promise.resolve()
   return {
@@ -73,16 +73,16 @@ export async function openSlurm(context: Context): Promise<Slurm> {
     },
     async isContended(partition) {
       const argv = ['squeue', '-h', '-t', 'pending', `--partition=${partition}`, '-o', '%U']
-      const users = (await shell.output(argv, signal)).split('\n')
+      const users = (await output(...argv)).split('\n')
       return users.some((uid) => uid !== '' && Number(uid) !== process.getuid!())
     },
     async partitions() {
-      const text = await shell.output(['sinfo', '--all', '-h', '-o', '%P %L %l'], signal)
-      return text.split('\n').map((line) => {
-        const [name = '', usual = '', most = ''] = line.split(' ')
-        const minutes = minutesOf(usual) ?? minutesOf(most)
-        return { name: name.replace(/\*$/, ''), isDefault: name.endsWith('*'), minutes }
-      })
+      const now = context.terminal.nowEpochMs()
+      if (known && now - known.epochMs < partitionsMsMax) return known.partitions
+      const show = (what: string) => output('scontrol', '--all', '-o', 'show', what)
+      const texts = await Promise.all([show('partitions'), show('config')])
+      known = { epochMs: now, partitions: parsePartitions(...texts) }
+      return known.partitions
     },
     async update({ name }, setting) {
       // Without slurmdbd, Slurm 24.11 refuses a change of partitions at random.

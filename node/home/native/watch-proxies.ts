@@ -1,22 +1,31 @@
 // [FORWARD-7] Cancels forwarded jobs whose Slurm jobs have ended or have left the proxy partition. The
 // owner's agent does that sooner, unless it has died with the proxy machine.
 
+import { dayMs } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { viewOf } from '../../loop/tables.ts'
 import type { NativeShell } from '../../scheduler/native/native-dialect.ts'
 import { observeProxies } from '../../scheduler/native/slurm-proxies.ts'
+import { clock } from '../../system/clock.ts'
 
 /** An argument must stay below the kernel's limit of 128 KiB. */
 const jobsPerCall = 5_000
 
-const ifForwarded = ({ proxy, state }: Job): string | undefined =>
-  proxy && state.kind === 'open' ? 'open' : undefined
+/** Results that wait for their copy-back must not be merged into those of a second run. */
+const ifForwarded = ({ proxy, state, copyBack }: Job): string | undefined =>
+  proxy && proxy.returnedBecause === undefined && (state.kind === 'open' || !copyBack?.complete)
+    ? 'open'
+    : undefined
 
 export function forwardedJobs(loop: Loop): Job[] {
   return viewOf(loop.tables)
     .having('jobs', ifForwarded, 'open')
     .map(([, job]) => job)
+    .filter(
+      ({ state, lastProgressEpochMs }) =>
+        state.kind === 'open' || clock.now() - lastProgressEpochMs < dayMs,
+    )
 }
 
 export async function pollProxies(
@@ -28,7 +37,7 @@ export async function pollProxies(
   for (const jobs of groups.values()) {
     const proxies = jobs.map(({ proxy }) => proxy!)
     for (const [at, seen] of (await observeProxies(shell, proxies, signal)).entries()) {
-      if (seen !== 'home' && seen !== 'ended') continue
+      if (seen !== 'home' && (seen !== 'ended' || jobs[at]!.state.kind !== 'open')) continue
       const row = { tasks: '', state: seen === 'home' ? 'running' : 'cancelled' } as const
       loop.push({ kind: 'nativeObserved', job: jobs[at]!.id, rows: [row], isIncomplete: false })
     }

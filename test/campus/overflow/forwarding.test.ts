@@ -171,3 +171,24 @@ t(
     assert.equal(await one.run(`squeue -h -t all -j ${id} -o %l`), '1:00')
   },
 )
+
+t('[FORWARD-1] a job with another group returns without an agent', async () => {
+  await campus.site('slurm').user('root').run('groupadd lab; usermod -aG lab ada')
+  const one = directory('group', 'touch made')
+  const id = await one.run(
+    "sg lab -c 'sbatch --parsable -p grid --no-requeue --comment mine job.sh'",
+  )
+  await one.until(id, /^COMPLETED\|main\|mine; gridnode: returned: .*primary group$/)
+  assert.equal(await one.run(`stat -c %G made; squeue -h -t all -j ${id} -O Requeue`), 'lab\n0')
+})
+
+t("[FORWARD-8] the output of a requeued job does not replace another writer's", async () => {
+  const one = directory('shared', `trap 'touch stop' USR1; echo started; ${waits}; echo ended`)
+  const id = await one.submit('-p grid -t 10 -o out')
+  await one.untilOutput('started')
+  await one.run(`scontrol requeue ${id}`)
+  await one.until(id, /^RUNNING\|grid.*running at/)
+  await one.run(`echo other >>out; scancel -b -s USR1 ${id}`)
+  await one.until(id, /^COMPLETED/)
+  assert.match(one.read('out'), /^other\n.*entire output follows\nstarted\nended\n$/s)
+})

@@ -5,6 +5,7 @@ import {
   submittersVariables,
   whyLocal,
 } from '../../../cli/overflow/agent/job-request.ts'
+import { parsePartitions } from '../../../cli/overflow/agent/partitions.ts'
 import { commentWith, parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
 import { proxyStates } from '../../../node/scheduler/native/slurm-proxies.ts'
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
@@ -70,4 +71,19 @@ t('[FORWARD-7] only an ended or moved job loses its run', () => {
     '1|RUNNING|grid\n2|PENDING|main,grid\n3|COMPLETING|grid\n4|FAILED|grid\n5|RUNNING|main\n'
   const proxies = [1, 2, 3, 4, 5, 6].map((id) => ({ id, partition: 'grid' }))
   assert.equal(proxyStates(text, proxies).join(), 'waiting,waiting,waiting,ended,home,hidden')
+})
+
+t("[FORWARD-2] a partition's defaults precede the cluster's, and its maximum is no default", () => {
+  const text =
+    'PartitionName=a Default=YES DefaultTime=04:00:00 MaxTime=2-00:00:00 DefMemPerNode=500\n' +
+    'PartitionName=b Default=NO DefaultTime=NONE MaxTime=01:00:00 DefMemPerNode=UNLIMITED\n'
+  assert.equal(parsePartitions(text, 'DefMemPerCPU    = 4000\n'), [
+    {
+      name: 'a',
+      isDefault: true,
+      minutes: 240,
+      defaults: { walltimeSeconds: 14_400, memoryMib: 500 },
+    },
+    { name: 'b', isDefault: false, minutes: 60, defaults: { memoryMibPerCore: 4_000 } },
+  ])
 })

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sbatchArguments } from '../../../cli/overflow/agent/job-request.ts'
+import { parsePartitions } from '../../../cli/overflow/agent/partitions.ts'
 import { commentWith, parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
@@ -112,6 +113,7 @@ export const nativeTargets: readonly Target[] = [
     cost: 2,
     seeds: () => [slurmRecord({}) + slurmRecord({ 'tres-per-node': 'gres/gpu:a:2', Comment: 'a' })],
     check(input) {
+      parsePartitions(`PartitionName=a DefaultTime=${input}`, input)
       for (const job of parseJobs(input)) {
         const args = sbatchArguments(job, { SLURM_EXPORT_ENV: job.fields.Comment })
         requireThat(

@@ -39,7 +39,7 @@ import { endForwarded } from './proxy-end.ts'
 
 export function onNativeObserved(turn: Turn, event: EventOf<'nativeObserved'>): void {
   const job = turn.view.get('jobs', event.job)
-  if (job?.proxy && job.state.kind === 'open') {
+  if (job?.proxy) {
     const isMoved = !event.rows.every(isEndedRow)
     return endForwarded(turn, job, isMoved ? 'it has left the proxy partition' : undefined)
   }

@@ -1,0 +1,29 @@
+// Reads what the cluster's partitions give to a job that requests no time or memory.
+
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { minutesOf } from './slurm-job.ts'
+
+export interface Partition {
+  readonly name: string
+  readonly isDefault: boolean
+  /** The time limit of such a job. */
+  readonly minutes: number | undefined
+  /** Omits the maximum time and the memory of a whole node, which few sites could offer. */
+  readonly defaults: JobOptions
+}
+
+/** Parses the output of `scontrol -o show partitions` and `scontrol show config`. */
+export function parsePartitions(text: string, config: string): Partition[] {
+  return text.split('\n').flatMap((line) => {
+    const field = (key: string): string => new RegExp(`(?:^| )${key}=(\\S+)`).exec(line)?.[1] ?? ''
+    const [name, usual] = [field('PartitionName'), minutesOf(field('DefaultTime'))]
+    if (name === '') return []
+    const [, per, mib] = /\bDefMemPer(CPU|Node) *= *([1-9]\d*)/.exec(`${line}\n${config}`) ?? []
+    const defaults = {
+      ...(usual && { walltimeSeconds: usual * 60 }),
+      ...(per && { [per === 'CPU' ? 'memoryMibPerCore' : 'memoryMib']: Number(mib) }),
+    }
+    const minutes = usual ?? minutesOf(field('MaxTime'))
+    return { name, isDefault: field('Default') === 'YES', minutes, defaults }
+  })
+}
