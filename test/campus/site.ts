@@ -27,6 +27,8 @@ export interface SiteOptions {
   readonly accounts?: 'sudo' | 'root' | 'shared'
   /** Variables of the daemon, as `Environment=` in its unit sets them. */
   readonly env?: Readonly<Record<string, string>>
+  /** Default: `ada` and `bob`. */
+  readonly users?: readonly string[]
   readonly modules?: ModuleSystem
   /** Whether `env` and `bwrap` reject the options that RHEL 8 lacks. */
   readonly rhel8?: boolean
@@ -83,7 +85,6 @@ interface Layout {
 const dataDirectory = '/srv/gridnode'
 const jobsDirectory = '/shared/gridnode'
 const flavours = ['slurm', 'posix', 'torque', 'grid_engine', 'lsf'] as const
-const users = ['ada', 'bob']
 const jobAccounts = [1, 2, 3, 4].map((n) => `gridjob${n}`)
 const cluster = { 'scheduler.bubblewrap': 'true', 'staging.jobs': `"${jobsDirectory}"` }
 
@@ -148,7 +149,7 @@ export interface SitePlan extends SiteOptions, Pick<MachinePlan, 'network' | 'mo
 
 /** Returns the site after `gridnode init`, before its daemon starts. */
 export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSite> {
-  const { id, network, mounts, loginNode } = plan
+  const { id, network, mounts, loginNode, users = ['ada', 'bob'] } = plan
   const layout = layouts[id]
   const mode = plan.accounts ?? (layout.scheduler === 'embedded' ? undefined : 'sudo')
   const accounts = ['gridnode', ...users].map((name, index) => ({
@@ -188,9 +189,11 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
       limits: unitLimits(mode, machine.account('gridnode').uid),
     }),
   }
-  await installSystem(root, layout, dataDirectory)
+  await installSystem(root, layout, users, dataDirectory)
   await root.run(`install -d -o gridnode -g gridnode -m 750 ${dataDirectory} ${jobsDirectory}`)
-  if (login) await installSystem(login.account('root'), layout, Object.keys(loginNode.shared!)[0]!)
+  if (login) {
+    await installSystem(login.account('root'), layout, users, Object.keys(loginNode.shared!)[0]!)
+  }
   if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
   await startScheduler(root, plan)
   await installModules(root, plan.modules ?? layout.modules, layout.software)
@@ -237,7 +240,12 @@ function unitLimits(mode: SiteOptions['accounts'], gid: number): string[] {
   ]
 }
 
-async function installSystem(root: Account, layout: Layout, siteDirectory: string): Promise<void> {
+async function installSystem(
+  root: Account,
+  layout: Layout,
+  users: readonly string[],
+  siteDirectory: string,
+): Promise<void> {
   root.write(
     '/etc/profile.d/site.sh',
     `export SCRATCH=${layout.scratch}/$USER GRIDNODE_DIR=${siteDirectory}\n`,

@@ -15,7 +15,7 @@ const neverRepeated = [
   // Stored data, ledgers, and the files of jobs.
   /released\/check|ledger|verify|differential/,
   // Each task runs once.
-  /recovery|e2e\/(failures|restore)|failover|drills|recall|campus\/queue/,
+  /recovery|e2e\/(failures|restore)|failover|drill|recall|campus\/queue/,
   // Runs dozens of files, which takes too long to repeat.
   /released\/behavior/,
   // Access control.

@@ -1,0 +1,272 @@
+// Jobs of three users overflow from a full partition while proxies, agents, the overflow service,
+// slurmctld and both daemons are killed. Each job reports its start and end to the test over TCP,
+// which is evidence that does not depend on the copy-back. Failures are injected at seeded starts.
+//
+//   GRIDNODE_E2E_JOBS=200   the number of jobs
+// tier: full
+// time limit: 3600 s
+
+import { once } from 'node:events'
+import { createServer, type AddressInfo } from 'node:net'
+import { createInterface } from 'node:readline'
+import { overflowPaths } from '../../../cli/overflow/settings.ts'
+import { directoryFiles } from '../../../cli/verify/log-files.ts'
+import { verifyLogs } from '../../../cli/verify/verify.ts'
+import type { GuestsResponse } from '../../../protocol/api/guests.ts'
+import type { JobSummary } from '../../../protocol/api/jobs.ts'
+import type { LedgerSummary } from '../../../protocol/api/ledger.ts'
+import { assert, eventually, invariant, suite, type Context } from '../../harness.ts'
+import { seed } from '../../seed.ts'
+import { seededRandom } from '../../sim/random.ts'
+import { openCampus, type Campus, type CampusSite, type User } from '../campus.ts'
+import { relayPorts } from '../relay.ts'
+import { hasReturned, isActive, nativeJobs, occupyMain, plainPath } from './native-jobs.ts'
+import { setUpOverflow } from './overflow-site.ts'
+
+const t = suite('campus: overflow drill')
+
+const count = Number(process.env['GRIDNODE_E2E_JOBS'] ?? 200)
+const users = ['ada', 'bob', 'eve']
+const jobNames = Array.from({ length: count }, (_, at) => `job${at}`)
+const priceMicrocredits = 1_000_000
+/** In the order in which a round kills them, so that proxies also die while slurmctld is down. */
+const victims = ['slurmctld', 'service', 'home', 'host', 'agents', 'proxies'] as const
+type Victim = (typeof victims)[number]
+
+const script = (port: number): string => `#!/bin/bash
+#SBATCH -p main,grid -t 30 --mem 100M -o %x.out
+set -e
+name=$SLURM_JOB_NAME
+echo "first line of $name"
+exec 3<>/dev/tcp/127.0.0.1/${port}
+echo "$name $HOSTNAME" >&3
+read -r -u 3
+echo "$SLURM_JOB_ID $(cat input)" >>"$name.result"
+echo "last line of $name"
+echo end >&3
+`
+
+interface Run {
+  readonly name: string
+  readonly machine: string
+  hasEnded: boolean
+  /** Lets the script continue. */
+  release(): void
+}
+
+t(
+  `${count} jobs run once and are paid once while every process involved is killed`,
+  async (ctx) => {
+    const campus = await openDrillCampus(ctx)
+    const [home, host] = [campus.site('slurm'), campus.site('embedded')]
+    const overflow = await setUpOverflow(home)
+    const freeMain = await occupyMain(home)
+    const rounds = planRounds()
+    const { port, runs } = await recordRuns(ctx, campus, (index) => rounds.has(index))
+    const share = (turn: number) => jobNames.filter((_, at) => at % users.length === turn)
+    await Promise.all(users.map((user, turn) => submit(home.user(user), share(turn), port)))
+
+    const killed = { agents: 0, proxies: 0 }
+    const controls: Record<Victim, { kill(): Promise<unknown>; start?(): Promise<unknown> }> = {
+      slurmctld: {
+        kill: () => overflow.stopController('KILL'),
+        start: () => overflow.startController(),
+      },
+      service: { kill: () => overflow.stop('KILL'), start: () => overflow.start() },
+      home: { kill: () => home.stop('KILL'), start: () => home.start() },
+      host: { kill: () => host.stop('KILL'), start: () => host.start() },
+      agents: { kill: async () => (killed.agents += await killListed(home, '*/agent')) },
+      proxies: { kill: async () => (killed.proxies += await killListed(home, '*/*/start')) },
+    }
+    for (const [index, round] of rounds) {
+      const run = await eventually(() => runs[index], { what: `${index + 1} jobs have started` })
+      console.log(`start ${index + 1} (${run.name}): killing ${round.join(', ')}`)
+      for (const victim of round) await controls[victim].kill()
+      run.release()
+      await eventually(() => run.hasEnded, { what: `${run.name} ends during the outage` })
+      for (const victim of round) await controls[victim].start?.()
+    }
+    const ownJobs = async () => (await nativeJobs(home)).filter(({ user }) => user !== 'root')
+    await eventually(async () => (await ownJobs()).filter(isActive).every(hasReturned))
+    await freeMain()
+    await eventually(async () => !(await ownJobs()).some(isActive))
+
+    const records = await ownJobs()
+    const returned = records.filter(hasReturned)
+    console.log(`killed ${killed.proxies} proxies and ${killed.agents} agents`)
+    for (const { name, comment } of returned) console.log(`${name}: ${comment}`)
+    assert.ok(killed.proxies > 0 && killed.agents > 0)
+    assert.equal(records.length, count)
+    assert.equal(
+      records.filter(({ state }) => state !== 'COMPLETED'),
+      [],
+    )
+    for (const record of records) {
+      const { id, name, user } = record
+      const own = runs.filter((run) => run.name === name)
+      invariant(() =>
+        assert.equal(
+          own.map((run) => run.hasEnded),
+          [true],
+          `the runs of ${name}`,
+        ),
+      )
+      assert.match(own[0]!.machine, hasReturned(record) ? /^n[12]$/ : /^embedded-head$/, name)
+      assert.equal(home.user(user).read(`drill/${name}.result`), `${id} input of ${user}\n`)
+      const output = home.user(user).read(`drill/${name}.out`)
+      assert.equal(output.match(/^.* line of .*/gm), [
+        `first line of ${name}`,
+        `last line of ${name}`,
+      ])
+    }
+    for (const user of users) {
+      const others = `ls -A drill | grep -vxE 'job[0-9]+\\.(out|result)'`
+      assert.equal(await home.user(user).run(others), 'input\njob.sh\n')
+    }
+    const forwarded = records.filter((record) => !hasReturned(record)).map(({ name }) => name)
+    await nothingIsLeft(home, host)
+    await invariant(() => paidOnce(home, host, forwarded))
+  },
+  { timeoutSeconds: 3_000 },
+)
+
+t(
+  'a job that loses its proxy and its agent does not run again in a free partition',
+  async (ctx) => {
+    const campus = await openDrillCampus(ctx)
+    const [home, host] = [campus.site('slurm'), campus.site('embedded')]
+    await setUpOverflow(home)
+    const freeMain = await occupyMain(home)
+    const { port, runs } = await recordRuns(ctx, campus, (index) => index === 0)
+    await submit(home.user('ada'), ['job'], port)
+    const run = await eventually(() => runs[0])
+    assert.equal(await killListed(home, '*/{agent,*/start}'), 2)
+    run.release()
+    await eventually(() => run.hasEnded)
+    await freeMain()
+    await eventually(async () => !(await nativeJobs(home)).some(isActive))
+    invariant(() =>
+      assert.equal(
+        runs.map(({ machine }) => machine),
+        ['embedded-head'],
+      ),
+    )
+    const { id, state } = (await nativeJobs(home)).at(-1)!
+    assert.equal(
+      [state, home.user('ada').read('drill/job.result')],
+      ['COMPLETED', `${id} input of ada\n`],
+    )
+    await nothingIsLeft(home, host)
+    await invariant(() => paidOnce(home, host, ['job']))
+  },
+)
+
+function openDrillCampus(ctx: Context): Promise<Campus> {
+  // Slurm delays a requeued job by the lifetime of a credential, which is 120 seconds by default.
+  const configuration = ['AuthInfo=socket=/var/spool/scheduler/munge/socket,cred_expire=20']
+  const set = {
+    'tariff.task': '"1 cr"',
+    'tariff.core_hour': '"0 cr"',
+    'tariff.load_factor_max': '1',
+  }
+  return openCampus(ctx, {
+    inPlace: true,
+    sites: {
+      slurm: { users, slurm: { configuration, minJobAgeSeconds: 3_600 } },
+      embedded: { set },
+    },
+  })
+}
+
+/** Returns the victims by the index of a start: each alone, then random sets, then all at once. */
+function planRounds(): Map<number, readonly Victim[]> {
+  const random = seededRandom(seed, 'overflow drill')
+  const mixed = Array.from({ length: Math.floor(count / 25) }, () => {
+    const certain = random.pick(victims)
+    return victims.filter((victim) => victim === certain || random.bernoulli(300))
+  })
+  const rounds = [...victims.toReversed().map((victim) => [victim]), ...mixed, victims]
+  const stride = Math.floor((0.8 * count) / rounds.length)
+  return new Map(rounds.map((round, at) => [at * stride + random.int(stride), round]))
+}
+
+/** Lists the runs at both sites in the order of their starts. A held run waits for `release`. */
+async function recordRuns(
+  ctx: Context,
+  campus: Campus,
+  isHeld: (index: number) => boolean,
+): Promise<{ port: number; runs: readonly Run[] }> {
+  const runs: Run[] = []
+  const server = createServer((socket) => {
+    // A broken connection leaves a run without an end, which fails the test.
+    const lines = createInterface(socket).on('error', () => undefined)
+    lines.once('line', (line) => {
+      const [name = '', machine = ''] = line.split(' ')
+      const run = { name, machine, hasEnded: false, release: () => void socket.write('\n') }
+      lines.once('line', () => (run.hasEnded = true))
+      if (!isHeld(runs.push(run) - 1)) run.release()
+    })
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  ctx.after(() => void server.close())
+  const { port } = server.address() as AddressInfo
+  for (const { id } of campus.sites) await relayPorts(ctx, campus.network.within(id), [`${port}`])
+  return { port, runs }
+}
+
+async function submit(user: User, names: readonly string[], port: number): Promise<void> {
+  user.write('drill/job.sh', script(port))
+  user.write('drill/input', `input of ${user.name}\n`)
+  await user.run(
+    `set -e; unset GRIDNODE_DIR; for name in ${names.join(' ')}; do sbatch -J $name job.sh; done`,
+    { cwd: 'drill', env: { PATH: plainPath } },
+  )
+}
+
+/**
+ * Kills the processes whose IDs begin these files of the spool, and returns their number. It also
+ * kills their children, such as an agent's copy-back process.
+ */
+async function killListed(home: CampusSite, files: string): Promise<number> {
+  const killed = await home.user('root').run(`for file in ${overflowPaths.spool}/${files}; do
+      pid=$(tr '\\0' '\\n' <$file | head -n 1)
+      kill -KILL $pid $(pgrep -P "$pid") && echo
+    done | wc -l`)
+  return Number(killed)
+}
+
+async function nothingIsLeft(home: CampusSite, host: CampusSite): Promise<void> {
+  await eventually(async () => {
+    assert.equal(await home.client.get<JobSummary[]>('/v1/jobs', { state: 'open' }), [])
+    assert.equal((await host.client.get<GuestsResponse>('/v1/guests')).guests, [])
+    assert.equal((await home.user('root').attempt('pgrep -a slurmstepd')).out, '')
+    return true
+  })
+}
+
+async function paidOnce(home: CampusSite, host: CampusSite, names: string[]): Promise<void> {
+  await eventually(
+    async () => {
+      const admins = [home.user('gridnode'), host.user('gridnode')]
+      for (const admin of admins) await admin.run('gridnode billing ledger export /tmp/ledger')
+      const report = await verifyLogs(admins.map((one) => directoryFiles(one.path('/tmp/ledger'))))
+      assert.equal([report.verdict, report.findings, report.openHolds], ['holds', [], []])
+      return true
+    },
+    { what: 'both ledgers verify' },
+  )
+  const all = await home.client.get<JobSummary[]>('/v1/jobs', { state: 'all', limit: 1_000 })
+  assert.equal(
+    all
+      .filter(({ spent }) => spent !== '0')
+      .map(({ name, spent }) => `${name} ${spent}`)
+      .toSorted(),
+    names.map((name) => `${name} ${priceMicrocredits}`).toSorted(),
+  )
+  const balance = async (at: CampusSite, other: CampusSite): Promise<number> => {
+    const { pairs } = await at.client.get<LedgerSummary>('/v1/ledger')
+    return Number(pairs.find(({ site }) => site === other.name)?.balance)
+  }
+  const total = names.length * priceMicrocredits
+  assert.equal([await balance(home, host), await balance(host, home)], [-total, total])
+}
