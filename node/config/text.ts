@@ -52,11 +52,20 @@ export function configText(initial: InitialConfig, machine: Machine): string {
 /** By standard section and key: a line that is commented out. */
 type CommentedKeys = ReadonlyMap<string, ReadonlyMap<string, string>>
 
+/** The keys and sections that version 0.3.0 lacks. */
+const laterKeys: ReadonlySet<string> = new Set([
+  ...newKeys.keys(),
+  ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
+    data.export_software data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
+    site.fair_share users.end users.start project.NAME.end project.NAME.start
+    queue.NAME.urgent_after user.NAME.end user.NAME.start`.split(/\s+/),
+])
+
 /** Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */
 function commentedKeys(scheduler: SchedulerKind, machine: Machine): CommentedKeys {
   const sections = new Map<string, Map<string, string>>()
   for (const { section, name, table, byDefault, example, kinds } of configKeys(machine)) {
-    if (newKeys.has(section) || newKeys.has(`${section}.${name}`)) continue
+    if (laterKeys.has(section) || laterKeys.has(`${section}.${name}`)) continue
     if (inNamedSection.test(`${section}.NAME.key`) || kinds?.includes(scheduler) === false) continue
     const title = table && name !== '' ? `${section}.${name}` : section
     const released = releasedPath([section, name])[1]!

@@ -1,160 +1,80 @@
-// Converts the records of a database to those of 0.3.0. It changes no ledger entry.
+// Converts the records of a database to those of 0.4.0. It changes no ledger entry.
 //
-// Invariants: every step can be repeated after a crash. No derived record remains that 0.3.0 would
-// leave outdated, so a later upgrade is like the first one.
+// Invariant: every step can be repeated after a crash. New fields stay, unless 0.4.0 would misuse
+// them or leave them outdated.
 
 import { archiveKey } from '../../protocol/base/archive.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Write } from '../../protocol/base/tables.ts'
-import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
+import {
+  blockScope,
+  nativeTaskScope,
+  numberScope,
+} from '../../protocol/machine/home/archive/job-numbers.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { isContractExpired, isHoldPurged, pairOf } from '../../protocol/rules/ledger/retention.ts'
-import { addRecords } from '../host/accounts/history.ts'
 import type { Store } from '../store/level.ts'
-import { isSuspended, suspend } from '../store/suspended-records.ts'
-import { all, commitAll, countOf, listOf, put, remove, resident, type Table } from './records.ts'
-
-interface Times {
-  readonly nowEpochMs: number
-  readonly keepResultsSeconds: number
-}
+import { suspend } from '../store/suspended-records.ts'
+import { archived, commitAll, find, put, remove, resident, type Table } from './records.ts'
 
 type Groups = AsyncIterable<readonly Write[]>
 
-/** Tables that 0.3.0 lacks, and that an upgrade rebuilds or starts empty. */
-export const droppedTables: readonly Table[] = [
-  ...spoolTables,
-  'ledgerPurged',
-  'archiveQueues',
-  'archivePages',
-  'archivedTables',
-  'archivedJobs',
-  'archivedOwners',
-  'archivedHosts',
-  'jobIndex',
-  'jobLookups',
-  'jobUsageKeys',
-  'creditOutcomes',
-  'purgeQueue',
-  'purgeHours',
-  'spentDays',
-  'poolAccounts',
-  'startRecords',
-  'guestLosses',
-  'outdated',
-]
+/** Tables that 0.4.0 lacks, and that an upgrade rebuilds. */
+export const droppedTables: readonly Table[] = ['outdated']
 
-/** Tables that 0.3.0 lacks, and that apply again after an upgrade. */
+/** Tables that 0.4.0 lacks, and that apply again after an upgrade. */
 export const suspendedTables: readonly Table[] = [
-  'allowances',
-  'termSpending',
-  'claimedGroups',
   'decisions',
   'council',
   'grantors',
   'ballots',
   'arrivals',
   'closing',
+  'creditOutcomes',
 ]
 
-/** Spreads the first rounds of a long queue. */
-const roundGapMs = 20
-
-export async function convertRecords(store: Store, times: Times): Promise<void> {
-  await endAssignments(store, times.nowEpochMs)
+export async function convertRecords(store: Store): Promise<void> {
   const steps = [
-    deletePurged(store),
     ...droppedTables.map((table) => deleteWhere(store, table, () => true)),
-    emptyArchive(store),
     suspendTables(store),
-    // 0.3.0 would hash these into the meter of a claim, which would then fail an audit.
-    omitFields(store, 'hostTasks', ['metrics', 'expected_ms', 'node', 'setup_failed']),
-    omitFields(store, 'ledgerContracts', ['archivedHoldIndex']),
-    omitFields(store, 'jobUsage', ['summed']),
-    omitFields(store, 'homeContracts', ['prices', 'charged', 'ceded']),
-    omitFields(store, 'jobs', ['resultsWait']),
-    deleteWhere(store, 'timers', (key) =>
-      /^(archive|calendar|dispatch|doubt|ledger|request)\//.test(key),
-    ),
-    deleteWhere(store, 'used', (key) => key.startsWith('project/')),
-    deleteWhere(store, 'notices', (_, { kind }) => kind === 'lost'),
-    deleteWhere(store, 'invites', (_, invite) => dependsOnKey(invite)),
-    scheduleJobs(store, times),
+    // 0.4.0 would hash these into the meter of a claim, which would then fail an audit.
+    omitFields(store, 'hostTasks', ['at_gate', 'node', 'setup_failed']),
+    omitFields(store, 'homeContracts', ['hasOnlyCopies']),
+    omitFields(store, 'jobs', ['races']),
+    deleteWhere(store, 'timers', (key) => /^(doubt|race|request|retain)\//.test(key)),
+    indexNumbers(store),
   ]
   for (const step of steps) await commitAll(store, step)
-  const documents = await countOf(resident(store, 'documentsKept'))
-  await store.commit([put('documentsCount', 'own', documents)])
 }
 
-/** 0.3.0 would honor such an invitation even if the key that created it is revoked. */
-export function dependsOnKey({ issuer, usedBy }: CoreTables['invites']): boolean {
-  return issuer !== undefined && usedBy === ''
-}
-
-/** 0.3.0 reassigns pool accounts without a record, so the history must not name the last holder. */
-async function endAssignments(store: Store, epochMs: number): Promise<void> {
-  const holder = { home: 'unknown' as SiteName, user: 'unknown', epochMs }
-  const accounts = await listOf(resident(store, 'poolAccounts'))
-  await addRecords(
-    store,
-    'assignment',
-    accounts.map(([account]) => ({ ...holder, account })),
-  )
-}
-
-/** Only `ledgerPurged` hides these records. In 0.3.0 they would make the next snapshot false. */
-async function* deletePurged(store: Store): Groups {
-  const cutoffs = new Map(await listOf(resident(store, 'ledgerPurged')))
-  const everywhere = (table: Table, key: string): Write[] => [
-    remove(table, key),
-    remove('archive', archiveKey(table, key)),
-  ]
-  // `archivedHoldIndex` protects the contracts of archived credit holds.
-  const used = new Set<string>()
-  for await (const [, hold] of resident(store, 'ledgerHolds')) {
-    const cutoff = cutoffs.get(pairOf(hold))
-    if (cutoff && !isHoldPurged(hold, cutoff)) used.add(hold.contract)
-  }
-  for await (const [sid, hold] of all(store, 'ledgerHolds')) {
-    if (isHoldPurged(hold, cutoffs.get(pairOf(hold)))) yield everywhere('ledgerHolds', sid)
-  }
-  for await (const [sid, contract] of all(store, 'ledgerContracts')) {
-    const isExpired = isContractExpired(contract, cutoffs.get(pairOf(contract)))
-    if (isExpired && !used.has(sid)) yield everywhere('ledgerContracts', sid)
+/** 0.4.0 ignores archived records of these tables, but its own downgrade would fail on them. */
+async function* suspendTables(store: Store): Groups {
+  for (const table of suspendedTables) {
+    for await (const [key, value] of resident(store, table)) yield suspend({ table, key, value })
+    for await (const [key, value] of archived(store, table))
+      yield suspend(put('archive', archiveKey(table, key), value))
+    const count = await find(store, 'archivedTables', table)
+    if (count) yield suspend(put('archivedTables', table, count))
   }
 }
 
-async function* emptyArchive(store: Store): Groups {
-  for await (const [name, value] of resident(store, 'archive')) {
-    if (isSuspended(name)) continue
-    const slash = name.indexOf('/')
-    const [table, key] = [name.slice(0, slash) as Table, name.slice(slash + 1)]
+/** [JOB-19] 0.4.0 archives a job without the entries by which a later upgrade finds its numbers. */
+async function* indexNumbers(store: Store): Groups {
+  let { records } = (await find(store, 'archivedTables', 'jobLookups')) ?? { records: 0 }
+  for await (const { scope, job } of numberScopes(store)) {
+    if (scope === undefined || (await find(store, 'jobLookups', `${scope}/${job}`))) continue
     yield [
-      remove('archive', name),
-      ...(droppedTables.includes(table) ? [] : [{ table, key, value }]),
+      put('archive', archiveKey('jobLookups', `${scope}/${job}`), job),
+      put('archivedTables', 'jobLookups', { records: ++records }),
     ]
   }
 }
 
-async function* suspendTables(store: Store): Groups {
-  for (const table of suspendedTables) {
-    for await (const [key, value] of resident(store, table)) yield suspend({ table, key, value })
+async function* numberScopes(store: Store) {
+  for await (const [job, record] of resident(store, 'jobs')) {
+    yield* [numberScope(record), blockScope(record)].map((scope) => ({ scope, job }))
   }
-}
-
-/** 0.3.0 places and purges a job only when its timer expires. */
-async function* scheduleJobs(store: Store, { nowEpochMs, keepResultsSeconds }: Times): Groups {
-  let roundEpochMs = nowEpochMs
-  for await (const [id, job] of resident(store, 'jobs')) {
-    if (job.state.kind === 'ended') {
-      yield [put('timers', `forget/${id}`, job.state.epochMs + keepResultsSeconds * 1_000)]
-    } else if (job.waiting.length > 0) {
-      // Only the daemon's memory recorded which waits do not count toward the timeout of [JOB-7].
-      yield [
-        put('jobs', id, { ...job, lastProgressEpochMs: nowEpochMs }),
-        put('timers', `round/${id}`, (roundEpochMs += roundGapMs)),
-      ]
-    }
+  for await (const [, task] of resident(store, 'homeTasks')) {
+    const scope = nativeTaskScope(task)
+    yield { scope: scope && `${scope}/${task.task}`, job: task.job }
   }
 }
 

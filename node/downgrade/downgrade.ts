@@ -1,29 +1,36 @@
 // Converts the data directory of a stopped site, so that the previous release opens it with the same
-// epoch, ledger and jobs. Task directories and the drivers' files need no conversion.
+// epoch, ledger and jobs.
 //
 // Invariants: nothing changes while a finding blocks. From the first changed record to the last,
 // the database has a layout that no daemon opens, and repeating the command completes the work.
 
 import { resolve } from 'node:path'
-import { loadConfig } from '../config/config.ts'
+import { timeText } from '../../protocol/base/iso-time.ts'
 import { releasedConfig } from '../config/downgrade/released-config.ts'
-import { originalConfigPath, replaceConfig } from '../config/downgrade/saved-config.ts'
-import { readText } from '../config/files/sources.ts'
+import { replaceConfig } from '../config/downgrade/saved-config.ts'
 import { requireOwner } from '../site/directory-access.ts'
 import { holdStoppedSite } from '../site/open-site.ts'
 import { layouts, setLayout } from '../store/layout.ts'
 import { clock } from '../system/clock.ts'
+import { isClockConfirmed, removeClockRecord } from '../time/clock-record.ts'
 import { convertRecords } from './convert.ts'
-import { acceptableCodes, collectFindings, type Finding, type Found } from './findings.ts'
+import {
+  acceptableCodes,
+  collectFindings,
+  formerCodes,
+  type Finding,
+  type Found,
+} from './findings.ts'
 import { inspectRecords } from './inspect.ts'
-import { remove } from './records.ts'
-import { writeSpoolFiles } from './spool-files.ts'
+import { removeSentinels } from './task-files.ts'
 
 interface DowngradeOptions {
   readonly directory: string
   readonly isDryRun: boolean
   /** The codes of the findings that are accepted as losses. */
   readonly accepted: readonly string[]
+  /** Present if overflow is set up on this machine. */
+  readonly overflowPartition?: string | undefined
   /** Called before anything changes. */
   readonly onPlan?: (plan: DowngradePlan) => Promise<void>
 }
@@ -32,42 +39,49 @@ interface DowngradePlan {
   readonly blockers: readonly Finding[]
   readonly losses: readonly Finding[]
   readonly replacesConfig: boolean
+  readonly replacedFiles: readonly string[]
 }
 
-export const previousRelease = { version: '0.3.0', acceptableCodes }
+export const previousRelease = { version: '0.4.0', acceptableCodes, formerCodes }
 
 /** @throws Problem or StoreError */
 export async function downgrade(
   options: DowngradeOptions,
 ): Promise<DowngradePlan & { converted: boolean }> {
   const directory = resolve(options.directory)
-  const path = originalConfigPath(directory)
-  const { config, text } = loadConfig(path)
-  const { site, staging } = config
+  const { config, replacements, differences } = releasedConfig(directory)
+  const { site, staging, scheduler, accounts } = config
+  const jobsDirectory = resolve(directory, staging.jobsDirectory)
   requireOwner(directory)
-  const released = releasedConfig({ merged: text, main: readText(path) })
   await using opened = new AsyncDisposableStack()
   const held = opened.adopt(await holdStoppedSite(directory, site.name), (one) => one.release())
   const store = opened.adopt(await held.openStore({ isDowngrade: true }), (one) => one.close())
   const nowEpochMs = clock.now()
   async function* inspect(): AsyncIterable<Found> {
-    yield* released.differences
-    const jobsDirectory = resolve(directory, staging.jobsDirectory)
-    yield* inspectRecords({ store, directory, jobsDirectory, name: site.name, nowEpochMs })
+    yield* differences
+    // A personal site on the proxy machine does not serve the partition.
+    const mayForward = !accounts.ownSites?.length
+    if (mayForward && options.overflowPartition) yield ['overflow', options.overflowPartition]
+    if (!isClockConfirmed(directory)) yield ['clock', timeText(nowEpochMs)]
+    const usesApptainer = 'apptainer' in scheduler
+    yield* inspectRecords({ store, jobsDirectory, usesApptainer, nowEpochMs })
   }
   const { blockers = [], losses = [] } = Object.groupBy(
     await collectFindings(inspect()),
     ({ code, remedy, isAcceptable }) =>
       !remedy || (isAcceptable && options.accepted.includes(code)) ? 'losses' : 'blockers',
   )
-  const plan = { blockers, losses, replacesConfig: released.text !== undefined }
+  const replacedFiles = replacements.map(({ file }) => file)
+  const plan = { blockers, losses, replacesConfig: replacedFiles.length > 0, replacedFiles }
   await options.onPlan?.(plan)
   if (options.isDryRun || blockers.length > 0) return { ...plan, converted: false }
 
-  await writeSpoolFiles(store, directory)
-  await store.commit([setLayout(layouts.downgrading), remove('spoolTotals', 'totals')])
-  await convertRecords(store, { nowEpochMs, keepResultsSeconds: staging.keepResultsSeconds })
-  replaceConfig(directory, released.text)
-  await store.commit([setLayout(layouts.first)])
+  await store.commit([setLayout(layouts.downgrading)])
+  await convertRecords(store)
+  await removeSentinels(store, jobsDirectory)
+  // 0.4.0 does not update it, so the next upgrade would doubt all the time in between.
+  await removeClockRecord(directory)
+  replaceConfig(directory, replacements)
+  await store.commit([setLayout(layouts.archive)])
   return { ...plan, converted: true }
 }

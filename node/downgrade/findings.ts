@@ -1,4 +1,4 @@
-// Describes what 0.3.0 would misread or ignore, and collects the jobs, keys and other items affected.
+// Describes what 0.4.0 would misread or ignore, and collects the jobs, keys and other items affected.
 
 export interface Finding extends Kind {
   readonly code: FindingCode
@@ -19,110 +19,108 @@ export type FindingCode = keyof typeof kinds
 export type Found = readonly [code: FindingCode, name: string]
 
 const namesMax = 10_000
-const finishOrCancel = "let them finish, or cancel them with 'gridnode cancel --operator JOB'"
+const drain = "drain the site and let them finish, or use 'gridnode admin guests cancel'"
 
 const kinds = {
+  overflow: {
+    text: '0.4.0 cannot forward the jobs of this Slurm partition',
+    remedy:
+      "let its jobs finish, run 'gridnode overflow remove' as root, and follow its instructions",
+  },
   jobs: {
-    text: 'Unfinished jobs use features that 0.3.0 lacks',
-    remedy: finishOrCancel,
+    text: 'Unfinished jobs use features that 0.4.0 lacks',
+    remedy: "let them finish, or cancel them with 'gridnode cancel --operator JOB'",
   },
-  guest_jobs: {
-    text: 'Guest jobs use features that 0.3.0 lacks',
-    remedy: "drain the site and let them finish, or use 'gridnode admin guests cancel'",
+  in_place: {
+    text: "These jobs ran in place, and the copy-back of 0.4.0 could delete their owners' files",
+    remedy:
+      "have each owner run 'gridnode wait JOB', or use 'gridnode job purge --operator --force JOB'",
   },
-  shared_inputs: {
-    text: 'Tasks of these jobs get their input files from the cache, which 0.3.0 cannot do',
-    remedy: 'drain the site and let them finish',
-  },
-  outage: {
-    text: 'Jobs have tasks that an outage has left undecided, and 0.3.0 could repeat or charge them',
-    remedy: 'run this version until the other site is reachable and these tasks have finished',
+  guest_jobs: { text: '0.4.0 cannot continue the tasks of these jobs at this site', remedy: drain },
+  copies: {
+    text: 'These jobs were queued at several sites, and 0.4.0 could run them twice',
+    remedy: 'wait until they have ended, or cancel them',
   },
   in_progress: {
-    text: 'Operations are in progress that 0.3.0 cannot complete',
+    text: 'Operations are in progress that 0.4.0 cannot complete',
     remedy: 'run this version for a few more minutes',
   },
-  disk: {
-    text: 'The data directory lacks space for the conversion',
-    remedy: "free disk space, for example with 'gridnode job purge'",
-  },
   authorities: {
-    text: 'The ledger has grants of authorities that the founder has not named, which 0.3.0 rejects',
+    text: 'The ledger has grants of authorities that the founder has not named, which 0.4.0 rejects',
     remedy: 'continue to run this version',
   },
   config: {
-    text: '0.3.0 rejects these parts of the config',
-    remedy: 'change the config',
-  },
-  job_defaults: {
-    text: '0.3.0 rejects or misreads these options in job-defaults, which affects every submission',
-    remedy: 'change that file',
+    text: 'These files have keys that 0.4.0 rejects, and this account cannot replace them',
+    remedy: 'remove the keys that are new in this version',
   },
   config_limits: {
-    text: '0.3.0 does not enforce these settings, so they are omitted from its config',
+    text: '0.4.0 does not enforce these settings, so they are omitted from its config',
     remedy: 'enforce them by other means and remove them',
     isAcceptable: true,
   },
+  copy_back: {
+    text: 'These jobs are not copied back yet. The commands of 0.4.0 delete each sent file that a result lacks, report files that returned early as conflicts, and name output files by another job ID',
+    remedy: "have each owner run 'gridnode wait JOB'",
+    isAcceptable: true,
+  },
+  outside_writes: {
+    text: '0.4.0 discards what the tasks of these jobs write outside the directories that were sent',
+    remedy: drain,
+    isAcceptable: true,
+  },
+  kept_results: {
+    text: '0.4.0 neither serves nor deletes these results, which exceeded a limit',
+    remedy: "wait until they expire, so that their owners can use 'gridnode job rescue'",
+    isAcceptable: true,
+  },
   allocations: {
-    text: '0.3.0 ignores these allocations and members, which can leave users without a limit. They apply again after an upgrade, without the spending in between',
-    remedy: 'configure recurring allocations and named members instead',
+    text: '0.4.0 treats the grants of these allocations as one total, including expired and future ones',
+    remedy: "replace them with one grant, using 'gridnode billing allocation set'",
     isAcceptable: true,
   },
   governance: {
-    text: "0.3.0 ignores the governors' decisions, and grants credit to unapproved members",
-    remedy: "retire such members with 'gridnode sites federation retire'",
+    text: "0.4.0 ignores the governors' motions and decisions, and grants credit to unapproved members",
+    remedy: "retire expelled and unapproved members with 'gridnode sites federation retire'",
     isAcceptable: true,
   },
   platform: {
-    text: "0.3.0 would place these pending jobs without checking a site's software, CPUs or nodes",
+    text: "0.4.0 would place these pending jobs without checking a site's CVMFS repositories",
     remedy: 'let them start',
     isAcceptable: true,
   },
-  copies: {
-    text: 'These jobs were queued at several sites, and 0.3.0 could run them twice',
-    remedy: 'wait until they have ended, or cancel them',
-  },
-  downtime: {
-    text: "0.3.0 does not wait for a silent host or an announced downtime, and would restart these jobs' tasks",
-    remedy: 'wait until the host is back',
+  clock: {
+    text: 'The system time is not confirmed, and 0.4.0 would expire jobs and delete results by it',
+    remedy: "correct the clock, or start this version and run 'gridnode admin clock --confirm'",
     isAcceptable: true,
   },
-  tokens: {
-    text: 'These tokens were renewed, and 0.3.0 would give each of their secrets the entire budget',
-    remedy: 'revoke them and let their jobs finish',
+  retention: {
+    text: '0.4.0 would purge results that are retained, after a step of the clock, until',
+    remedy: 'wait until then',
     isAcceptable: true,
   },
-  assignments: {
-    text: 'The assigned users lose access to the machines of these rentals',
-    remedy: 'wait until the rentals have ended',
-    isAcceptable: true,
+  settings: { text: 'These settings have no effect in 0.4.0' },
+  numbers: {
+    text: '0.4.0 does not accept job numbers, so users need the IDs of these unfinished jobs',
   },
-  usage: {
-    text: '0.3.0 retains usage by job for 50,000 jobs and deletes the oldest; monthly totals remain',
-    remedy: "save 'gridnode billing report --by job'",
-    isAcceptable: true,
+  charges: {
+    text: 'These jobs are charged for their requested cores instead of the allocated ones',
   },
-  memory: {
-    text: '0.3.0 holds all finished jobs in memory, and may fail to start with this many',
-    remedy: 'lower staging.keep_results and run this version until it has purged them',
-    isAcceptable: true,
-  },
-  settings: { text: 'These settings have no effect in 0.3.0, or less effect' },
-  results: {
-    text: "Results of these jobs from outside the job's directory are fetched into .gridnode-roots",
-  },
-  process_settings: {
-    text: "Tasks of these jobs that start here get this site's umask and limits",
-  },
-  pool: { text: 'These pool accounts are reassigned without cleanup or a record of their users' },
-  invitations: { text: 'Unused invitations from the console or a remote login are revoked' },
-  notices: { text: 'Notifications of lost work are not sent for these jobs' },
-  statistics: { text: 'These statistics are deleted' },
+  failures: { text: 'These jobs no longer avoid the sites and nodes at which their tasks failed' },
+  credit_notes: { text: 'The invoice totals of 0.4.0 ignore the credit notes of these sites' },
 } as const satisfies Readonly<Record<string, Kind>>
 
 export const acceptableCodes: readonly string[] = Object.entries(kinds).flatMap(([code, kind]) =>
   'isAcceptable' in kind ? code : [],
 )
+
+/** Released versions accept these codes. Their findings no longer occur. */
+export const formerCodes: readonly string[] = [
+  'downtime',
+  'tokens',
+  'assignments',
+  'usage',
+  'memory',
+]
 
 /** Groups the items by code, with the most severe first. */
 export async function collectFindings(items: AsyncIterable<Found>): Promise<Finding[]> {

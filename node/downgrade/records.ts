@@ -19,6 +19,10 @@ export function resident<K extends Table>(store: Store, table: K): Rows<K> {
 /** Yields the resident records, and then the archived ones. */
 export async function* all<K extends Table>(store: Store, table: K): Rows<K> {
   yield* resident(store, table)
+  yield* archived(store, table)
+}
+
+export async function* archived<K extends Table>(store: Store, table: K): Rows<K> {
   const prefix = archiveKey(table, '')
   for await (const [key, value] of store.range('archive', prefix, prefix + lastKey)) {
     yield [key.slice(prefix.length), value as CoreTables[K]]
@@ -33,19 +37,6 @@ export async function find<K extends Table>(
   const found =
     (await store.get(table, key)) ?? (await store.get('archive', archiveKey(table, key)))
   return found as CoreTables[K] | undefined
-}
-
-/** Only for tables that are small. */
-export async function listOf<Row>(rows: AsyncIterable<Row>): Promise<Row[]> {
-  const list: Row[] = []
-  for await (const row of rows) list.push(row)
-  return list
-}
-
-export async function countOf(rows: AsyncIterable<unknown>): Promise<number> {
-  let count = 0
-  for await (const _ of rows) count += 1
-  return count
 }
 
 export function put<K extends Table>(table: K, key: string, value: CoreTables[K]): Write {

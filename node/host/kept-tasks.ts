@@ -50,6 +50,7 @@ const recordShape = openRecord({
 type Kept = Shaped<typeof recordShape>
 type TaskName = Pick<Kept, 'tranche' | 'task'>
 
+export const keptDirectoryName = 'kept'
 const keptMsMax = 7 * dayMs
 const tasksMax = 1_000
 const inodesMax = 2_000_000
@@ -68,7 +69,7 @@ export class KeptTasks {
 
   constructor(parts: KeptParts) {
     this.#parts = parts
-    this.#records = join(parts.jobsDirectory, 'kept')
+    this.#records = join(parts.jobsDirectory, keptDirectoryName)
   }
 
   async start(): Promise<void> {

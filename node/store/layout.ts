@@ -1,5 +1,5 @@
 // Tracks the layout version of the database, which keeps a version of gridnode from opening records
-// that it would misread. Versions up to 0.3.0 accept only layout 1.
+// that it would misread. Versions up to 0.3.0 accept only layout 1, and 0.4.0 also layout 2.
 
 import type { Write } from '../../protocol/base/tables.ts'
 import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
@@ -8,7 +8,12 @@ import { openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError } from './store-error.ts'
 
 /** Released versions print the value of `downgrading` when they reject it. */
-export const layouts = { first: 1, archive: 2, downgrading: 'an unfinished downgrade' } as const
+export const layouts = {
+  first: 1,
+  archive: 2,
+  current: 3,
+  downgrading: 'an unfinished downgrade to 0.4.0',
+} as const
 export type Layout = (typeof layouts)[keyof typeof layouts]
 
 interface Database {
@@ -24,6 +29,9 @@ export const layoutTable = 'layout'
  * archived records, and would collect chunks whose owners it cannot see.
  */
 const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTables])
+const currentJobFields = ['native', 'proxy', 'races', 'copyBack']
+/** The value of `downgrading` in 0.4.0, whose conversion this version cannot complete. */
+const releasedDowngrading = 'an unfinished downgrade'
 
 /** Returns a write that sets the layout atomically with the rest of its commit. */
 export function setLayout(value: Layout): Write {
@@ -32,7 +40,15 @@ export function setLayout(value: Layout): Write {
 
 export function layoutAfter(layout: Layout, table: string, value: unknown): Layout {
   if (table === layoutTable) return value as Layout
+  if (layout !== layouts.downgrading && needsCurrentLayout(table, value)) return layouts.current
   return layout === layouts.first && archiveLayoutTables.has(table) ? layouts.archive : layout
+}
+
+/** Without a conversion, 0.4.0 could run such work twice, or take its inputs for deleted. */
+function needsCurrentLayout(table: string, value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  if (table === 'jobs') return currentJobFields.some((field) => field in value)
+  return table === 'hostTranches'
 }
 
 /** Returns the layout, and sets that of an empty database. @throws StoreError CORRUPT, VERSION */
@@ -53,14 +69,15 @@ export async function checkLayout(
     return layouts.first
   }
   const layout = openRecord(layoutKey, stored)
-  if (layout === layouts.first || layout === layouts.archive) return layout
+  if (layout === layouts.first || layout === layouts.archive || layout === layouts.current)
+    return layout
   if (layout === layouts.downgrading && isDowngrade) return layout
   throw new StoreError(
     'VERSION',
-    layout === layouts.downgrading
-      ? "a downgrade was interrupted; run 'gridnode admin downgrade' again, and then start " +
-          'either version'
+    layout === layouts.downgrading || layout === releasedDowngrading
+      ? "a downgrade was interrupted; run 'gridnode admin downgrade' again" +
+          `${layout === releasedDowngrading ? ' with version 0.4.0' : ''}, and then start either version`
       : `its layout version is ${String(layout)}, but this gridnode supports versions ` +
-          `${layouts.first} and ${layouts.archive}; use the gridnode version that wrote it`,
+          `${layouts.first} to ${layouts.current}; use the gridnode version that wrote it`,
   )
 }

@@ -1,7 +1,7 @@
 // Stores the last proven time in the data directory, so that a start can judge the system clock.
 
 import { readFileSync } from 'node:fs'
-import { rename, writeFile } from 'node:fs/promises'
+import { rename, rm, writeFile } from 'node:fs/promises'
 import { uptime } from 'node:os'
 import { join } from 'node:path'
 import type { View } from '../../protocol/base/tables.ts'
@@ -26,12 +26,16 @@ export function readClockRecord(
   directory: string,
   view: View<CoreTables>,
 ): ClockRecord | undefined {
+  return storedRecord(directory) ?? recordOf(view)
+}
+
+function storedRecord(directory: string): ClockRecord | undefined {
   try {
     const record = JSON.parse(readFileSync(join(directory, fileName), 'utf8')) as ClockRecord
     const isValid = [record.epochMs, record.uptimeMs].every((one) => Number.isSafeInteger(one))
-    return isValid ? record : recordOf(view)
+    return isValid ? record : undefined
   } catch {
-    return recordOf(view)
+    return undefined
   }
 }
 
@@ -39,6 +43,10 @@ export async function writeClockRecord(directory: string, record: ClockRecord): 
   const path = join(directory, fileName)
   await writeFile(`${path}.new`, `${JSON.stringify(record)}\n`, { mode: 0o600, flush: true })
   await rename(`${path}.new`, path)
+}
+
+export function removeClockRecord(directory: string): Promise<void> {
+  return rm(join(directory, fileName), { force: true })
 }
 
 export function machineClocks(): Omit<ClockPorts, 'peerTimes' | 'save' | 'changed'> {
@@ -55,9 +63,18 @@ export function offlineTime(
   directory: string,
   view: View<CoreTables>,
 ): { readonly now: number; readonly at: number } {
-  const ignore = (): void => undefined
-  const ports = { ...machineClocks(), peerTimes: () => [], save: ignore, changed: ignore }
-  const siteClock = openSiteClock(readClockRecord(directory, view), ports)
+  const siteClock = offlineClock(readClockRecord(directory, view))
   const now = siteClock.now()
   return { now, at: signingTime({ now, doubt: siteClock.doubt() }) }
+}
+
+/** Returns false if a daemon that starts now would doubt the system clock because of its record. */
+export function isClockConfirmed(directory: string): boolean {
+  return !offlineClock(storedRecord(directory)).status().step
+}
+
+function offlineClock(record: ClockRecord | undefined) {
+  const ignore = (): void => undefined
+  const ports = { ...machineClocks(), peerTimes: () => [], save: ignore, changed: ignore }
+  return openSiteClock(record, ports)
 }

@@ -1,10 +1,11 @@
-// Follows "Upgrade" and "Downgrade" of docs/OPERATING.md with the package and the archive of 0.3.0,
+// Follows "Upgrade" and "Downgrade" of docs/OPERATING.md with this package and that of 0.4.0,
 // while own and guest jobs are running, queued and held. a.example has the embedded executor, and
 // b.example has Slurm and job accounts.
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { overflowPaths, type OverflowSettings } from '../../cli/overflow/settings.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import { bootMachine } from '../campus/machine.ts'
@@ -14,7 +15,7 @@ import { assert, eventually, suite, type Context } from '../harness.ts'
 import { buildPackages, preparePackageHost } from '../manual/packages.ts'
 import { openTerminal, type Terminal } from '../manual/terminal.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
-import { allReleased, checkout, programOf } from '../released/versions.ts'
+import { checkout, named, programOf } from '../released/versions.ts'
 
 type Site = Terminal & { readonly name: string }
 
@@ -22,28 +23,48 @@ const t = suite('upgrade and downgrade as in docs/OPERATING.md')
 const settings = '--set api.socket_mode=0660 --set market.window=15s --set "tariff.task=1 cr"'
 /** The test cannot know the directories of tasks, which all see /etc. */
 const gate = '/etc/gate'
+const overflow = {
+  partition: 'grid',
+  nodes: ['grid1'],
+  port: 1,
+  cpusPerNode: 1,
+  proxiesMax: 1,
+  proxiesPerUserMax: 1,
+  launcher: '/usr/bin/gridnode',
+  directory: '/srv/gridnode',
+  searchPath: '/usr/bin',
+} satisfies OverflowSettings
 
-/** Builds the archive with the release's own sources and script. */
-function releasedArchive(ctx: Context): string {
-  const version = allReleased.find(({ name }) => name === '3')!
+/** Builds the DEB with the release's own sources and script. */
+function releasedPackage(ctx: Context): string {
+  const version = named('4')
   const root = join(ctx.tmp(), 'release')
   const modules = realpathSync(join(dirname(dirname(programOf(ctx, version))), 'node_modules'))
   mkdirSync(root)
   execFileSync('git', ['-C', checkout, 'archive', '--output', `${root}.tar`, version.commit])
   execFileSync('tar', ['-xf', `${root}.tar`, '-C', root])
   symlinkSync(modules, join(root, 'node_modules'))
-  return execFileSync(process.execPath, ['cli/build/archive.ts'], {
-    cwd: root,
-    encoding: 'utf8',
-  }).trim()
+  const build = `import { stageProgram } from './cli/build/archive.ts'
+    import { writePackages } from './cli/build/packages.ts'
+    const [directory, scratch] = process.argv.slice(1)
+    const options = { directory, formats: ['deb'], isCompressed: false }
+    console.log(writePackages(await stageProgram(process.cwd(), scratch), options).deb)`
+  return execFileSync(
+    process.execPath,
+    ['--input-type=module', '-e', build, ctx.tmp(), ctx.tmp()],
+    {
+      cwd: root,
+      encoding: 'utf8',
+    },
+  ).trim()
 }
 
-/** Sets both sites up as the manual of 0.3.0 did. */
+/** Sets both sites up with 0.4.0. */
 async function openSites(ctx: Context): Promise<[Site, Site]> {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
   requireNamespaces(ctx)
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
-  const files = [releasedArchive(ctx), (await buildPackages(ctx, ['deb'])).deb]
+  const files = [releasedPackage(ctx), (await buildPackages(ctx, ['deb'])).deb]
   const network = openStar(ctx, ['a', 'b'])
   const boot = async (hostname: string): Promise<Site> => {
     const plan = {
@@ -55,12 +76,10 @@ async function openSites(ctx: Context): Promise<[Site, Site]> {
     const root = (await bootMachine(ctx, plan)).account('root')
     await preparePackageHost(root, files)
     await root.run(`set -e
-      install -d /opt/gridnode && tar -xzf gridnode-*.tar.gz -C /opt/gridnode --strip-components=1
-      ln -s /opt/gridnode/cli/gridnode /usr/local/bin/
-      useradd --system --create-home gridnode && useradd --create-home --groups gridnode ada
-      install -d -o gridnode -g gridnode -m 700 /srv/gridnode /backup/gridnode
-      echo 'export GRIDNODE_DIR=/srv/gridnode' >/etc/profile.d/gridnode.sh
-      cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/`)
+      mkdir earlier current && mv gridnode_0.4.0-*.deb earlier && mv gridnode_*.deb current
+      apt-get install -y ./earlier/*.deb
+      useradd --create-home --groups gridnode ada
+      install -d -o gridnode -g gridnode -m 700 /backup/gridnode`)
     return {
       ...openTerminal(hostname, (script) => root.attempt(script)),
       name: `${hostname}.example`,
@@ -125,7 +144,7 @@ t(
     const jobs: { home: Site; host: Site; id: string }[] = []
     const submit = async (home: Site, host: Site, state: string, options = ''): Promise<string> => {
       const script = `id -un; ${state === 'done' ? '' : `until [ -e ${gate} ]; do sleep 1; done; `}echo ended`
-      const command = `gridnode submit --quiet -t 20m --memory 100MiB --sites ${host.name} ${options} -- sh -c '${script}'`
+      const command = `gridnode submit --quiet --no-share -t 40m --memory 100MiB --sites ${host.name} ${options} -- sh -c '${script}'`
       const id = (await home.run('ada', command)).trim()
       jobs.push({ home, host, id })
       if (state !== 'held') await until(home, id, state)
@@ -133,8 +152,12 @@ t(
     }
     const follow = async (heading: string, isReleased: boolean): Promise<void> => {
       for (const site of [b, a]) {
+        await site.quietly(
+          'root',
+          `rm -f *.deb && ln ${isReleased ? 'earlier' : 'current'}/*.deb .`,
+        )
         await site.follow(heading)
-        assert.equal((await site.run('ada', 'gridnode version')).includes('0.3.0'), isReleased)
+        assert.equal((await site.run('ada', 'gridnode version')).includes('0.4.0'), isReleased)
       }
     }
     const checkJobs = async (): Promise<void> => {
@@ -154,29 +177,65 @@ t(
     await submit(a, b, 'running')
     await submit(b, a, 'running')
     const held = [await submit(b, b, 'held', '--hold')]
+    const cores = (await b.quietly('root', 'sinfo -h -o %c')).trim()
+    await b.run('ada', 'gridnode compat --flavor slurm bin && mkdir early late native')
+    const sbatch = async (name: string, wait = ''): Promise<string> => {
+      const submitted = `../bin/sbatch --parsable -J ${name} -o out -t 40 --mem 100 --wrap '${wait}echo batch | tee -a result'`
+      return (
+        await b.run('ada', `cd ${name} && GRIDNODE_BATCH_OPTIONS=--sites=${b.name} ${submitted}`)
+      ).trim()
+    }
+    const returned = async (name: string): Promise<void> => {
+      await until(b, name, 'done')
+      const read = `bin/sacct >/dev/null && cat ${name}/result ${name}/out`
+      assert.equal(await eventually(() => b.run('ada', read)), 'batch\nbatch\n')
+    }
+    await sbatch('early', `until [ -e ${gate} ]; do sleep 1; done; `)
+    await until(b, 'early', 'running')
+    await submit(a, b, 'queued', `--cores ${cores}`)
+
     await follow('Upgrade', false)
-    for (const site of [a, b]) await site.follow('Backups')
+    for (const site of [a, b]) await site.quietly('root', `touch ${gate}`)
+    await returned('early')
+    for (const { home, id } of jobs) if (!held.includes(id)) await until(home, id, 'done')
+    for (const site of [a, b]) await site.quietly('root', `rm ${gate}`)
+    await b.run('gridnode', `echo 'accounts.in_place = true' >/srv/gridnode/init-defaults.toml`)
+    await b.run('root', 'systemctl restart gridnode')
+    await b.run('ada', 'gridnode compat --flavor slurm bin')
+    const native = await sbatch('native', `until [ -e ${gate}-native ]; do sleep 1; done; `)
+    await b.run('root', 'systemctl stop gridnode')
+    await b.quietly(
+      'root',
+      `install -D /dev/stdin ${overflowPaths.settings} <<<'${JSON.stringify(overflow)}'`,
+    )
+    const blocked = await b.attempt('gridnode', 'gridnode admin downgrade')
+    assert.equal(blocked.code, 1)
+    assert.match(blocked.out, `(job ${native} of the scheduler`)
+    assert.match(blocked.out, /^Blocked: .* partition:\n {4}grid$/m)
+    await b.run(
+      'root',
+      `rm ${overflowPaths.settings}; touch ${gate}-native; systemctl start gridnode`,
+    )
+    await returned('native')
+    await submit(a, b, 'running')
     await submit(b, b, 'done')
     await submit(b, b, 'running')
-    await submit(b, a, 'running', '--no-share')
+    await submit(b, a, 'running')
     await submit(a, a, 'running')
-    held.push(await submit(b, a, 'held', '--hold --no-share'))
-    const cores = (await b.quietly('root', 'sinfo -h -o %c')).trim()
-    await submit(a, b, 'queued', `--no-share --cores ${cores}`)
-    await b.run('ada', 'gridnode compat --flavor slurm bin && mkdir work')
-    const sbatch = `cd work && GRIDNODE_BATCH_OPTIONS=--sites=${b.name} ../bin/sbatch --parsable -H -t 5 --wrap 'echo batch | tee result'`
-    const batch = (await b.run('ada', sbatch)).trim()
+    held.push(await submit(b, a, 'held', '--hold'))
+    await submit(a, b, 'queued', `--cores ${cores}`)
     const squeue = "squeue -h -S i -o '%i %u %T'"
     const queue = await b.run('root', squeue)
 
     await follow('Downgrade', true)
     assert.equal(await b.run('root', squeue), queue)
     for (const id of held) await b.run('ada', `gridnode release ${id}`)
-    await b.run('ada', `bin/scontrol release ${batch}`)
+    // The wrappers and the user's records are those of the newer version.
+    await sbatch('late')
     for (const site of [a, b]) await site.quietly('root', `touch ${gate}`)
     await checkJobs()
-    const returned = `bin/squeue >/dev/null && cat work/result work/slurm-${batch}.out`
-    assert.equal(await eventually(() => b.run('ada', returned)), 'batch\nbatch\n')
+    for (const name of ['native', 'late']) await returned(name)
+    await b.run('ada', 'gridnode why native && gridnode job purge native')
 
     await follow('Upgrade', false)
     await submit(a, b, 'done')

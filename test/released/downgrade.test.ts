@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
   mkdirSync,
+  readdirSync,
   readFileSync,
   readlinkSync,
   renameSync,
@@ -18,14 +19,15 @@ import { newKeys } from '../../node/config/downgrade/released-config.ts'
 import * as reference from '../../node/config/reference.ts'
 import { droppedTables, suspendedTables } from '../../node/downgrade/convert.ts'
 import { previousRelease } from '../../node/downgrade/downgrade.ts'
+import type { Finding } from '../../node/downgrade/findings.ts'
 import * as keyspace from '../../node/store/keyspace.ts'
-import { releasedPath } from '../../protocol/api/config-aliases.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { gridnode, gridnodeAs, run } from '../e2e/command.ts'
 import { ended, entriesOf, settled, untilJob, waitForLinks } from '../e2e/federation.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { allReleased, available, programOf } from './versions.ts'
+import { allReleased, available, lastBefore, programOf } from './versions.ts'
 
 const t = suite('downgrade to the previous release')
 const options = [
@@ -41,11 +43,10 @@ for (const version of available(...previous)) {
     const root = dirname(dirname(programOf(ctx, version)))
     const { storedTables } = (await import(join(root, 'node/store/keyspace.ts'))) as typeof keyspace
     const known = new Set([...storedTables, ...droppedTables, ...suspendedTables])
-    assert.equal(keyspace.storedTables.filter((table) => !known.has(table)).toSorted(), [
-      'accountHistory',
-      'archive',
-      'usageErasures',
-    ])
+    assert.equal(
+      keyspace.storedTables.filter((table) => !known.has(table)),
+      [],
+    )
     const { configKeys } = (await import(
       join(root, 'node/config/reference.ts')
     )) as typeof reference
@@ -53,12 +54,9 @@ for (const version of available(...previous)) {
     const released = new Set(configKeys().map(pathOf))
     const unknown = reference
       .configKeys()
-      .filter((key) => !newKeys.has(key.section) && !newKeys.has(pathOf(key)))
-      .map((key) => releasedPath(pathOf(key).split('.')).join('.'))
-    assert.equal(
-      unknown.filter((key) => !released.has(key)),
-      [],
-    )
+      .map(pathOf)
+      .filter((key) => !released.has(key))
+    assert.equal([...new Set(unknown)].toSorted(), [...newKeys.keys()].toSorted())
   })
 
   t(
@@ -85,8 +83,14 @@ cat input
       const submit = async (home: Site, host: Site, gate: string, ...more: string[]) => {
         const name = `job-${jobs.length}`
         writeFileSync(join(folder, 'input'), name)
-        const words = ['--quiet', '--walltime=30m', '--in=input', `--sites=${host.name}`, ...more]
-        if (home !== old) words.push('--no-share')
+        const words = [
+          '--quiet',
+          '--walltime=30m',
+          '--in=input',
+          '--no-share',
+          `--sites=${host.name}`,
+          ...more,
+        ]
         const id = await ada(home, 'submit', ...words, 'task.sh', name, gate)
         jobs.push({ id, name, isGuest: home === peer, isPaid: home !== host })
         return id
@@ -111,7 +115,7 @@ cat input
         mkdirSync(join(folder, 'etc/gridnode.d'), { recursive: true, mode: 0o700 })
         renameSync(link, deployed)
         symlinkSync(deployed, link)
-        const fragment = 'user.ada.allocation = "777 cr a month"\ndata.no_export = ["/patients"]\n'
+        const fragment = 'user.ada.allocation = "777 cr a month"\ncredit.require_approval = true\n'
         writeFileSync(join(folder, 'etc/gridnode.d/limits.toml'), fragment, { mode: 0o600 })
       })
 
@@ -125,6 +129,9 @@ cat input
       const year = new Date().getUTCFullYear()
       const grant = `--project=grant --member=bob --amount=555 --start=${year}-01-01 --end=${year + 1}-12-31`
       await ada(current, 'billing', 'allocation', 'set', ...grant.split(' '))
+      const more = `--project=grant --add --amount=111 --start=${year}-01-01 --end=${year}-12-31`
+      await ada(current, 'billing', 'allocation', 'set', ...more.split(' '))
+      await ada(current, 'sites', 'federation', 'policy', `--governor=${peer.name}`)
       await ada(peer, 'drain')
       await submit(current, peer, '.')
       const command = ['admin', 'downgrade', '--dir', directory]
@@ -133,11 +140,18 @@ cat input
       await swap(current, old, async () => {
         const blocked = await gridnode(...command)
         assert.equal(blocked.code, 1, blocked.err)
-        assert.match(blocked.out, /^Blocked: [^]*^ {4}data\.no_export$[^]*--accept=config_limits/m)
+        assert.match(
+          blocked.out,
+          /^Blocked: [^]*^ {4}credit\.require_approval$[^]*--accept=config_limits/m,
+        )
         assert.match(blocked.out, /^ {4}project grant$/m)
-        command.push('--accept=config_limits,allocations')
-        assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.3\.0/)
-        assert.match((await run(old.program, ['start', '--dir', directory])).err, /version is 2/)
+        // The last codes are those of 0.4.0.
+        command.push(
+          '--accept=config_limits,allocations,governance',
+          '--accept=platform,downtime,tokens,assignments,usage,memory',
+        )
+        assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.4\.0/)
+        assert.match((await run(old.program, ['start', '--dir', directory])).err, /version is 3/)
         const child = spawn(program, command, { stdio: 'ignore' })
         const commits = watch(join(directory, 'db.commits'), () => child.kill('SIGKILL'))
         await once(child, 'exit').finally(() => commits.close())
@@ -164,15 +178,124 @@ cat input
       await ada(old, 'ledger', 'snapshot')
       await bothVerify(pair)
 
-      await swap(old, current)
+      // The previous release can go back further.
+      const older = siteAt(ctx, old.name, directory, [], programOf(ctx, lastBefore('4')))
+      await swap(old, older, async () => {
+        const ran = await run(old.program, [...command.slice(0, 4), '--accept=allocations'])
+        assert.equal(ran.code, 0, ran.out + ran.err)
+      })
+      await swap(older, current)
       assert.equal(readlinkSync(link), deployed)
-      assert.match(await ada(current, 'billing', 'allocation', 'show', '--project=grant'), /555/)
+      assert.match(await ada(current, 'billing', 'allocation', 'show', '--project=grant'), /666/)
+      assert.match(await ada(current, 'sites', 'federation'), /governors +today/)
+      assert.equal(await ada(current, 'logs', '100000001'), 'job-3')
       writeFileSync(join(folder, 'last-gate'), '')
       await check(current, jobs.slice(0, 6))
       const starts = readFileSync(join(folder, 'starts'), 'utf8').trim().split('\n')
       assert.equal(starts.toSorted(), jobs.map(({ name }) => name).toSorted())
       const payments = (await entriesOf(current)).filter(({ kind }) => kind === 'accept')
       assert.equal(payments.length, jobs.filter(({ isPaid }) => isPaid).length)
+    },
+  )
+
+  t(
+    "each version copies back the other's batch jobs, unless that could delete files",
+    async (ctx) => {
+      const sandboxed = options.filter((one) => !one.includes('sandbox'))
+      const pair = await openPair(ctx, version, { earlier: sandboxed, today: sandboxed })
+      const { folder, earlier: old, today: peer } = pair
+      const current = siteAt(ctx, old.name, old.directory)
+      const as = (site: Site, name: string, words: string[], host = peer) => {
+        const env = {
+          GRIDNODE_USER_KEY: join(folder, 'key'),
+          GRIDNODE_BATCH_OPTIONS: `--sites=${host.name}`,
+          GRIDNODE_BATCH_HELPER: 'off',
+          XDG_STATE_HOME: join(folder, `state-${name}`),
+        }
+        return run(site.program, words.toSpliced(1, 0, '--dir', site.directory), {
+          env,
+          cwd: join(folder, name),
+        })
+      }
+      const ids = new Map<string, string>()
+      const start = async (home: Site, host: Site, name: string): Promise<void> => {
+        mkdirSync(join(folder, name))
+        for (const file of ['input', 'log']) writeFileSync(join(folder, name, file), 'sent\n')
+        const script =
+          "trap 'echo ran >>log; echo ended; exit 0' USR1; echo ready; while :; do sleep 1 & wait; done 2>/dev/null"
+        const sbatch = `compat --as slurm/sbatch -- -t 20 -o out -J ${name} --wrap`.split(' ')
+        const ran = await as(home, name, [...sbatch, script], host)
+        assert.equal(ran.code, 0, ran.err)
+        ids.set(
+          name,
+          (JSON.parse((await as(home, name, ['status', '--json', name])).out) as JobDetail).job,
+        )
+        await eventually(async () => (await as(home, name, ['logs', name])).out.includes('ready'))
+      }
+      const finish = async (home: Site, name: string): Promise<void> => {
+        const ran = await as(
+          home,
+          name,
+          `compat --as slurm/scancel -- -b -s USR1 -n ${name}`.split(' '),
+        )
+        assert.equal(ran.code, 0, ran.err)
+        assert.equal((await ended(home, ids.get(name)!)).state, 'done')
+      }
+      const copyBack = async (home: Site, name: string): Promise<void> => {
+        const { err } = await as(home, name, ['compat', '--as', 'slurm/sacct', '--'])
+        const files = readdirSync(join(folder, name)).map((file) => [
+          file,
+          readFileSync(join(folder, name, file), 'utf8'),
+        ])
+        assert.equal(
+          Object.fromEntries(files),
+          { input: 'sent\n', log: 'sent\nran\n', out: 'ready\nended\n' },
+          `${name}: ${err}`,
+        )
+      }
+      const blockers = async (...words: string[]): Promise<string[]> => {
+        await current.stop()
+        const { out } = await gridnode('downgrade', '--json', '--dir', old.directory, ...words)
+        return (JSON.parse(out) as { blockers: Finding[] }).blockers.map(({ code }) => code)
+      }
+      const cross = async (from: Site, to: Site, label: string, swap: () => Promise<void>) => {
+        await start(from, peer, `${label}-ended`)
+        await finish(from, `${label}-ended`)
+        await start(from, peer, `${label}-own`)
+        await start(peer, from, `${label}-guest`)
+        await swap()
+        await to.start()
+        await waitForLinks({ sites: [to, peer] })
+        await copyBack(to, `${label}-ended`)
+        for (const [home, name] of [
+          [to, 'own'],
+          [peer, 'guest'],
+        ] as const) {
+          await finish(home, `${label}-${name}`)
+          await copyBack(home, `${label}-${name}`)
+        }
+      }
+
+      await cross(old, current, 'up', async () => {
+        await old.stop()
+        writeFileSync(join(old.directory, 'init-defaults.toml'), 'accounts.in_place = true')
+      })
+      await start(current, current, 'in-place')
+      await finish(current, 'in-place')
+      assert.equal(await blockers('--accept=copy_back'), ['in_place'])
+      await current.start()
+      await waitForLinks({ sites: [current, peer] })
+      await as(current, 'in-place', ['wait', 'in-place'])
+      await cross(current, old, 'down', async () => {
+        assert.equal(await blockers(), ['copy_back', 'outside_writes'])
+        writeFileSync(join(old.directory, 'clock'), '{"epochMs":1,"boot":"","uptimeMs":0}')
+        assert.equal(await blockers('--accept=copy_back,outside_writes'), ['clock'])
+        assert.equal(await blockers('--accept=copy_back,outside_writes,clock'), [])
+      })
+      await copyBack(old, 'in-place')
+      await settled({ sites: [old, peer] })
+      await bothVerify(pair)
+      assert.equal((await entriesOf(old)).filter(({ kind }) => kind === 'accept').length, 6)
     },
   )
 }

@@ -13,7 +13,7 @@ import { assert, suite } from '../harness.ts'
 import { newIdentity } from '../node/api/revoked-callers.ts'
 import { randomBytes } from '../seed.ts'
 import { jobWith } from '../sim/actors/users.ts'
-import { available, lastBefore, programOf } from './versions.ts'
+import { available, lastBefore, named, programOf } from './versions.ts'
 
 const t = suite('job history of released gridnode versions')
 const name = 'a.example' as SiteName
@@ -108,8 +108,10 @@ for (const version of available(lastBefore('4'))) {
       const refused = await run(old, ['start', '--dir', directory])
       assert.match(refused.err, /layout version is 2/)
 
-      const converted = await ada(today, 'admin', 'downgrade')
-      assert.equal(converted.code, 0, converted.out + converted.err)
+      for (const own of [today.program, programOf(ctx, named('4'))]) {
+        const converted = await run(own, ['admin', 'downgrade', '--dir', directory])
+        assert.equal(converted.code, 0, converted.out + converted.err)
+      }
       await earlier.start()
       const after = await allJobs(earlier)
       assert.equal([after.slice(0, -1), after.at(-1)?.job], [before.slice(0, -1), job])

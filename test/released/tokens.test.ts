@@ -11,7 +11,7 @@ import { siteAt, type Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { openPair, type Pair } from './pair.ts'
-import { available, lastBefore, programOf, since, type Released } from './versions.ts'
+import { available, lastBefore, named, programOf, since, type Released } from './versions.ts'
 
 const t = suite('tokens with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
@@ -112,7 +112,9 @@ for (const version of available(lastBefore('4'))) {
       const as = await withToken(folder, today, 'allocations')
       const job = (await as('own', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
       await today.stop()
-      assert.match((await as('own', today, 'downgrade')).out, 'token portal of ada')
+      assert.equal((await as('own', today, 'downgrade')).code, 0)
+      const { out } = await run(programOf(ctx, named('4')), ['downgrade', '--dir', today.directory])
+      assert.match(out, 'token portal of ada')
       await earlier.start()
       assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /revoked/)
       assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)

@@ -35,6 +35,10 @@ export const released = allReleased.filter((version, at) => {
   return !isQuick && (at === 0 || milestones.some((name) => lastBefore(name) === version))
 })
 
+export function named(name: string): Released {
+  return allReleased[indexOf(name)]!
+}
+
 /** Whether `version` is older than the version called `name`, and so lacks what that one added. */
 export function predates(version: Released, name: string): boolean {
   return indexOf(version.name) < indexOf(name)

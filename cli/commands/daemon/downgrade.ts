@@ -3,6 +3,7 @@
 import { rejectWords } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
+import { readSettings } from '../../overflow/settings.ts'
 
 interface Finding {
   readonly code: string
@@ -18,9 +19,9 @@ const namesShownMax = 20
 export const downgrade: Command = {
   usage: ['[options]'],
   about:
-    'Converts the data directory so that gridnode 0.3.0 opens it with the same ledger and jobs. ' +
+    'Converts the data directory so that gridnode 0.4.0 opens it with the same ledger and jobs. ' +
     "Run it as the daemon's account while the daemon and its standby are stopped. It lists what " +
-    'is lost. If 0.3.0 would misread a job or ignore a limit, it names them, changes nothing ' +
+    'is lost. If 0.4.0 would misread a job or ignore a limit, it names them, changes nothing ' +
     'and exits with 1.',
   options: {
     'dry-run': { kind: 'flag', help: 'only list what blocks the downgrade or is lost' },
@@ -32,9 +33,9 @@ export const downgrade: Command = {
   },
   examples: [['gridnode admin downgrade --dry-run', 'check whether the site can be downgraded']],
   notes:
-    'After an interruption, repeat the command. If 0.3.0 cannot read the configuration, the ' +
-    "data directory's gridnode.toml is set aside and replaced with a translation. Starting this " +
-    'version upgrades the site again and puts the original back.',
+    'After an interruption, repeat the command. Configuration files with newer keys are set ' +
+    'aside and replaced with translations. Starting this version upgrades the site again and ' +
+    "puts the originals back. To go back further, then run the older version's command.",
   run: runDowngrade,
 }
 
@@ -42,9 +43,9 @@ async function runDowngrade(context: Context): Promise<number> {
   const { args, directory, terminal, json } = context
   rejectWords(args)
   const site = await import('../../../node/downgrade/downgrade.ts')
-  const { version, acceptableCodes } = site.previousRelease
+  const { version, acceptableCodes, formerCodes } = site.previousRelease
   const accepted = args.list('accept').flatMap((codes) => codes.split(','))
-  const unknown = accepted.find((code) => !acceptableCodes.includes(code))
+  const unknown = accepted.find((code) => ![...acceptableCodes, ...formerCodes].includes(code))
   if (unknown !== undefined) {
     throw usageFailure(`--accept: expected one of ${acceptableCodes.join(', ')}, got '${unknown}'`)
   }
@@ -52,11 +53,14 @@ async function runDowngrade(context: Context): Promise<number> {
     directory,
     accepted,
     isDryRun: args.flag('dry-run'),
-    async onPlan({ blockers, losses, replacesConfig }) {
+    overflowPartition: readSettings()?.partition,
+    async onPlan({ blockers, losses, replacedFiles: names }) {
       if (json) return
       const paragraphs = [
         ...losses.map((one) => findingText('Loss', one)),
-        ...(replacesConfig ? [configNote] : []),
+        ...(names.length > 0
+          ? [findingText('Config', { text: configNote, names, count: names.length })]
+          : []),
         ...blockers.map((one) => findingText('Blocked', one) + remedyText(one)),
       ]
       await terminal.out.write(paragraphs.map((text) => `${text}\n`).join(''))
@@ -72,10 +76,10 @@ async function runDowngrade(context: Context): Promise<number> {
 }
 
 const configNote =
-  "Config: a translation replaces the data directory's gridnode.toml until the next\n" +
-  '  upgrade. Changes to the original and to gridnode.d have no effect until then.\n'
+  'Translations replace these files until the next upgrade. If one is a link, changes to its ' +
+  'target and to the gridnode.d beside that have no effect until then'
 
-function findingText(label: string, { text, names, count }: Finding): string {
+function findingText(label: string, { text, names, count }: Omit<Finding, 'code'>): string {
   const more = count > namesShownMax ? [`and ${count - namesShownMax} more; see --json`] : []
   const items = [...names.slice(0, namesShownMax), ...more]
   return (

@@ -8,7 +8,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { availableParallelism } from 'node:os'
 import { join, resolve } from 'node:path'
 import { loadConfig } from '../../../node/config/config.ts'
-import { originalConfigPath } from '../../../node/config/downgrade/saved-config.ts'
 import { readDescendants } from '../../../node/scheduler/processes/process-table.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { run } from '../../e2e/command.ts'
@@ -41,7 +40,7 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   }
   const jobs = resolve(
     host.directory,
-    loadConfig(originalConfigPath(host.directory)).config.staging.jobsDirectory,
+    loadConfig(join(host.directory, 'gridnode.toml')).config.staging.jobsDirectory,
   )
   const tranches = () => readdirSync(jobs).filter((name) => /^[0-9a-f]{16}/.test(name))
   const runIn = async (cwd: string): Promise<void> => {
