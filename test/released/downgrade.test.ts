@@ -151,7 +151,6 @@ cat input
           '--accept=platform,downtime,tokens,assignments,usage,memory',
         )
         assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.4\.0/)
-        assert.match((await run(old.program, ['start', '--dir', directory])).err, /version is 3/)
         const child = spawn(program, command, { stdio: 'ignore' })
         const commits = watch(join(directory, 'db.commits'), () => child.kill('SIGKILL'))
         await once(child, 'exit').finally(() => commits.close())
@@ -208,7 +207,9 @@ cat input
       const as = (site: Site, name: string, words: string[], host = peer) => {
         const env = {
           GRIDNODE_USER_KEY: join(folder, 'key'),
-          GRIDNODE_BATCH_OPTIONS: `--sites=${host.name}`,
+          // A job that starts later gets a snapshot, even if it then runs in place.
+          GRIDNODE_BATCH_OPTIONS:
+            host === site ? '--policy=cheapest --begin=now+1' : `--sites=${host.name}`,
           GRIDNODE_BATCH_HELPER: 'off',
           XDG_STATE_HOME: join(folder, `state-${name}`),
         }
@@ -276,13 +277,16 @@ cat input
         }
       }
 
+      const defaults = join(old.directory, 'init-defaults.toml')
       await cross(old, current, 'up', async () => {
         await old.stop()
-        writeFileSync(join(old.directory, 'init-defaults.toml'), 'accounts.in_place = true')
+        writeFileSync(defaults, 'accounts.in_place = true')
       })
       await start(current, current, 'in-place')
       await finish(current, 'in-place')
       assert.equal(await blockers('--accept=copy_back'), ['in_place'])
+      rmSync(defaults)
+      assert.match((await run(old.program, ['start', '--dir', old.directory])).err, /version is 3/)
       await current.start()
       await waitForLinks({ sites: [current, peer] })
       await as(current, 'in-place', ['wait', 'in-place'])
