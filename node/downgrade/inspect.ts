@@ -34,7 +34,7 @@ async function* inspectJob({ store }: Site, job: Job): AsyncIterable<Found> {
   const signed = (await find(store, 'jobNotes', id))!.document
   const document = { ...signed, ...(await find(store, 'jobOrders', id))?.changed }
   const features: string[] = []
-  if ('proxy' in job) features.push(`forwarded for Slurm job ${number}`)
+  if (job.proxy) features.push(`forwarded for Slurm job ${job.proxy.id}`)
   if (job.native) features.push(`job ${job.native.id} of the scheduler`)
   if (document.as_owner) features.push('runs in place')
   if (job.total > 1 && isSerialArray(signed)) features.push('its tasks pass on their files')
@@ -61,7 +61,8 @@ async function* inspectCopyBack({ store }: Site, job: Job): AsyncIterable<Found>
 
 async function mayRunInPlace(store: Store, id: string): Promise<boolean> {
   const control = await find(store, 'jobOrders', id)
-  return Boolean(control?.changed.as_owner ?? (await find(store, 'jobs', id))?.native)
+  const { native, proxy } = (await find(store, 'jobs', id)) ?? {}
+  return (control?.changed.as_owner ?? native ?? proxy?.returnedBecause) !== undefined
 }
 
 async function* inspectHome({ store }: Site): AsyncIterable<Found> {

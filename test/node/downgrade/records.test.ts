@@ -146,8 +146,14 @@ t('what 0.4.0 would misread is named, and ordinary jobs are not', async (ctx) =>
   const [state, native] = [{ kind: 'ended' }, { id: 7, away: [[0, 0]] }]
   const cases: [pair.Site, Table, object, ...string[]][] = [
     [home, 'jobs', { native }, `jobs: ${own} (job 7 of the scheduler)`],
-    [home, 'jobs', { proxy: {}, number: 7 }, `jobs: ${own} (forwarded for Slurm job 7)`],
+    [home, 'jobs', { proxy: { id: 7 } }, `jobs: ${own} (forwarded for Slurm job 7)`],
     [home, 'jobs', { state, native }, `in_place: ${own}`],
+    [
+      home,
+      'jobs',
+      { state, proxy: { returnedBecause: 'a' }, copyBack: { complete: 0 } },
+      `in_place: ${own}`,
+    ],
     [home, 'jobs', { state, native, isPurged: true }],
     [home, 'jobs', { state, native, copyBack: { complete: 1 } }],
     [home, 'jobs', { state, copyBack: { complete: 0 } }, `copy_back: ${own}`],
