@@ -29,8 +29,8 @@ interface DowngradeOptions {
   readonly isDryRun: boolean
   /** The codes of the findings that are accepted as losses. */
   readonly accepted: readonly string[]
-  /** Present if overflow is set up on this machine. */
-  readonly overflowPartition?: string | undefined
+  /** The settings file of overflow, if that is set up on this machine. */
+  readonly overflowSettings?: string | undefined
   /** Called before anything changes. */
   readonly onPlan?: (plan: DowngradePlan) => Promise<void>
 }
@@ -61,7 +61,7 @@ export async function downgrade(
     yield* differences
     // A personal site on the proxy machine does not serve the partition.
     const mayForward = !accounts.ownSites?.length
-    if (mayForward && options.overflowPartition) yield ['overflow', options.overflowPartition]
+    if (mayForward && options.overflowSettings) yield ['overflow', options.overflowSettings]
     if (!isClockConfirmed(directory)) yield ['clock', timeText(nowEpochMs)]
     const usesApptainer = 'apptainer' in scheduler
     yield* inspectRecords({ store, jobsDirectory, usesApptainer, nowEpochMs })

@@ -23,7 +23,7 @@ const drain = "drain the site and let them finish, or use 'gridnode admin guests
 
 const kinds = {
   overflow: {
-    text: '0.4.0 cannot forward the jobs of this Slurm partition',
+    text: 'Overflow is set up, and 0.4.0 cannot forward jobs',
     remedy:
       "let its jobs finish, run 'gridnode overflow remove' as root, and follow its instructions",
   },

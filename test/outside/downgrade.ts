@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { overflowPaths, type OverflowSettings } from '../../cli/overflow/settings.ts'
+import { overflowPaths } from '../../cli/overflow/settings.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import { bootMachine } from '../campus/machine.ts'
@@ -23,17 +23,6 @@ const t = suite('upgrade and downgrade as in docs/OPERATING.md')
 const settings = '--set api.socket_mode=0660 --set market.window=15s --set "tariff.task=1 cr"'
 /** The test cannot know the directories of tasks, which all see /etc. */
 const gate = '/etc/gate'
-const overflow = {
-  partition: 'grid',
-  nodes: ['grid1'],
-  port: 1,
-  cpusPerNode: 1,
-  proxiesMax: 1,
-  proxiesPerUserMax: 1,
-  launcher: '/usr/bin/gridnode',
-  directory: '/srv/gridnode',
-  searchPath: '/usr/bin',
-} satisfies OverflowSettings
 
 /** Builds the DEB with the release's own sources and script. */
 function releasedPackage(ctx: Context): string {
@@ -204,14 +193,11 @@ t(
     await b.run('ada', 'gridnode compat --flavor slurm bin')
     const native = await sbatch('native', `until [ -e ${gate}-native ]; do sleep 1; done; `)
     await b.run('root', 'systemctl stop gridnode')
-    await b.quietly(
-      'root',
-      `install -D /dev/stdin ${overflowPaths.settings} <<<'${JSON.stringify(overflow)}'`,
-    )
+    await b.quietly('root', `install -D /dev/null ${overflowPaths.settings}`)
     const blocked = await b.attempt('gridnode', 'gridnode admin downgrade')
     assert.equal(blocked.code, 1)
     assert.match(blocked.out, `(job ${native} of the scheduler`)
-    assert.match(blocked.out, /^Blocked: .* partition:\n {4}grid$/m)
+    assert.match(blocked.out, /^Blocked: Overflow is set up/m)
     await b.run(
       'root',
       `rm ${overflowPaths.settings}; touch ${gate}-native; systemctl start gridnode`,

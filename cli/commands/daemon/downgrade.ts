@@ -1,9 +1,10 @@
 // `gridnode admin downgrade`: converts the data directory of a stopped site for the previous release.
 
+import { existsSync } from 'node:fs'
 import { rejectWords } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { readSettings } from '../../overflow/settings.ts'
+import { overflowPaths } from '../../overflow/settings.ts'
 
 interface Finding {
   readonly code: string
@@ -53,7 +54,7 @@ async function runDowngrade(context: Context): Promise<number> {
     directory,
     accepted,
     isDryRun: args.flag('dry-run'),
-    overflowPartition: readSettings()?.partition,
+    overflowSettings: existsSync(overflowPaths.settings) ? overflowPaths.settings : undefined,
     async onPlan({ blockers, losses, replacedFiles: names }) {
       if (json) return
       const paragraphs = [
