@@ -5,12 +5,12 @@
 
 import { clock } from '../../../node/system/clock.ts'
 import { messageOf } from '../../../node/system/failure.ts'
-import { isMovable, lateTasks, nextUser } from './candidates.ts'
+import { isBarred, isMovable, lateTasks, nextUser } from './candidates.ts'
 import { sum } from './gate.ts'
 import { isOptedIn, readEnrolled, readOwner, type Owner } from './opt-in.ts'
 import { byTurn, placeOf } from './place.ts'
 import { recordReturn } from './returns.ts'
-import { nameOf, readJobs, setPartitions, type QueuedJob } from './slurm.ts'
+import { nameOf, readJobs, setPartitions, updateJob, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Move, type Service } from './state.ts'
 
 interface Automatic {
@@ -59,7 +59,8 @@ export function openAutomatic(service: Service): () => Promise<void> {
     for (const [key, until] of pauses) if (until <= nowSeconds()) pauses.delete(key)
     for (const move of service.records.moves) {
       const isOver =
-        move.since + startSecondsMax <= nowSeconds() || service.records.barred.has(move.arrayId)
+        move.since + startSecondsMax <= nowSeconds() ||
+        isBarred(move, service.records.barred, nowSeconds())
       if (!isOver || service.signal.aborted) continue
       await service.attempt('withdraw a job', () => withdraw(service, move))
       // Slurm may have a reason that will persist, and other jobs can use the cores.
@@ -141,7 +142,7 @@ function turnsOf({ service, pauses, servedMs, untried }: Automatic, coresMax: nu
     (job) =>
       job.cores <= coresMax &&
       job.nodes <= settings.nodes.length &&
-      isMovable(job, settings.partition, records.barred) &&
+      isMovable(job, settings.partition, records.barred, now) &&
       !pauses.has(`user ${job.uid}`) &&
       !pauses.has(`job ${job.arrayId}`) &&
       !pauses.has(`quote ${kindOf(job)}`) &&
@@ -187,7 +188,11 @@ async function moveTask(
   if (tasks === undefined) return false
   // The list may be minutes old.
   const job = await readTask(service, { ...listed, tasks })
-  if (!job || kindOf(job) !== kind || !isMovable(job, settings.partition, records.barred))
+  if (
+    !job ||
+    kindOf(job) !== kind ||
+    !isMovable(job, settings.partition, records.barred, nowSeconds())
+  )
     return false
   const { arrayId, uid, cores, restarts } = job
   const since = nowSeconds()
@@ -195,6 +200,8 @@ async function moveTask(
   records.moves.add(move)
   records.save()
   try {
+    // A job without --time would take the limit of the proxy partition instead of the quoted one.
+    await updateJob(settings, move, `TimeLimit=${job.limitMinutes}`)
     await setPartitions(settings, move, [...job.partitions, settings.partition])
   } catch (error) {
     service.log(`job ${nameOf(move)} stays: ${messageOf(error)}`)

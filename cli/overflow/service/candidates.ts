@@ -2,18 +2,45 @@
 
 import type { QueuedJob } from './slurm.ts'
 
+/** The period after a return in which no task of the array is moved. */
+export interface Bar {
+  readonly arrayId: number
+  readonly until: number
+  readonly seconds: number
+}
+
+type Bars = ReadonlyMap<number, Bar>
+
+const firstBarSeconds = 600
 /** A job that would start at home within this time stays. */
-export const marginSeconds = 60
+const marginSeconds = 60
 
 /** Guest jobs are not portable, because the driver submits them with `--no-requeue`. */
-export function isMovable(job: QueuedJob, partition: string, barred: ReadonlySet<number>): boolean {
+export function isMovable(job: QueuedJob, partition: string, barred: Bars, now: number): boolean {
   return (
     job.isReady &&
     job.isPortable &&
     job.mark === undefined &&
     !job.partitions.includes(partition) &&
-    !barred.has(job.arrayId)
+    job.limitMinutes > 0 &&
+    !isBarred(job, barred, now)
   )
+}
+
+export function isBarred(
+  { arrayId }: Pick<QueuedJob, 'arrayId'>,
+  barred: Bars,
+  now: number,
+): boolean {
+  return (barred.get(arrayId)?.until ?? 0) > now
+}
+
+/** Tasks that return during a bar were moved before it, so they do not prolong it. */
+export function barAfterReturn(job: QueuedJob, barred: Bars, now: number): Bar {
+  const last = barred.get(job.arrayId)
+  if (last && last.until > now) return last
+  const seconds = last ? 2 * last.seconds : firstBarSeconds
+  return { arrayId: job.arrayId, until: now + seconds, seconds }
 }
 
 /**

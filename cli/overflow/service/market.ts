@@ -27,7 +27,6 @@ export interface Market {
 
 const rowsMax = 10_000
 const countMax = 2 ** 24
-const yearMinutes = 365 * 1_440
 
 export function openMarket(directory: string, stop: AbortSignal): Market {
   // This client has no key, and writes no file at the daemon's request.
@@ -106,10 +105,7 @@ function documentOf(user: string, job: QueuedJob, count: number) {
     memory_mib: nodes * chunk.memory_mib,
     ...(chunk.gpus > 0 && { gpus: nodes * chunk.gpus }),
     ...(nodes > 1 && { chunks: [chunk] }),
-    walltime_seconds:
-      limitMinutes > 0 && limitMinutes < yearMinutes
-        ? limitMinutes * 60
-        : jobDefaults.walltimeSeconds,
+    walltime_seconds: limitMinutes * 60,
     ...(projectPattern.test(job.account) && { project: job.account }),
     inputs: '',
     inputs_bytes: 0,

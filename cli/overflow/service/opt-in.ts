@@ -18,6 +18,13 @@ export interface Owner {
   readonly choice: Choice
 }
 
+interface Login {
+  readonly name: string
+  readonly uid: number
+  readonly gid: number
+  readonly home: string
+}
+
 const names = list(text({ bytesMax: 256, pattern: /^[^\s,]+$/ }), { max: 100_000 })
 const enrolledShape = openRecord({ users: names, accounts: names })
 
@@ -28,6 +35,7 @@ export type Enrolled = Shaped<typeof enrolledShape>
 export const choiceFile = '.config/gridnode/overflow'
 
 const timeoutMs = 5_000
+const env = { PATH: '/usr/bin:/bin' }
 
 export const enrolledFile = (state: string): string => join(state, 'service', 'opt-in.json')
 
@@ -57,14 +65,13 @@ export function isOptedIn(
  * cannot be read counts as `off`. Returns undefined for an unknown user.
  */
 export async function readOwner(user: number | string): Promise<Owner | undefined> {
-  const env = { PATH: '/usr/bin:/bin' }
-  const { code, stdout } = await run(['getent', 'passwd', '--', String(user)], { timeoutMs, env })
-  const [name, , uid, gid, , home] = stdout.split(':')
-  if (code !== 0 || !name || !home) return undefined
+  const login = await readLogin(user)
+  if (!login) return undefined
+  const { name, uid, gid, home } = login
   const script =
     'cd "$1" || exit; if [ -e "$2" ]; then [ -f "$2" ] && exec head -c 8 "$2"; else echo unset; fi'
   const reading = promisify(execFile)('/bin/sh', ['-c', script, 'sh', home, choiceFile], {
-    ...(process.getuid!() === 0 && { uid: Number(uid), gid: Number(gid) }),
+    ...(process.getuid!() === 0 && { uid, gid }),
     env,
     cwd: '/',
     timeout: timeoutMs,
@@ -77,4 +84,10 @@ export async function readOwner(user: number | string): Promise<Owner | undefine
     )
   )?.stdout.trim()
   return { name, choice: word === 'on' || word === 'unset' ? word : 'off' }
+}
+
+export async function readLogin(user: number | string): Promise<Login | undefined> {
+  const { code, stdout } = await run(['getent', 'passwd', '--', String(user)], { timeoutMs, env })
+  const [name, , uid, gid, , home] = stdout.split(':')
+  return code === 0 && name && home ? { name, home, uid: Number(uid), gid: Number(gid) } : undefined
 }

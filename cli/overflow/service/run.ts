@@ -7,6 +7,7 @@ import { clock } from '../../../node/system/clock.ts'
 import { messageOf } from '../../../node/system/failure.ts'
 import { replaceFile } from '../../../node/system/files.ts'
 import type { Context } from '../../base/command.ts'
+import { printable } from '../../base/output.ts'
 import { overflowPaths, type OverflowSettings } from '../settings.ts'
 import { openAutomatic, withdraw } from './automatic.ts'
 import { closeGate, openCoresOf, readNodes, setGate, sum } from './gate.ts'
@@ -31,7 +32,7 @@ export async function runService(
     signal,
     paths: overflowPaths,
     market: openMarket(settings.directory, signal),
-    log: (line) => void terminal.err.write(`${printable(line)}\n`).catch(() => {}),
+    log: (line) => void terminal.err.write(`${shortLine(line)}\n`).catch(() => {}),
   })
 }
 
@@ -58,7 +59,7 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
         problems.delete(what)
         return true
       } catch (error) {
-        const text = printable(`cannot ${what}: ${messageOf(error)}`)
+        const text = shortLine(`cannot ${what}: ${messageOf(error)}`)
         if (problems.get(what)?.text !== text) log(text)
         // A single failure is usually a job that has just started or ended.
         problems.set(what, { text, atMs: clock.monotonicMs(), isRepeated: problems.has(what) })
@@ -136,6 +137,6 @@ function openAdmission(
 }
 
 /** Messages may contain text from the daemon. */
-function printable(text: string): string {
-  return text.slice(0, 500).replaceAll(/[^ -~]+/g, ' ')
+function shortLine(text: string): string {
+  return printable(text.slice(0, 500).replaceAll('\n', ' '))
 }

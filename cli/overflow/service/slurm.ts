@@ -72,7 +72,7 @@ export interface QueuedJob {
   readonly isPortable: boolean
   readonly reservation: string
   /** From the comment, which the owner can change. */
-  readonly mark: 'returned' | 'reattaching' | undefined
+  readonly mark: 'returned' | 'reattaching' | 'waiting' | undefined
 }
 
 export interface ProxyNode {
@@ -236,7 +236,7 @@ function jobOf(row: JobRow): QueuedJob {
     isPortable:
       isBatch && row.Requeue === '1' && local === '' && ['OK', 'YES'].includes(row.OverSubscribe),
     reservation: row.Reservation,
-    mark: (['returned', 'reattaching'] as const).find((mark) =>
+    mark: (['returned', 'reattaching', 'waiting'] as const).find((mark) =>
       row.Comment.includes(`gridnode: ${mark}`),
     ),
   }

@@ -14,6 +14,7 @@ import {
   type Shaped,
 } from '../../../protocol/base/shape.ts'
 import type { OverflowSettings } from '../settings.ts'
+import type { Bar } from './candidates.ts'
 import type { Demand } from './gate.ts'
 import type { FreeCores, Market } from './market.ts'
 import type { Ties } from './place.ts'
@@ -44,7 +45,7 @@ const storedShape = openRecord({
   proxies: list(proxyShape, bounds),
   returns: list(returnShape, bounds),
   moves: list(moveShape, bounds),
-  barred: list(number, bounds),
+  barred: list(openRecord({ arrayId: number, until: number, seconds: number }), bounds),
 })
 
 export type Move = Shaped<typeof moveShape>
@@ -54,7 +55,7 @@ export interface Records {
   readonly returns: Map<number, Shaped<typeof returnShape>>
   readonly moves: Set<Move>
   /** The jobs and arrays that have returned. */
-  readonly barred: Set<number>
+  readonly barred: Map<number, Bar>
   save(): void
 }
 
@@ -102,7 +103,7 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
     proxies: new Map(stored?.proxies.map((one) => [one.id, one])),
     returns: new Map(stored?.returns.map((one) => [one.id, one])),
     moves: new Set(stored?.moves),
-    barred: new Set(stored?.barred),
+    barred: new Map(stored?.barred.map((one) => [one.arrayId, one])),
   }
   return {
     ...tables,

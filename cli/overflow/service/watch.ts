@@ -6,6 +6,7 @@
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { clock } from '../../../node/system/clock.ts'
+import { barAfterReturn } from './candidates.ts'
 import { reattachReservation, setReattaching, sum } from './gate.ts'
 import { byTurn, hasForfeited, placeOf, tiesOf } from './place.ts'
 import { readSpool, type SpoolEntry } from './requests.ts'
@@ -20,6 +21,7 @@ import {
   type PriorityRule,
   type QueuedJob,
 } from './slurm.ts'
+import { startAgent } from './start-agent.ts'
 import { nowSeconds, type Service } from './state.ts'
 
 interface Watch {
@@ -31,11 +33,14 @@ interface Watch {
   scan: { readonly endedMs: number; readonly pauseMs: number }
   rule?: { readonly at: number; readonly value: PriorityRule }
   reattachingUsers?: string
+  /** When each user's agent was last started. */
+  readonly agentStartsMs: Map<number, number>
 }
 
 const lookupsPerPassMax = 8
 const updatesPerPassMax = 64
 const idleScanMs = 5_000
+const agentRestartMs = 10_000
 const extensionMinutesMax = 1_440
 /** A proxy whose job does not start stops counting against the offers after this time. */
 const claimSecondsMax = 600
@@ -72,6 +77,7 @@ export function openWatch(service: Service): () => Promise<void> {
     service,
     seen: new Map(),
     handled: new Set(),
+    agentStartsMs: new Map(),
     scan: { endedMs: -Infinity, pauseMs: 0 },
   }
   return () => pass(watch)
@@ -119,6 +125,7 @@ async function pass(watch: Watch): Promise<void> {
     acknowledge(service)
   }
   const current = [...jobs.values()].filter((job) => job !== undefined)
+  await startAgents(watch)
   await service.attempt('reattach a job', () => admitReattaching(watch, current))
   await restorePlaces(watch, current)
 }
@@ -187,8 +194,7 @@ async function scanQueue(watch: Watch): Promise<void> {
     .map(({ cores, nodes }) => [`${cores} ${nodes}`, { cores, nodes }] as const)
   service.queue = { at, jobs, ties: tiesOf(jobs), waiting: [...new Map(sizes).values()] }
   const unfinished = new Set(jobs.map(({ arrayId }) => arrayId))
-  for (const id of records.barred) if (!unfinished.has(id)) records.barred.delete(id)
-  for (const job of jobs) if (job.mark === 'returned') records.barred.add(job.arrayId)
+  for (const id of records.barred.keys()) if (!unfinished.has(id)) records.barred.delete(id)
 }
 
 async function follow(
@@ -231,7 +237,7 @@ async function follow(
       await updateJob(settings, job, `TimeLimit=${known.limitMinutes}`)
     }
     records.proxies.delete(id)
-    records.barred.add(job.arrayId)
+    records.barred.set(job.arrayId, barAfterReturn(job, records.barred, nowSeconds()))
     if (isPending) recordReturn(service, job, known.place, job.submitted)
   }
 }
@@ -253,6 +259,18 @@ function isReattaching({ settings, records }: Service, job: QueuedJob): boolean 
     job.partitions.join() === settings.partition &&
     records.proxies.has(job.id)
   )
+}
+
+/** [ADMIT-11] */
+async function startAgents({ service, seen, agentStartsMs }: Watch): Promise<void> {
+  const now = clock.monotonicMs()
+  for (const [uid, atMs] of agentStartsMs)
+    if (atMs + agentRestartMs < now) agentStartsMs.delete(uid)
+  for (const { uid, state, mark } of seen.values()) {
+    if (state !== 'PENDING' || mark === 'waiting' || agentStartsMs.has(uid)) continue
+    agentStartsMs.set(uid, now)
+    await service.attempt('start an agent', () => startAgent(service, uid))
+  }
 }
 
 /** [ADMIT-3] */

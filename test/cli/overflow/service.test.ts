@@ -3,7 +3,12 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { isMovable, lateTasks, nextUser } from '../../../cli/overflow/service/candidates.ts'
+import {
+  barAfterReturn,
+  isMovable,
+  lateTasks,
+  nextUser,
+} from '../../../cli/overflow/service/candidates.ts'
 import { openCoresOf, type Demand } from '../../../cli/overflow/service/gate.ts'
 import { parseOffers, parseSlots } from '../../../cli/overflow/service/market.ts'
 import { isOptedIn } from '../../../cli/overflow/service/opt-in.ts'
@@ -122,14 +127,15 @@ t("[ADMIT-6] a user's choice overrides the administrator's", () => {
 })
 
 t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
-  assert.ok(isMovable(queued(), 'grid', new Set()))
-  assert.ok(!isMovable(queued({ JobID: '9', ArrayTaskID: '3' }), 'grid', new Set([7])))
+  assert.ok(isMovable(queued(), 'grid', new Map(), 0))
+
   for (const change of [
     { Reason: 'Dependency' },
     { Reason: 'JobHeldUser' },
     { Reason: 'JobArrayTaskLimit' },
     { State: 'RUNNING' },
     { Requeue: '0' },
+    { TimeLimit: 'UNLIMITED' },
     { BatchFlag: '0' },
     { HetJobID: '7' },
     { Reservation: 'course' },
@@ -140,8 +146,21 @@ t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
     { Partition: 'main,grid' },
     { Comment: 'mine; gridnode: returned: too large' },
   ]) {
-    assert.ok(!isMovable(queued(change), 'grid', new Set()), JSON.stringify(change))
+    assert.ok(!isMovable(queued(change), 'grid', new Map(), 0), JSON.stringify(change))
   }
+})
+
+t('[ADMIT-7] a return stops an array for a time that doubles', () => {
+  const task = queued({ JobID: '9', ArrayTaskID: '3' })
+  const barred = new Map([[7, barAfterReturn(queued(), new Map(), 0)]])
+  assert.equal(
+    [599, 600].map((now) => isMovable(task, 'grid', barred, now)),
+    [false, true],
+  )
+  assert.equal(
+    [599, 600].map((now) => barAfterReturn(task, barred, now).until),
+    [600, 1_800],
+  )
 })
 
 t('[ADMIT-7] a job moves only if it gains more than the margin', () => {

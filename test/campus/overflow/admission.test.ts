@@ -1,0 +1,131 @@
+// Tests admission and automatic overflow with real offers, quotes, proxies and users.
+// tier: full
+
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus } from '../campus.ts'
+import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
+
+let campus: Campus
+let overflow: OverflowSite
+let blocker: string
+
+type User = 'ada' | 'bob' | 'root'
+
+const run = async (user: User, line: string) =>
+  (await campus.site('slurm').user(user).run(`mkdir -p ~/work; cd ~/work; ${line}`)).trim()
+const sbatch = (options: string, script = 'sleep 900') =>
+  `sbatch --parsable -t 20 --mem 50 -o /dev/null ${options} --wrap '${script}'`
+const listed = async (options: string) =>
+  (await run('root', `squeue -h -r ${options}`)).split('\n').filter(Boolean).toSorted()
+const moved = (): string[] =>
+  [...overflow.log().matchAll(/job (\d+)\S* of \w+: added/g)].map(([, id]) => id!)
+
+async function shows(options: string, expected: readonly string[]): Promise<void> {
+  await eventually(
+    async () => (assert.equal(await listed(options), expected, overflow.log()), true),
+  )
+}
+
+async function reaches(status: string): Promise<void> {
+  await eventually(() =>
+    campus.site('slurm').user('root').read('/run/gridnode-overflow/status.json').includes(status),
+  )
+}
+
+const t = suite('campus: admission to the proxy partition')
+t.before(async (ctx) => {
+  // Slurm delays a requeued job until its credential has expired.
+  const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=60`]
+  campus = await openCampus(ctx, {
+    sites: { slurm: { slurm: { configuration } }, embedded: {} },
+    inPlace: true,
+  })
+  overflow = await setUpOverflow(campus.site('slurm'))
+})
+t.before.each(async () => {
+  await run('root', 'scancel -t pending; scancel -u ada; scancel -u bob')
+  await shows('', [])
+  blocker = await run('bob', sbatch('-n 8'))
+  await shows('-o %T', ['RUNNING'])
+  await reaches('"openCores":8')
+})
+
+t('[ADMIT-2] a burst waits for the daemon, and then starts only what can run', async () => {
+  await campus.site('slurm').stop('KILL')
+  await reaches('no_daemon')
+  const id = await run('ada', sbatch('-p main,grid -a 1-200'))
+  assert.match(await run('ada', 'gridnode overflow status'), /cannot reach the daemon/)
+  assert.equal(await listed('-u ada -t running'), [])
+  await campus.site('slurm').start()
+  const eight = Array<string>(8).fill('gridnode: running at embedded.example')
+  await shows('-u ada -t running -o %k', eight)
+  await run('ada', `scancel ${id}_[1-3]`)
+  await shows('-u ada -t running -o %k', eight)
+  assert.equal(
+    await listed('-u ada -t pending -O Partition:/,RestartCnt:'),
+    Array<string>(189).fill('main,grid/0'),
+  )
+})
+
+t('[ADMIT-4] a job that cannot travel starts before a later job', async () => {
+  const id = await run('ada', sbatch('-n 8 --input /etc/passwd'))
+  await run('bob', sbatch('-n 8'))
+  await eventually(() =>
+    run('ada', `sleep 1; scontrol update job ${id} Partition=main,grid && echo moved`),
+  )
+  await eventually(async () =>
+    /^-\d+\/(Resources|Priority)/.test((await listed(`-j ${id} -O Nice:/,Reason:`)).join()),
+  )
+  await run('bob', `scancel ${blocker}`)
+  await shows('-t running -O JobID:/,Partition:/,Nice:', [`${id}/main/0`])
+})
+
+t('[ADMIT-6] [ADMIT-7] the users who have opted in share the free cores', async () => {
+  const ada = campus.site('slurm').user('ada')
+  assert.match((await ada.attempt('gridnode overflow on --user bob')).err, /require root/)
+  assert.match(await run('ada', 'gridnode overflow status'), /^Automatic overflow: off/)
+  await overflow.stop()
+  await run('ada', 'gridnode overflow on')
+  await run('root', 'gridnode overflow on --user bob')
+  assert.match(await run('bob', 'gridnode overflow status'), /on \(set by the administrator\)/)
+  const followed = await ada.run(sbatch(''), {
+    cwd: 'work',
+    compat: 'slurm',
+    host: campus.site('slurm'),
+  })
+  await shows('-u ada -O JobID:/,Requeue:', [`${followed.trim()}/1`])
+  const arrays = [await run('ada', sbatch('-c 2 -a 1-3')), await run('bob', sbatch('-c 2 -a 1-3'))]
+  await eventually(async () =>
+    (await listed('-t pending -O PendingTime:')).every((text) => Number(text) > 60),
+  )
+  await overflow.start()
+  const running = (...users: User[]) =>
+    shows(
+      '-p grid -o %u/%k',
+      users.map((user) => `${user}/gridnode: running at embedded.example`),
+    )
+  await running('ada', 'ada', 'bob', 'bob')
+  await run('bob', 'gridnode overflow off; scancel -u bob -p grid')
+  await running('ada', 'ada', 'ada')
+  assert.equal(
+    arrays.map((id) => moved().filter((one) => one === id).length),
+    [3, 2],
+  )
+  assert.equal(moved().length, 5)
+})
+
+t(
+  '[ADMIT-3] [ADMIT-11] a job whose proxy and agent are killed does not start at home',
+  async () => {
+    const id = await run('ada', sbatch('-p main,grid -c 8'))
+    const fields = `-j ${id} -t running -O Partition:/,RestartCnt:/,Comment:`
+    await shows(fields, ['grid/0/gridnode: running at embedded.example'])
+    await run('bob', `scancel ${blocker}`)
+    await reaches('"full"')
+    await run(
+      'ada',
+      `cd /run/gridnode-overflow/users/$UID; read -r -d '' proxy <${id}/start; kill -KILL $proxy $(cat agent)`,
+    )
+    await shows(fields, ['grid/1/gridnode: running at embedded.example'])
+  },
+)
