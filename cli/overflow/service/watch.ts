@@ -158,7 +158,9 @@ async function readDue(
       if (due.has(job.id) || isProxy(service, job)) due.set(job.id, job)
     }
   } else if (scan.pauseMs - sinceMs > 1_000) {
-    const routine = scan.pauseMs > idleScanMs ? [...seen.keys()].slice(0, 1) : []
+    // A requeue must be noticed before Slurm's delay of two minutes ends.
+    const routine =
+      scan.pauseMs > idleScanMs ? [...seen.keys()].slice(0, Math.ceil(seen.size / 100)) : []
     for (const id of new Set([...urgent.slice(0, lookupsPerPassMax), ...routine])) {
       due.set(
         id,
@@ -185,7 +187,8 @@ async function scanQueue(watch: Watch): Promise<void> {
     watch.scan = { endedMs: clock.monotonicMs(), pauseMs: Math.max(watch.scan.pauseMs, idleScanMs) }
   })
   const { endedMs } = watch.scan
-  watch.scan = { endedMs, pauseMs: scanPauseMs({ jobs: jobs.length, tookMs: endedMs - startedMs }) }
+  const rows = sum(jobs.map(({ tasks }) => tasks.split(',').length))
+  watch.scan = { endedMs, pauseMs: scanPauseMs({ jobs: rows, tookMs: endedMs - startedMs }) }
   const sizes = jobs
     .filter(
       (job) => job.isReady && job.reservation === '' && job.partitions.includes(settings.partition),
