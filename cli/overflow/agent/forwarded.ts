@@ -81,6 +81,8 @@ export interface Tracked {
   stagedBytes?: number | undefined
   isHeld?: boolean
   hasStarted?: boolean
+  /** The comment shows how the run has ended. */
+  hasOutcome?: boolean
 }
 
 export function store({ table }: Agent, one: Tracked, change: Partial<Forwarded>): void {

@@ -62,7 +62,7 @@ export function sbatchArguments({ fields, minutes }: SlurmJob, env: Variables): 
   const perNode = env['SLURM_NTASKS_PER_NODE']
   const isUniform = Number(perNode) * Number(nodes) === Number(tasks)
   const hasMemory = memory !== defaultMemory && fields['mem-per-tres'] === ''
-  const isPerCpu = env['SLURM_MEM_PER_CPU'] !== undefined
+  const isPerCpu = Number(env['SLURM_MEM_PER_CPU']) === Number.parseInt(memory)
   return [
     ...option('time', minutes),
     ...option('nodes', nodes),

@@ -23,6 +23,7 @@ export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: Bat
   }
   await restoreOutput(agent, one, row)
   await showPhase(agent, one, task?.startedEpochMs ? outcomeText(task) : 'cancelled')
+  one.hasOutcome = true
   if (!task || task.state === 'cancelled') return void (await slurm.cancel(job))
   const elapsedMinutes = (context.terminal.nowEpochMs() - job.startEpochMs) / minuteMs
   if (task.reason === 'walltime') {
@@ -40,7 +41,7 @@ export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: Bat
 }
 
 /** Slurm measures only the proxy, so the comment has the real usage. */
-export function outcomeText(task: TaskRow): string {
+function outcomeText(task: TaskRow): string {
   const { site, startedEpochMs = 0, endedEpochMs = 0, cpuMs, memoryBytesPeak, reason } = task
   const duration = (ms: number): string => formatDuration(Math.max(0, Math.round(ms / 1_000)))
   return [

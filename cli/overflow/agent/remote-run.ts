@@ -27,7 +27,7 @@ export async function followRun(agent: Agent, one: Tracked, proxy: Proxy, row: B
   await showPhase(agent, one, phaseOf(row) + limitNote(one))
 }
 
-export function phaseOf({ taskRows: [task], staging, copyBack }: BatchRow): string {
+function phaseOf({ taskRows: [task], staging, copyBack }: BatchRow): string {
   if (!task?.site || task.state === 'waiting') return 'selecting a site'
   if (copyBack?.state === 'blocked')
     return `cannot copy results from ${task.site}: ${copyBack.reason}`

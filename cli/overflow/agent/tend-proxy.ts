@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
+import { attempt } from '../../submit/local-paths.ts'
 import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
 import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
@@ -52,6 +53,7 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
   }
   if (isAttached) return advance(agent, one, proxy)
   const isOver = await settleDetached(agent, one, job)
+  if (isOver && !one.hasOutcome) await showEnd(agent, one)
   if (proxy) endProxy(proxy)
   return isOver ? forget(agent, one, found) : 'later'
 }
@@ -73,7 +75,9 @@ async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): 
   if (one.pid === proxy.pid) return
   const { stored } = one
   const { restarts, minutes, fields } = job
-  const script = readFileSync(proxy.scriptPath, 'latin1')
+  // An unreadable script makes the job return when it is sent.
+  const script = attempt(() => readFileSync(proxy.scriptPath, 'latin1'))
+  if (!readProxy(agent.spool, one.id)?.isAlive) return
   const digest = sha256Hex(JSON.stringify([script, proxy.args, fields.WorkDir]))
   const isSame = stored?.digest === digest
   if (isSame && restarts > stored.restarts && stored.job !== undefined && !proxy.isRerun) {
@@ -81,7 +85,7 @@ async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): 
   } else if (!isSame || restarts !== stored.restarts) {
     if (stored?.job !== undefined) await request(agent, one, 'cancel')
     const [partition = ''] = job.partitions
-    Object.assign(one, { row: undefined, hasStarted: false, isHeld: false })
+    Object.assign(one, { row: undefined, hasStarted: false, isHeld: false, hasOutcome: false })
     one.stored = { partition, minutes, mayRequeue: fields.Requeue !== '0', restarts, digest }
     store(agent, one, {})
   }
@@ -144,6 +148,11 @@ async function settleDetached(
   }
   await showPhase(agent, one, 'reattaching to its run at another site')
   return false
+}
+
+async function showEnd(agent: Agent, one: Tracked): Promise<void> {
+  const site = one.hasStarted && one.row?.taskRows[0]?.site
+  await showPhase(agent, one, site ? `stopped at ${site}` : 'not forwarded')
 }
 
 /** A proxy needs its directory until it has exited. */

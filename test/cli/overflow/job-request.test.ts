@@ -37,6 +37,7 @@ t('[FORWARD-2] the request is that of the record, in the formats of all versions
   }
   const env = { SLURM_NTASKS_PER_NODE: '2', SLURM_MEM_PER_CPU: '10' }
   assert.equal(size(wide, env), [2, 12, 120, 0, 300])
+  assert.equal(size({ ...wide, MinMemory: '500M' }, env)[2], 1_000)
   for (const gres of ['gpu:2', 'gres:gpu:2', 'gres/gpu:a100:2', 'cpu=1,gres/gpu=2'])
     assert.equal(size({ 'tres-per-node': gres })[3], 2, gres)
   assert.equal(size({ 'tres-per-node': 'gres/gpu' })[3], 1)
