@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { OfferRow } from '../../protocol/api/jobs.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { follow, place } from '../e2e/batch-place.ts'
-import { gridnodeAs, run, type Ran } from '../e2e/command.ts'
+import { gridnodeAs, type Ran } from '../e2e/command.ts'
 import {
   verifyLedgers,
   ended,
@@ -31,6 +31,7 @@ import {
 } from '../real/kubernetes/cluster.ts'
 import { images } from '../real/kubernetes/images.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
+import { auditExports } from '../verifiers/audit-exports.ts'
 
 const t = suite('a site with Kubernetes')
 const [slurmSite, gridEngineSite, podSite] = ['slurm.example', 'sge.example', 'k8s.example']
@@ -143,11 +144,7 @@ echo "task $SLURM_ARRAY_TASK_ID ran at $SLURM_CLUSTER_NAME on $(hostname)"
     assert.match(await shown('invoice', site), new RegExp(site))
   }
   await verifyLedgers(federation)
-  for (const site of federation.sites) {
-    const words = ['ledger', 'export', join(folder, 'ledgers', site.name)]
-    assert.equal((await gridnodeAs(site, words, { user: 'ada', folder })).code, 0)
-  }
-  const { out } = await run(program, ['verify', 'ledgers'], { cwd: folder })
+  const out = await auditExports(federation.sites, join(folder, 'ledgers'))
   transcribe(`$ gridnode audit verify ledgers\n${out}`)
   assert.match(out, /Verified: 3 ledgers/)
 })

@@ -8,6 +8,7 @@ import { run } from '../e2e/command.ts'
 import { ended, waitForLinks } from '../e2e/federation.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
+import { auditExports } from '../verifiers/audit-exports.ts'
 import { addSite, bothVerify } from './pair.ts'
 import { allReleased, programOf } from './versions.ts'
 
@@ -59,12 +60,8 @@ async function openSites(ctx: Context) {
     eventually(() => at(home, `submit -q -t 1m ${options}--sites ${host.name} -- true`))
   const trades = async (home: Site, host: Site, options = ''): Promise<void> =>
     assert.equal((await ended(home, await submit(home, host, options))).state, 'done')
-  const audit = async (...sites: Site[]): Promise<string> => {
-    const paths = sites.map(() => join(ctx.tmp(), 'export'))
-    for (const [index, site] of sites.entries())
-      await at(site, `billing ledger export ${paths[index]}`)
-    return (await at(c, `audit verify ${paths.join(' ')}`)).replaceAll(/\s+/g, ' ')
-  }
+  const audit = async (...sites: Site[]): Promise<string> =>
+    (await auditExports(sites, ctx.tmp())).replaceAll(/\s+/g, ' ')
   return { folder, a, b, c, old, add, attempt, at, shows, reports, submit, trades, audit }
 }
 
