@@ -209,7 +209,7 @@ export async function startSlurmCluster(
     }
     const ready = async (): Promise<boolean> => {
       const text = await command(['sinfo', '--all', '-h', '-N', '-o', '%N %t'])
-      const up = text.match(/^\S+(?= (idle|mix|alloc)$)/gm)
+      const up = text.match(/^\S+(?= (idle|mix|alloc|resv|plnd)-?$)/gm)
       return nodes.every(({ name }) => up?.includes(name))
     }
     await eventually(ready, { unless })

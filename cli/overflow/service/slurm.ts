@@ -278,9 +278,11 @@ export function parseReservations(text: string): Reservation[] {
 
 export function parsePriorityRule(config: string): PriorityRule {
   if (fieldOf(config, 'PriorityType') === 'priority/basic') return { kind: 'basic' }
+  // Without slurmdbd, Slurm shows the weight but ignores it.
+  const hasAge = fieldOf(config, 'AccountingStorageType') === 'accounting_storage/slurmdbd'
   return {
     kind: 'multifactor',
-    ageWeight: numberOf(fieldOf(config, 'PriorityWeightAge')),
+    ageWeight: hasAge ? numberOf(fieldOf(config, 'PriorityWeightAge')) : 0,
     ageSecondsMax: parseTime(fieldOf(config, 'PriorityMaxAge')) || 1,
   }
 }

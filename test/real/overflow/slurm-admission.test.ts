@@ -14,11 +14,13 @@ import { slurmPath } from '../debian/slurm-installation.ts'
 import { openCluster } from '../slurm-rig.ts'
 
 const t = suite('admission on Slurm')
+const withLimits = 'AccountingStorageEnforce=limits'
 
 /** Returns a cluster whose only core in `main` is busy. */
 async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const nodes = ['g1', 'g2']
   const cluster = await openCluster(ctx, {
+    ...(configuration.includes(withLimits) && { accounting: true }),
     omitsMain: true,
     nodes: [{ name: 'n1', cpus: 1 }, ...nodes.map((name) => ({ name, cpus: 256 }))],
     partitions: [
@@ -170,8 +172,10 @@ for (const [name, configuration] of Object.entries({
     'PriorityWeightAge=3600000',
     'PriorityMaxAge=60',
     'PriorityCalcPeriod=1',
+    withLimits,
   ],
-  equal: ['PriorityType=priority/multifactor'],
+  // Without slurmdbd, the weight has no effect.
+  equal: ['PriorityType=priority/multifactor', 'PriorityWeightAge=3600000'],
 })) {
   t(
     `[ADMIT-4] a returned job starts between the earlier and the later job (${name})`,
