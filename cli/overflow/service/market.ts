@@ -19,6 +19,8 @@ export type FreeCores = ReadonlyMap<string, number>
 
 export interface Market {
   freeCores(): Promise<FreeCores>
+  /** As of the last call of `freeCores`. 0 if it is unknown. */
+  largestSiteCores(): number
   /** Returns how many such jobs of the user could start now at these sites, up to `count`. */
   slots(user: string, job: QueuedJob, count: number, sites: FreeCores): Promise<number>
   /** Returns whether the job was submitted with gridnode's batch commands. */
@@ -32,9 +34,15 @@ export function openMarket(directory: string, stop: AbortSignal): Market {
   // This client has no key, and writes no file at the daemon's request.
   const client = openClient(directory)
   const within = (ms: number): AbortSignal => AbortSignal.any([stop, clock.deadline(ms)])
+  let largest = 0
   return {
-    freeCores: async () =>
-      parseOffers(await client.call('GET /v1/offers', { query: {}, signal: within(5_000) })),
+    async freeCores() {
+      const offers = await client.call('GET /v1/offers', { query: {}, signal: within(5_000) })
+      const sizes = rowsOf(offers).flatMap((row) => (row['own'] ? [] : countOf(row['coresTotal'])))
+      largest = Math.max(0, ...sizes)
+      return parseOffers(offers)
+    },
+    largestSiteCores: () => largest,
     async slots(user, job, count, sites) {
       const signal = within(30_000)
       const draft = documentOf(user, job, count)

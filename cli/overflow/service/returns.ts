@@ -1,5 +1,6 @@
 // [ADMIT-4] Lowers the nice value of a returned job while it waits, and resets it afterwards.
 
+import { ignoring } from '../../../node/system/failure.ts'
 import { hasForfeited, lostPoints, tiePoints, winsTie, type Place } from './place.ts'
 import { nameOf, updateJob, type PriorityRule, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Service } from './state.ts'
@@ -47,7 +48,7 @@ export async function restorePlace(
   if (job.priority === 0) return false
   // Slurm may still count the age from the end of its delay for requeued jobs.
   if (job.accrued > nowSeconds() && rule.kind === 'multifactor')
-    await updateJob(settings, job, 'ResetAccrueTime')
+    await updateJob(settings, job, 'ResetAccrueTime').catch(ignoring('not_pending'))
   const points = lostPoints(rule, job, { ...known, bonus: given }, nowSeconds())
   const restored = { ...job, priority: job.priority - given + points }
   const mayTie = rule.kind === 'multifactor' && queue.at > known.place.submitted

@@ -14,6 +14,7 @@ import { closeGate, openCoresOf, readNodes, setGate, sum } from './gate.ts'
 import { openMarket } from './market.ts'
 import { openRecords, type Service, type ServiceParts } from './state.ts'
 import { statusFile, type ServiceStatus } from './status.ts'
+import { openUnblocking } from './unblock.ts'
 import { openWatch } from './watch.ts'
 
 const pauseMs = { admission: 500, watch: 500, automatic: 2_000, failure: 2_000 } as const
@@ -90,6 +91,7 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
       service.attempt('close admission', () => closeGate(settings)),
     ),
     repeat('follow the proxies', pauseMs.watch, openWatch(service)),
+    repeat('unblock the partition', refreshMs, openUnblocking(service)),
     repeat('move jobs', pauseMs.automatic, openAutomatic(service)),
   ])
   await service.attempt('withdraw a job', async () => {

@@ -71,6 +71,9 @@ export interface QueuedJob {
   /** A batch job that can be requeued, and requests nothing that is specific to this cluster. */
   readonly isPortable: boolean
   readonly reservation: string
+  /** Slurm holds the job for this reason. */
+  readonly hasLaunchFailed: boolean
+  readonly comment: string
   /** From the comment, which the owner can change. */
   readonly mark: 'returned' | 'reattaching' | 'waiting' | undefined
 }
@@ -80,6 +83,8 @@ export interface ProxyNode {
   readonly cores: number
   readonly coresAllocated: number
   readonly isUp: boolean
+  /** Slurm has drained the node because of one job. */
+  readonly isSelfDrained: boolean
 }
 
 export interface Reservation {
@@ -107,8 +112,9 @@ async function command(
   const env = { ...slurmEnvironment(settings), SLURM_TIME_FORMAT: '%s', ...more }
   const { code, stdout, stderr } = await run(argv, { timeoutMs, outputBytesMax, env, cwd: '/' })
   if (code === 0) return stdout
+  const other = /no longer pending/.test(stderr) ? 'not_pending' : 'slurm'
   throw new Failure(
-    /Invalid job id/.test(stderr) ? 'unknown_job' : 'slurm',
+    /Invalid job id/.test(stderr) ? 'unknown_job' : other,
     `${argv.slice(0, 3).join(' ')}: ${(stderr || stdout).trim().slice(0, 300)}`,
   )
 }
@@ -236,6 +242,8 @@ function jobOf(row: JobRow): QueuedJob {
     isPortable:
       isBatch && row.Requeue === '1' && local === '' && ['OK', 'YES'].includes(row.OverSubscribe),
     reservation: row.Reservation,
+    hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
+    comment: row.Comment,
     mark: (['returned', 'reattaching', 'waiting'] as const).find((mark) =>
       row.Comment.includes(`gridnode: ${mark}`),
     ),
@@ -258,6 +266,10 @@ export function parseNodes(text: string): ProxyNode[] {
       name: fieldOf(line, 'NodeName'),
       cores: numberOf(fieldOf(line, 'CPUTot')),
       coresAllocated: numberOf(fieldOf(line, 'CPUAlloc')),
+      // A reserved node keeps its reason after it is resumed.
+      isSelfDrained:
+        fieldOf(line, 'State').includes('DRAIN') &&
+        / Reason=(Duplicate jobid|batch job complete failure|Kill task failed)/.test(line),
       isUp: !/DOWN|DRAIN|FAIL|UNKNOWN|NOT_RESPONDING|INVAL|MAINT|\*/.test(fieldOf(line, 'State')),
     }))
 }

@@ -24,8 +24,8 @@ const t = suite('overflow service')
 
 function open(demand: Partial<Demand>, coresAllocated = 0, isUp = true): number[] {
   const nodes = [
-    { name: 'a', cores: 64, coresAllocated, isUp },
-    { name: 'b', cores: 64, coresAllocated: 0, isUp: true },
+    { name: 'a', cores: 64, coresAllocated, isUp, isSelfDrained: false },
+    { name: 'b', cores: 64, coresAllocated: 0, isUp: true, isSelfDrained: false },
   ]
   return openCoresOf(nodes, {
     freeCores: [8],
@@ -224,4 +224,12 @@ t('a missing or old status means that the service has stopped', (ctx) => {
   assert.equal(codes(), ['overflow_stopped'])
   writeFileSync(statusFile(run), JSON.stringify({ ...status, updatedEpochMs: Date.now() }))
   assert.equal(codes(), [])
+})
+
+t('[ADMIT-12] only a hold for a failed launch is released', () => {
+  const reasons = ['launch failed requeued held', 'JobHeldAdmin', 'JobHeldUser']
+  assert.equal(
+    reasons.map((Reason) => queued({ Reason }).hasLaunchFailed),
+    [true, false, false],
+  )
 })

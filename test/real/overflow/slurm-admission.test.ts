@@ -22,9 +22,14 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const cluster = await openCluster(ctx, {
     ...(configuration.includes(withLimits) && { accounting: true }),
     omitsMain: true,
-    nodes: [{ name: 'n1', cpus: 1 }, ...nodes.map((name) => ({ name, cpus: 256 }))],
+    nodes: [
+      { name: 'n1', cpus: 1 },
+      { name: 'n2', cpus: 32 },
+      ...nodes.map((name) => ({ name, cpus: 256 })),
+    ],
     partitions: [
       'PartitionName=main Nodes=n1 Default=YES MaxTime=30',
+      'PartitionName=wide Nodes=n2',
       'PartitionName=grid Nodes=g1,g2 PriorityTier=0',
     ],
     configuration,
@@ -34,6 +39,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const settings = {
     partition: 'grid',
     nodes,
+    address: '127.0.0.1',
     port: 1,
     cpusPerNode: 256,
     proxiesMax: 99,
@@ -49,6 +55,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
       if (remote.isDown) throw new Error('the daemon is down')
       return new Map([['b', remote.cores]])
     },
+    largestSiteCores: () => 16,
     slots: async () => remote.cores,
     isFollowed: async () => false,
   }
@@ -278,3 +285,29 @@ t('[ADMIT-10] an allocation without a script is cancelled', async (ctx) => {
   await eventually(async () => (await jobs()).length === 1)
   assert.equal((await jobs()).map(nameOf), [blocker])
 })
+
+t(
+  '[ADMIT-12] [ADMIT-13] oversized jobs and drained nodes do not block the partition',
+  async (ctx) => {
+    const { sh, submit, runs, jobs, remote } = await openRig(ctx, ['SchedulerType=sched/builtin'])
+    await runs(await submit('-p wide -c 32'))
+    await submit('-p grid -c 32 --comment mine')
+    await submit('-p wide,grid -c 32 -a 1-3')
+    await sh('scontrol update node=g1 State=DRAIN Reason="Duplicate jobid"')
+    await sh('scontrol update node=g2 State=DRAIN Reason=repair')
+    remote.cores = 8
+    await runs(await submit('-p grid'))
+    await eventually(async () => {
+      const pending = (await jobs()).filter(({ state }) => state === 'PENDING')
+      assert.equal(
+        [...new Set(pending.map((job) => `${job.partitions.join()} ${job.comment}`))],
+        [
+          'grid mine; gridnode: waiting: no other site has 32 cores',
+          'wide gridnode: returned: no other site has 32 cores',
+        ],
+      )
+      return true
+    })
+    assert.equal(await sh('sinfo -h -R -o %N'), 'g2')
+  },
+)
