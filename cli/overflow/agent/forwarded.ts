@@ -18,8 +18,9 @@ export interface Forwarded {
   readonly partition: string
   readonly minutes: number | undefined
   readonly mayRequeue: boolean
-  /** Slurm's count of restarts, when the latest proxy started. */
+  /** Slurm's count of restarts when the latest proxy started, and that proxy's process ID. */
   readonly restarts: number
+  readonly pid: number
   /** Tells the job from a later one with the same ID. */
   readonly digest: string
   /** The job's id at the daemon. `unsent` is present until the daemon has accepted it. */
@@ -34,6 +35,9 @@ export interface Forwarded {
   /** Present if the proxy was replaced: the streams whose files Slurm is known to have emptied. */
   readonly emptied?: readonly StreamName[] | undefined
   readonly returning?: Return
+  /** When the proxy was given the exit code, and whether it has exited with it. */
+  readonly deliveredEpochMs?: number | undefined
+  readonly isDone?: boolean
 }
 
 export interface Return {
@@ -72,8 +76,6 @@ export interface Tracked {
   seenAt?: string
   /** Null if the daemon does not have the job. */
   row?: BatchRow | null | undefined
-  /** The process ID of the proxy that `stored` belongs to. */
-  pid?: number
   sending?: Promise<void> | undefined
   phase?: string | undefined
   /** The start of the current wait of each kind. */

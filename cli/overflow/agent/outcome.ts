@@ -35,6 +35,8 @@ export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: Bat
     }
     if (waitedMs(agent, one, 'timeout') < timeoutMsMax) return
   }
+  if (!one.stored!.deliveredEpochMs)
+    store(agent, one, { deliveredEpochMs: context.terminal.nowEpochMs() })
   // Dependent jobs must not start without the files.
   const isIncomplete = row.isPurged === true
   endProxy(proxy, task.state === 'done' && !isIncomplete ? 0 : Math.max(1, task.exitCode ?? 1))

@@ -39,6 +39,7 @@ field() {
 give_up() {
   echo "gridnode: cannot forward this job: $1" >&2
   trap '' TERM
+  for _ in {1..300}; do [[ $(field %i 2>/dev/null) ]] && break; sleep 2; done
   name=$(field %i) grid=$(field %P) comment=$(field %k | sed 's/^(null)$//; s/\\(^\\|; \\)gridnode: .*//')
   requeue=$(squeue --all -h -j "$name" -O Requeue:1)
   for _ in {1..20}; do [[ -e $user/../../recorded/$GRIDNODE_PROXY_JOB ]] || sleep 0.5; done

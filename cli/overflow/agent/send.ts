@@ -87,7 +87,10 @@ async function snapshotInTurn(agent: Agent, one: Tracked, launch: Launch): Promi
 async function requireShare({ table, slurm }: Agent, { stored }: Tracked): Promise<void> {
   const { proxiesPerUserMax: max = Infinity } = readSettings() ?? {}
   if (table.keys().length <= max) return
-  const sent = table.keys().filter((key) => table.get(key)?.job !== undefined)
+  const sent = table
+    .keys()
+    .map((key) => table.get(key))
+    .filter((one) => one?.job !== undefined && !one.isDone)
   if (sent.length < max || !(await slurm.isContended(stored!.partition))) return
   throw failure('too_many_jobs', `you have ${max} forwarded jobs, and other users are waiting`)
 }
@@ -191,6 +194,7 @@ async function awaitSlot(
 ): Promise<Return | undefined> {
   const job = unshape({ ...document, script: '', args: [], environment: [] })
   const body = { job, wishes: unshape(constraints ?? {}) }
+  let silentMs = 0
   for (const startEpochMs = terminal.nowEpochMs(); ; await terminal.sleep(retryMs)) {
     const quote: QuoteResponse = await client().call('POST /v1/quotes', { body })
     if (quote.plans.length > 0 && freeSlots(quote) > 0) return undefined
@@ -201,11 +205,16 @@ async function awaitSlot(
     if (others.length > 0 && others.every(isLasting)) {
       return { why: `no other site can run it${list}` }
     }
-    const isSilent = !others.some(({ verdict }) => verdict === 'bid' || verdict === 'refused')
-    if (terminal.nowEpochMs() - startEpochMs > (isSilent ? outageMsMax : slotMsMax)) {
+    const elapsedMs = terminal.nowEpochMs() - startEpochMs
+    if (!others.some(isResponsive)) silentMs = elapsedMs
+    if (silentMs > outageMsMax || elapsedMs - silentMs > slotMsMax) {
       return { why: `no other site can start it now${list}`, isTemporary: true }
     }
   }
+}
+
+function isResponsive({ verdict, reason }: QuoteResponse['sites'][number]): boolean {
+  return verdict === 'bid' || (verdict === 'refused' && reason !== 'scheduler_unknown')
 }
 
 function isLasting({ verdict, reason = '' }: QuoteResponse['sites'][number]): boolean {

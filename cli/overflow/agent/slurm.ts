@@ -13,6 +13,8 @@ export interface Slurm {
   job(id: number): Promise<SlurmJob | undefined>
   /** Returns whether a job of another user is pending in the partition. */
   isContended(partition: string): Promise<boolean>
+  /** Returns when the controller was started. */
+  bootEpochMs(): Promise<number>
   partitions(): Promise<Partition[]>
   update(job: SlurmJob, setting: string): Promise<string | undefined>
   requeue(job: SlurmJob): Promise<string | undefined>
@@ -75,6 +77,10 @@ export async function openSlurm(context: Context): Promise<Slurm> {
       const argv = ['squeue', '-h', '-t', 'pending', `--partition=${partition}`, '-o', '%U']
       const users = (await output(...argv)).split('\n')
       return users.some((uid) => uid !== '' && Number(uid) !== process.getuid!())
+    },
+    async bootEpochMs() {
+      const config = await output('scontrol', 'show', 'config')
+      return Number(/^BOOT_TIME *= *(\d+)$/m.exec(config)?.[1] ?? 0) * 1_000
     },
     async partitions() {
       const now = context.terminal.nowEpochMs()

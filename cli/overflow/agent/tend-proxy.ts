@@ -6,6 +6,7 @@ import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
+import { isEndSaved, isOutcomeLost } from './lost-outcome.ts'
 import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
@@ -30,7 +31,11 @@ const [attachedPollMs, detachedPollMs] = [60_000, 4_000]
 
 export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
   const found = readProxy(agent.spool, one.id)
-  if (found?.isDone) return forget(agent, one, found)
+  if (found?.isDone) {
+    if (one.stored && !one.stored.isDone) store(agent, one, { isDone: true })
+    if (!found.isAlive) removeProxy(agent.spool, one.id)
+    return 'soon'
+  }
   const proxy = found?.isAlive ? found : undefined
   const job = await observe(agent, one, proxy)
   if (proxy && job?.state === 'running' && !one.sending) await attach(agent, one, proxy, job)
@@ -40,6 +45,8 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
     // A proxy creates its directory before it has written all files.
     return job?.state === 'running' ? 'later' : forget(agent, one, found)
   }
+  if (stored.isDone)
+    return (await isEndSaved(agent, one, job)) ? forget(agent, one, found) : 'later'
   one.hasStarted ||= one.row?.taskRows.some(({ startedEpochMs }) => startedEpochMs) ?? false
   const isAttached = proxy !== undefined && job?.state === 'running'
   if (isAttached && (!stored.returning || one.hasStarted)) extendLimit(agent, one, proxy)
@@ -72,24 +79,26 @@ async function observe(agent: Agent, one: Tracked, proxy: Proxy | undefined) {
 
 /** [FORWARD-8] Begins a new job, or continues the run of one that has been requeued. */
 async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): Promise<void> {
-  if (one.pid === proxy.pid) return
   const { stored } = one
+  if (stored?.pid === proxy.pid && stored.restarts === job.restarts) return
   const { restarts, minutes, fields } = job
   // An unreadable script makes the job return when it is sent.
   const script = attempt(() => readFileSync(proxy.scriptPath, 'latin1'))
   if (!readProxy(agent.spool, one.id)?.isAlive) return
   const digest = sha256Hex(JSON.stringify([script, proxy.args, fields.WorkDir]))
-  const isSame = stored?.digest === digest
-  if (isSame && restarts > stored.restarts && stored.job !== undefined && !proxy.isRerun) {
-    store(agent, one, { restarts, emptied: proxy.empty })
-  } else if (!isSame || restarts !== stored.restarts) {
+  const isRerun =
+    stored && (proxy.isRerun || stored.isDone) && !(await isOutcomeLost(agent, stored))
+  const { pid, empty: emptied } = proxy
+  if (stored?.digest === digest && stored.job !== undefined && !isRerun) {
+    store(agent, one, { restarts, pid, emptied, isDone: false, deliveredEpochMs: undefined })
+  } else {
     if (stored?.job !== undefined) await request(agent, one, 'cancel')
     const [partition = ''] = job.partitions
     Object.assign(one, { row: undefined, hasStarted: false, isHeld: false, hasOutcome: false })
-    one.stored = { partition, minutes, mayRequeue: fields.Requeue !== '0', restarts, digest }
+    one.stored = { partition, minutes, mayRequeue: fields.Requeue !== '0', restarts, pid, digest }
     store(agent, one, {})
   }
-  Object.assign(one, { pid: proxy.pid, since: {}, phase: undefined })
+  Object.assign(one, { since: {}, phase: undefined })
 }
 
 async function advance(agent: Agent, one: Tracked, proxy: Proxy): Promise<Next> {

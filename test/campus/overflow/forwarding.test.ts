@@ -3,15 +3,16 @@
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'
-import { setUpOverflow, slurmDirectory } from './overflow-site.ts'
+import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
 
 let campus: Campus
+let overflow: OverflowSite
 const t = suite('campus: forwarded jobs')
 t.before(async (ctx) => {
   // Slurm delays a requeued job until its credential has expired.
   const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
   campus = await openCampus(ctx, { sites: { slurm: { slurm: { configuration } }, embedded: {} } })
-  await setUpOverflow(campus.site('slurm'))
+  overflow = await setUpOverflow(campus.site('slurm'))
 })
 
 function directory(cwd: string, script: string) {
@@ -191,4 +192,21 @@ t("[FORWARD-8] the output of a requeued job does not replace another writer's", 
   await one.run(`echo other >>out; scancel -b -s USR1 ${id}`)
   await one.until(id, /^COMPLETED/)
   assert.match(one.read('out'), /^other\n.*entire output follows\nstarted\nended\n$/s)
+})
+
+t('[FORWARD-8] a job does not run again if the controller loses its end', async () => {
+  const root = campus.site('slurm').user('root')
+  const one = directory('lost', `trap 'touch stop' USR1; echo run >>ran; echo started; ${waits}`)
+  const id = await one.submit('-p grid -t 10 -o out')
+  await one.untilOutput('started')
+  await overflow.stopController()
+  await root.run(`cp -a ${slurmDirectory}/state /root/saved`)
+  await overflow.startController()
+  await root.run(`scancel -b -s USR1 ${id}
+    until squeue -h -t completed -j ${id} | grep -q .; do sleep 0.2; done`)
+  await overflow.stopController('KILL')
+  await root.run(`rm -r ${slurmDirectory}/state; mv /root/saved ${slurmDirectory}/state`)
+  await overflow.startController()
+  await eventually(() => one.run(`squeue -h -t completed -j ${id} -O RestartCnt | grep 1`))
+  assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\n'])
 })
