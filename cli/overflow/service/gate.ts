@@ -140,7 +140,6 @@ export async function setReattaching(
   uids: readonly number[],
 ): Promise<void> {
   const known = (await readReservations(settings)).find(({ name }) => name === reattachReservation)
-  const users = `Users=${uids.join()}`
   if (uids.length === 0) {
     if (known) await remove(settings, known)
   } else if (known) {
@@ -148,7 +147,8 @@ export async function setReattaching(
       settings,
       'update',
       `ReservationName=${known.name}`,
-      users,
+      // Slurm would hold even the finished jobs of a user who is removed.
+      `Users+=${uids.join()}`,
       'EndTime=now+365days',
     )
   } else {
@@ -159,7 +159,7 @@ export async function setReattaching(
       create(
         settings,
         reattachReservation,
-        users,
+        `Users=${uids.join()}`,
         `Nodes=${nodes.map(({ name }) => name).join()}`,
         overJobs,
         size,
