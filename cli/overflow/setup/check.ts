@@ -43,7 +43,8 @@ export async function checkInstallation(
 }
 
 function* serviceProblems(): Iterable<InstallationProblem> {
-  if (!isLocked(serviceLock)) {
+  // With hidepid, other accounts cannot see whether root's process runs.
+  if (!(existsSync('/proc/1/stat') ? isLocked(serviceLock) : existsSync(serviceLock))) {
     const command = hasSystemd() ? `systemctl start ${unitName}` : 'gridnode overflow serve'
     yield {
       code: 'service_stopped',

@@ -1,7 +1,7 @@
 // [PROXY-9] `gridnode overflow remove`: undoes the setup. It removes nothing while a job still needs
 // the partition, and can be repeated after any failure.
 
-import { mkdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { printResult, type Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
@@ -15,9 +15,12 @@ import { removeUnit, serviceLock } from './unit.ts'
 
 const stopMsMax = 120_000
 const listedJobsMax = 10
+/** The name of the settings while the service stops, and after an interruption at that point. */
+const parked = `${overflowPaths.settings}.removing`
 
 export async function remove(context: Context): Promise<number> {
   requireRoot('remove')
+  if (existsSync(parked) && !readSettings()) renameSync(parked, overflowPaths.settings)
   const settings = readSettings()
   if (!settings)
     return printResult(
@@ -38,7 +41,6 @@ export async function remove(context: Context): Promise<number> {
   }
   await removeUnit(settings)
   // Without systemd, the service exits when its settings disappear.
-  const parked = `${overflowPaths.settings}.removing`
   renameSync(overflowPaths.settings, parked)
   mkdirSync(overflowPaths.run, { recursive: true })
   const release = await lock(serviceLock, context.terminal, stopMsMax).finally(() =>
