@@ -47,14 +47,16 @@ static int is_batch(void *spank) {
   return spank_get_item(spank, ITEM_STEP, &step) == 0 && step == batch_step;
 }
 
-// Runs as root. After a failure, Slurm drains the node and requeues the job.
+// Runs as root. After a failure in a batch step, Slurm drains the node and requeues the job.
 int slurm_spank_init(void *spank, int count, char **options) {
   static struct passwd entry;
   static char strings[65536];
   char spool[sizeof HOOK_SPOOL + 16];
   uid_t uid;
   uint32_t id;
-  if (spank_remote(spank) != 1 || !is_batch(spank)) return 0;
+  if (spank_remote(spank) != 1) return 0;
+  // Before 24.11, srun may exit with 0 after a later rejection. This one cannot show a message.
+  if (!is_batch(spank)) return HOOK_SLURM_VERSION < (24 << 16 | 11 << 8) ? -1 : 0;
   if (spank_get_item(spank, ITEM_UID, &uid) || spank_get_item(spank, ITEM_JOB, &id)) return -1;
   snprintf(job, sizeof job, "%u", id);
   snprintf(spool, sizeof spool, "%s/%u", HOOK_SPOOL, uid);
@@ -74,8 +76,10 @@ int slurm_spank_user_init(void *spank, int count, char **options) {
   return -1;
 }
 
+// The job has not run, so it is requeued like one whose proxy was killed.
 static _Noreturn void fail(const char *reason) {
   dprintf(STDERR_FILENO, "gridnode: cannot forward this job: %s\n", reason);
+  kill(getpid(), SIGKILL);
   _exit(1);
 }
 

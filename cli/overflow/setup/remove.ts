@@ -7,13 +7,17 @@ import { printResult, type Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
 import { removeReservations } from '../service/gate.ts'
+import { nameOf, readJobs, setPartitions, updateJob, type QueuedJob } from '../service/slurm.ts'
 import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
 import { requireRoot } from './root-files.ts'
+import type { Fields } from './slurm-conf.ts'
 import { livePartitions, outputOf } from './slurm-programs.ts'
 import { stopOrphans } from './supervise.ts'
 import { removeUnit, serviceLock } from './unit.ts'
 
 const stopMsMax = 120_000
+/** The limit that the backfill scheduler gives to a job without one. */
+const yearMinutes = 365 * 24 * 60
 const listedJobsMax = 10
 /** The name of the settings while the service stops, and after an interruption at that point. */
 const parked = `${overflowPaths.settings}.removing`
@@ -34,10 +38,7 @@ export async function remove(context: Context): Promise<number> {
   const exists = others.length < partitions.length
   if (exists) {
     await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, 'State=DRAIN')
-    await emptyPartition(
-      settings,
-      others.find((one) => one.get('default') === 'YES')?.get('partitionname'),
-    )
+    await emptyPartition(settings, others)
   }
   await removeUnit(settings)
   // Without systemd, the service exits when its settings disappear.
@@ -69,19 +70,18 @@ export async function remove(context: Context): Promise<number> {
 /** Moves the pending jobs to their other partitions. @throws if any job remains */
 async function emptyPartition(
   settings: OverflowSettings,
-  fallback: string | undefined,
+  others: readonly Fields[],
 ): Promise<void> {
   const { partition } = settings
   const errors = new Map<string, string>()
-  for (const { id, partitions, isForwarded } of await jobsOf(settings)) {
-    if (isForwarded) continue
-    const target = partitions.filter((one) => one !== partition).join() || fallback
-    if (target === undefined) errors.set(id, 'the cluster has no default partition')
-    else {
-      await outputOf(settings, 'scontrol', 'update', `JobId=${id}`, `Partition=${target}`).catch(
-        (error: unknown) => errors.set(id, messageOf(error)),
-      )
-    }
+  for (const job of await jobsOf(settings)) {
+    const runsElsewhere =
+      job.mark === 'reattaching' ||
+      existsSync(`${overflowPaths.spool}/${job.uid}/${job.id}/running`)
+    if (job.state !== 'PENDING' || runsElsewhere) continue
+    await move(settings, job, others).catch((error: unknown) =>
+      errors.set(nameOf(job), messageOf(error)),
+    )
   }
   const left = await jobsOf(settings)
   if (left.length === 0) return
@@ -89,26 +89,38 @@ async function emptyPartition(
     'jobs_remain',
     [
       `partition ${partition} now accepts no new jobs, but still has ${left.length}:`,
-      ...left.slice(0, listedJobsMax).map(({ id }) => `  ${id}: ${errors.get(id) ?? 'forwarded'}`),
+      ...left
+        .slice(0, listedJobsMax)
+        .map(nameOf)
+        .map((id) => `  ${id}: ${errors.get(id) ?? 'forwarded'}`),
       'Wait for these jobs or cancel them, and run this command again.',
       `To keep overflow instead: scontrol update PartitionName=${partition} State=UP`,
     ].join('\n'),
   )
 }
 
-async function jobsOf(settings: OverflowSettings) {
-  const { partition } = settings
-  const query = ['env', 'SLURM_BITSTR_LEN=0', 'squeue', '--all', '-h', '-p', partition, '-o']
-  const rows = await outputOf(settings, ...query, '%i %T %P')
-  // Users write the comments, so a forged line can only delay the removal.
-  const comments = await outputOf(settings, ...query, '%i %k')
-  const reattaching = new Set(comments.match(/^\S+(?= .*gridnode: reattaching)/gm))
-  return (rows.match(/.+/g) ?? []).map((row) => {
-    const [id = '', state, list = ''] = row.split(' ')
-    return {
-      id: id.replace(/%\d+/, ''),
-      partitions: list.split(','),
-      isForwarded: state !== 'PENDING' || reattaching.has(id),
-    }
-  })
+async function move(
+  settings: OverflowSettings,
+  job: QueuedJob,
+  others: readonly Fields[],
+): Promise<void> {
+  const listed = others.filter((one) => job.partitions.includes(one.get('partitionname')!))
+  const targets = listed.length > 0 ? listed : others.filter((one) => one.get('default') === 'YES')
+  if (targets.length === 0) throw new Error('the cluster has no default partition')
+  // A job without a limit that has been a proxy may have kept the limit of the proxy partition.
+  if (job.restarts > 0 && [0, yearMinutes].includes(job.limitMinutes)) {
+    const limit = ['defaulttime', 'maxtime']
+      .map((key) => targets[0]!.get(key) ?? '')
+      .find((text) => /^\d/.test(text))
+    if (limit) await updateJob(settings, job, `TimeLimit=${limit}`)
+  }
+  await setPartitions(
+    settings,
+    job,
+    targets.map((one) => one.get('partitionname')!),
+  )
+}
+
+async function jobsOf(settings: OverflowSettings): Promise<QueuedJob[]> {
+  return (await readJobs(settings)).filter((job) => job.partitions.includes(settings.partition))
 }

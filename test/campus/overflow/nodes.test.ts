@@ -3,6 +3,7 @@
 // tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
+import { slurmMajorVersion } from '../../real/debian/slurm-installation.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import type { User } from '../site.ts'
 import {
@@ -144,7 +145,7 @@ t('no step, task prolog or task epilog runs on the proxy machine', async () => {
     `srun --jobid=${job} --overlap /tmp/sent`,
   ]) {
     const { code, err } = await ada.attempt(command, { cwd: 'work' })
-    assert.match(err, /this partition only forwards batch jobs/)
+    assert.match(err, slurmMajorVersion() >= 24 ? /only forwards batch jobs/ : /Plugin init/)
     assert.ok(code !== 0, command)
   }
   assert.equal(await marks(), '')
@@ -243,6 +244,18 @@ t("the nodes ignore the cluster's cgroups and prologs, and stop for Nodes=ALL", 
   await overflow.startController()
   await until(await submit('-p grid -c 4 mark'), /^COMPLETED grid/)
   assert.equal(await marks(), '')
+})
+
+t('a job whose proxy cannot start is requeued', async () => {
+  const job = await submit('-H -p grid mark')
+  await root.run(`chmod 700 /bin/bash; scontrol release ${job}`)
+  try {
+    await eventually(async () => /Restarts=1/.test(await root.run(`scontrol show job ${job}`)))
+  } finally {
+    await root.run('chmod 755 /bin/bash')
+  }
+  assert.match(ada.read(`work/slurm-${job}.out`), /cannot forward this job: Permission denied/)
+  await clear()
 })
 
 t('remove waits for forwarded jobs, and keeps all others', async () => {
