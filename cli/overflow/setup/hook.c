@@ -41,13 +41,14 @@ static const uint32_t batch_step = 0xfffffffb;
 
 static char job[16];
 static struct passwd *owner;
+static int has_spool;
 
 static int is_batch(void *spank) {
   uint32_t step;
   return spank_get_item(spank, ITEM_STEP, &step) == 0 && step == batch_step;
 }
 
-// Runs as root. After a failure in a batch step, Slurm drains the node and requeues the job.
+// Runs as root. Slurm 22.05 records a batch job that fails here as COMPLETED, so errors are deferred.
 int slurm_spank_init(void *spank, int count, char **options) {
   static struct passwd entry;
   static char strings[65536];
@@ -57,15 +58,13 @@ int slurm_spank_init(void *spank, int count, char **options) {
   if (spank_remote(spank) != 1) return 0;
   // Before 24.11, srun may exit with 0 after a later rejection. This one cannot show a message.
   if (!is_batch(spank)) return HOOK_SLURM_VERSION < (24 << 16 | 11 << 8) ? -1 : 0;
-  if (spank_get_item(spank, ITEM_UID, &uid) || spank_get_item(spank, ITEM_JOB, &id)) return -1;
+  if (spank_get_item(spank, ITEM_UID, &uid) || spank_get_item(spank, ITEM_JOB, &id)) return 0;
   snprintf(job, sizeof job, "%u", id);
   snprintf(spool, sizeof spool, "%s/%u", HOOK_SPOOL, uid);
   getpwuid_r(uid, &entry, strings, sizeof strings, &owner);
   // Only root can write to the parent, so the user cannot replace the directory with a link.
-  if ((mkdir(spool, 0700) && errno != EEXIST) || lchown(spool, uid, -1) || chmod(spool, 0700)) {
-    slurm_error("gridnode: cannot create %s: %m", spool);
-    return -1;
-  }
+  has_spool = (!mkdir(spool, 0700) || errno == EEXIST) && !lchown(spool, uid, -1) &&
+              !chmod(spool, 0700);
   return 0;
 }
 
@@ -106,6 +105,7 @@ int slurm_spank_task_init(void *spank, int count, char **options) {
   char **words, **environment;
   int word_count;
   if (!is_batch(spank)) fail("it is not a batch job");
+  if (!has_spool) fail("cannot create a directory in " HOOK_SPOOL);
   if (!owner) fail("its user is unknown on the proxy machine");
   if (spank_get_item(spank, ITEM_ARGV, &word_count, &words) ||
       spank_get_item(spank, ITEM_ENV, &environment)) {

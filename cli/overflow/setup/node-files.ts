@@ -1,7 +1,7 @@
 // Generates everything that the proxy nodes' slurmd reads: the private configuration [PROXY-2], the
 // hook and its scripts. All of it follows from the settings, slurm.conf and the installed programs.
 
-import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { readProgram } from '../../../node/system/program-file.ts'
@@ -35,11 +35,16 @@ export function pidFileOf(node: string): string {
 export function installHook(settings: OverflowSettings, release: number): boolean {
   for (const path of [directory, overflowPaths.spool]) mkdirSync(path, { recursive: true })
   const { hook, plugstack, proxy, requeue, login, stepDaemon } = nodeFiles
-  // [PROXY-3] Slurm ignores a missing plugstack.conf, and would run the job's script.
+  // [PROXY-3] Slurm ignores a missing plugstack.conf, and would run the job's script. If it cannot
+  // load the hook, as after an upgrade, Slurm 22.05 records the job as COMPLETED.
+  const program = programPath(settings, 'slurmstepd')
+  const { size, mtimeMs } = statSync(program)
   const guard = `#!/bin/sh
 unset LD_PRELOAD
 read -r line <${plugstack} && [ "$line" = 'required ${hook}' ] && [ -s ${proxy} ] &&
-  exec ${shellWord(programPath(settings, 'slurmstepd'))} "$@"
+  [ -s ${hook} ] &&
+  [ "$(stat -Lc %s.%Y ${shellWord(program)})" = ${size}.${Math.floor(mtimeMs / 1_000)} ] &&
+  exec ${shellWord(program)} "$@"
 `
   return [
     buildHook(settings, release),
