@@ -38,7 +38,7 @@ export async function remove(context: Context): Promise<number> {
   const exists = others.length < partitions.length
   if (exists) {
     await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, 'State=DRAIN')
-    await emptyPartition(settings, others)
+    await emptyPartition(context, settings, others)
   }
   await removeUnit(settings)
   // Without systemd, the service exits when its settings disappear.
@@ -69,6 +69,7 @@ export async function remove(context: Context): Promise<number> {
 
 /** Moves the pending jobs to their other partitions. @throws if any job remains */
 async function emptyPartition(
+  { terminal }: Context,
   settings: OverflowSettings,
   others: readonly Fields[],
 ): Promise<void> {
@@ -79,9 +80,15 @@ async function emptyPartition(
       job.mark === 'reattaching' ||
       existsSync(`${overflowPaths.spool}/${job.uid}/${job.id}/running`)
     if (job.state !== 'PENDING' || runsElsewhere) continue
-    await move(settings, job, others).catch((error: unknown) =>
-      errors.set(nameOf(job), messageOf(error)),
-    )
+    try {
+      await move(settings, job, others)
+      if (job.partitions.length > 1) continue
+      await terminal.err.write(
+        `note: moved job ${nameOf(job)} to the default partition; check that it fits there\n`,
+      )
+    } catch (error) {
+      errors.set(nameOf(job), `Slurm refuses to move it (${messageOf(error)})`)
+    }
   }
   const left = await jobsOf(settings)
   if (left.length === 0) return
@@ -93,7 +100,7 @@ async function emptyPartition(
         .slice(0, listedJobsMax)
         .map(nameOf)
         .map((id) => `  ${id}: ${errors.get(id) ?? 'forwarded'}`),
-      'Wait for these jobs or cancel them, and run this command again.',
+      'Wait for forwarded jobs, move or cancel the others, and run this command again.',
       `To keep overflow instead: scontrol update PartitionName=${partition} State=UP`,
     ].join('\n'),
   )

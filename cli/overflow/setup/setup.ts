@@ -117,7 +117,7 @@ export async function setup(context: Context): Promise<number> {
 
 async function otherOffers(context: Context) {
   const { scheduler } = await context.client().call('GET /v1/info')
-  if (scheduler !== 'slurm') {
+  if (!traitsOf(scheduler).hasOverflow) {
     throw failure(
       'unsupported_scheduler',
       `overflow requires Slurm, not ${traitsOf(scheduler).title}; ` +

@@ -49,6 +49,8 @@ interface SchedulerTraits {
   readonly hasSchedulerCommands: boolean
   /** Its commands include qconf, which tells its qsub from that of another scheduler. */
   readonly hasQconf?: true
+  /** Proxy nodes can forward jobs from its own queue. */
+  readonly hasOverflow?: boolean
   /** The scheduler also runs jobs that the daemon has not submitted. */
   readonly hasOtherUsers: boolean
   /** A price row can name a queue. */
@@ -85,7 +87,7 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
     allowsInterruptible: true,
     rentals: 'reserved',
   },
-  slurm: { ...batch, title: 'Slurm', hasQueues: true, rentals: 'reserved' },
+  slurm: { ...batch, title: 'Slurm', hasOverflow: true, hasQueues: true, rentals: 'reserved' },
   'grid-engine': {
     ...batch,
     title: 'Grid Engine',
@@ -134,7 +136,11 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
   },
 }
 
-const unknownKind: SchedulerTraits = { ...traitsByKind.slurm, title: 'the scheduler' }
+const unknownKind: SchedulerTraits = {
+  ...traitsByKind.slurm,
+  title: 'the scheduler',
+  hasOverflow: false,
+}
 
 /** A kind that only a later version knows is assumed to be a batch scheduler. */
 export function traitsOf(kind: string): SchedulerTraits {
