@@ -55,9 +55,7 @@ int slurm_spank_init(void *spank, int count, char **options) {
   char spool[sizeof HOOK_SPOOL + 16];
   uid_t uid;
   uint32_t id;
-  if (spank_remote(spank) != 1) return 0;
-  // Before 24.11, srun may exit with 0 after a later rejection. This one cannot show a message.
-  if (!is_batch(spank)) return HOOK_SLURM_VERSION < (24 << 16 | 11 << 8) ? -1 : 0;
+  if (spank_remote(spank) != 1 || !is_batch(spank)) return 0;
   if (spank_get_item(spank, ITEM_UID, &uid) || spank_get_item(spank, ITEM_JOB, &id)) return 0;
   snprintf(job, sizeof job, "%u", id);
   snprintf(spool, sizeof spool, "%s/%u", HOOK_SPOOL, uid);

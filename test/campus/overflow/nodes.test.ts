@@ -145,8 +145,9 @@ t('no step, task prolog or task epilog runs on the proxy machine', async () => {
     `srun --jobid=${job} --overlap /tmp/sent`,
   ]) {
     const { code, err } = await ada.attempt(command, { cwd: 'work' })
-    assert.match(err, slurmMajorVersion() >= 24 ? /only forwards batch jobs/ : /Plugin init/)
-    assert.ok(code !== 0, command)
+    assert.match(err, /this partition only forwards batch jobs/)
+    // The srun of Slurm 22.05 exits with 0 if no task has started.
+    if (slurmMajorVersion() >= 24) assert.ok(code !== 0, command)
   }
   assert.equal(await marks(), '')
   await clear()
