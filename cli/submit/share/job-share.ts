@@ -30,6 +30,7 @@ import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
 import { secretIn } from '../secrets/secret-text.ts'
+import { workerKeys } from '../secrets/worker-keys.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { addCoordination } from './coordination.ts'
@@ -99,10 +100,12 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const { sites = [], noShare = false } = options
   const listed = listedPaths(options, terminal)
   const sharedFiles = listed.map(({ path }) => path).filter((path) => statusOf(path)?.isFile())
-  const declared = [...(request.declared ?? []), ...sharedFiles]
+  const named = [...(request.declared ?? []), ...sharedFiles]
   const top = sends === 'directory' ? topOf(directory, listed) : directory
-  const rules = openPathRules(top, terminal, declared)
-  const { env, scanned, startup } = scanWithStartup(request, terminal.env, rules)
+  const scanRules = openPathRules(top, terminal, named)
+  const { env, scanned, startup } = scanWithStartup(request, terminal.env, scanRules)
+  const declared = [...named, ...workerKeys(scanned)]
+  const rules = declared.length > named.length ? openPathRules(top, terminal, declared) : scanRules
   const scan = {
     ...scanned,
     paths: scanned.paths.filter(({ path }) => !request.isProvided?.(path)),

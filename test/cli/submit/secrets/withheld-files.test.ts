@@ -81,6 +81,23 @@ t('a job that imports a file with a token runs at its home, with all of its file
   assert.match(remote.err, /warning: .*hub.py may contain credentials/)
 })
 
+t("only a Parsl worker gets its run's keys, and no other credential", async (ctx) => {
+  const key = `curve\n    secret-key = "${tokenOf('', 40)}"\n`
+  const keys = { 'client.key_secret': key, 'server.key_secret': key }
+  const bench = await shareBench(ctx, {
+    ...below('~/job/000', keys),
+    ...below('~/job/001', { ...keys, 'other.key_secret': key }),
+    '~/job/002/client.key_secret': '-> ../001/other.key_secret',
+  })
+  const sent = async (program: string, run: string) => {
+    const command = `${program} --cert_dir ${bench.absolute(`~/job/${run}`)}`
+    return (await bench.wrap(`work() { ${command}; }; for n in $(seq 2); do work & done`)).files
+  }
+  assert.equal(await sent('process_worker_pool.py', '001'), Object.keys(below('~/job/001', keys)))
+  assert.equal(await sent('process_worker_pool.py', '002'), [])
+  assert.equal(await sent('other.py', '001'), [])
+})
+
 t('--in FILE sends a file with a token, and says so', async (ctx) => {
   const bench = await shareBench(ctx, { '~/job/d/a': token })
   const { files, err } = await bench.submit('submit', '--in', 'd', '--in', 'd/a', '--', 'true')
