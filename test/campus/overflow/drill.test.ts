@@ -87,7 +87,14 @@ t(
       for (const victim of round) await controls[victim].start?.()
     }
     const ownJobs = async () => (await nativeJobs(home)).filter(({ user }) => user !== 'root')
-    await eventually(async () => (await ownJobs()).filter(isActive).every(hasReturned))
+    // A job returns if an outage outlasts its wait for a slot. It then runs at home, unpaid.
+    await eventually(async () => {
+      assert.equal(
+        (await ownJobs()).filter((job) => isActive(job) && !hasReturned(job)),
+        [],
+      )
+      return true
+    })
     await freeMain()
     await eventually(async () => !(await ownJobs()).some(isActive))
 
@@ -178,7 +185,10 @@ function openDrillCampus(ctx: Context): Promise<Campus> {
   })
 }
 
-/** Returns the victims by the index of a start: each alone, then random sets, then all at once. */
+/**
+ * Returns the victims by the index of a start: each alone, then random sets, then all at once. The
+ * rounds span 80% of the jobs while `main` is full, so about that many must be forwarded.
+ */
 function planRounds(): Map<number, readonly Victim[]> {
   const random = seededRandom(seed, 'overflow drill')
   const mixed = Array.from({ length: Math.floor(count / 25) }, () => {
