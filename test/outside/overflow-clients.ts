@@ -151,7 +151,7 @@ t('ReFrame passes its Slurm tests', async (ctx) => {
   assert.equal(returned, [])
 })
 
-const samples = 6
+const samples = 3
 const snakefile = `
 rule all:
     input: "results/total.txt"

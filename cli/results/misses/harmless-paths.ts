@@ -21,6 +21,8 @@ export interface Surroundings {
 
 const words = (text: string): string[] => text.split(/\s+/)
 
+/** Every step creates this directory. Its entries are downloads, except for `runtime-cache`. */
+const snakemakeSources = '.cache/snakemake/snakemake/source-cache'
 /** Settings of shells and tools, and private caches, that do not determine a job's results. */
 const toolSettings = words(`.bash_login .bash_logout .zshenv .zprofile .zlogin .tcshrc .login .kshrc
   .inputrc .terminfo .modulerc .modulerc.lua .lmodrc.lua .lmod.d .config/lmod .cache/lmod .module
@@ -28,7 +30,7 @@ const toolSettings = words(`.bash_login .bash_logout .zshenv .zprofile .zlogin .
   .pip .config/pip .cache/pip .fonts .fonts.conf .fonts.conf.d .fontconfig .config/fontconfig
   .cache/fontconfig .cache/matplotlib .local/share/fonts .local/state/gridnode .nv .Xauthority
   .ipython .parallel .wget-hsts .python_history .bash_history .lesshst .viminfo .oracle_jre_usage
-  .ccache .cache/ccache .cache/go-build .triton .cupy .numba`)
+  .ccache .cache/ccache .cache/go-build .triton .cupy .numba ${snakemakeSources}/runtime-cache`)
 /** Programs look for these on the way to their own files. */
 const containers = words('.cache .config .local .local/share .local/state')
 /** A program that needs a package, a credential or a setting from these fails without it. */
@@ -44,6 +46,7 @@ export function weightOf(path: string, around: Surroundings): Weight {
   const status = statusOf(path)
   if (neverRead.test(path) || isUnder(path, inHome(toolSettings))) return 'never'
   if (inHome(containers).includes(path)) return 'never'
+  if (isHomeCache(home, path) && isInside(`${home}/${snakemakeSources}`, path)) return 'never'
   if (searched.includes(path)) return 'not_found'
   if (isUnder(path, [...layers, ...inHome(librariesAndLogins)])) return 'failed'
   if (isHomeCache(home, path)) {

@@ -8,6 +8,7 @@ import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
+const sources = '.cache/snakemake/snakemake/source-cache'
 const t = suite('missed files')
 
 /**
@@ -17,7 +18,8 @@ const t = suite('missed files')
 function scene(ctx: Context, epochMs = Infinity) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
-    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py`
+    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py
+    ${sources}/runtime-cache/x ${sources}/https/wrapper.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
     writeFileSync(`${home}/${path}`, '')
@@ -110,6 +112,7 @@ t('[MISS-3] a path does not count if it is absent, was sent, or is known to be h
     'missing ~/empty, created ~/empty',
     'listed ~/job, listed ~/only, listed ~/env/envs',
     'missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
+    `missing ~/.cache/snakemake, missing ~/${sources}, missing ~/${sources}/runtime-cache`,
     'unwritable ~/env/__pycache__, unwritable ~/nosuch/x',
   ]) {
     assert.equal(misses(lines), ['', '', ''], lines)
@@ -127,6 +130,7 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/.Rprofile', '~/.Rprofile'],
     ['imported ~/tools', '~/tools/helper.py'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
+    [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
     ['unwritable ~/data/new, created ~/data', '~/data/new'],
     ['unwritable ~/env/envs/index', '~/env/envs/index'],
     ['unwritable ~/.cache/hub/lock', '~/.cache/hub/lock'],
