@@ -89,7 +89,7 @@ export const drain: Command = {
   usage: ['[options]'],
   about:
     'Drains the site, for example before maintenance. The site stops bidding and accepts no ' +
-    'new tasks, including those of local users. Tasks that it has already accepted run to ' +
+    'new tasks, except jobs that go straight to its scheduler. Tasks that it has already accepted run to ' +
     'completion, and booked rentals still take place. ' +
     "The site remains drained across restarts, until 'gridnode admin undrain'. " +
     'With --until, the homes of running guest tasks wait for the site until then, even if its ' +

@@ -14,6 +14,7 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Context } from '../../base/command.ts'
 import type { CommandFailure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
@@ -47,7 +48,7 @@ export function awayOf(
   { native, proxy }: BatchRow,
 ): Ranges | undefined {
   // A forwarded job remains a job of Slurm.
-  if (proxy && scheduler === 'slurm' && !context.terminal.credentials) return emptyRanges
+  if (proxy && traitsOf(scheduler).hasOverflow && !context.terminal.credentials) return emptyRanges
   // With a login, the site may be another cluster than the one whose commands are in PATH.
   if (native?.scheduler !== scheduler || context.terminal.credentials) return undefined
   // The scheduler has other indices for these tasks, so only gridnode answers for them.

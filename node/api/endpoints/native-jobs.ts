@@ -15,6 +15,7 @@ import {
   proxySubmissionShape,
   type TaskOutput,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { storeOutput } from '../../home/native/output-relay.ts'
 import { viewerOf, type Caller } from '../../http/caller.ts'
 import { count, json, query, required, stringParam } from '../../http/params.ts'
@@ -70,7 +71,7 @@ export const nativeJobEndpoints = [
     localAccess,
     json(proxySubmissionShape, 2 * jobNoteBytesMax),
     async (node, { id, partition, defaulted, ...notes }, caller) => {
-      if (node.info().scheduler !== 'slurm') {
+      if (!traitsOf(node.info().scheduler).hasOverflow) {
         return refused('conflict', 'only a site with Slurm forwards jobs')
       }
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }

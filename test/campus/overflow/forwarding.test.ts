@@ -34,7 +34,7 @@ function directory(cwd: string, script: string) {
 }
 
 const status = (id: string) => campus.site('slurm').client.get<JobDetail>(`/v1/jobs/${id}`)
-const waits = 'until [ -e stop ]; do sleep 1 & wait; done'
+const waits = 'until [ -e stop ]; do sleep 1 & wait || :; done'
 
 async function whileFull(work: () => Promise<void>): Promise<void> {
   const bob = campus.site('slurm').user('bob')

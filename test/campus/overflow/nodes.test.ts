@@ -178,7 +178,10 @@ t("the job's variables, login files and container run nothing there", async () =
     '--get-user-env',
     '--container=$PWD',
   ]) {
-    await until(await submit(`-p grid ${options} mark`), /gridnode: (ran at|returned)/)
+    const outcome = options.startsWith('--container')
+      ? /returned: .*container/
+      : /gridnode: (ran at|returned)/
+    await until(await submit(`-p grid ${options} mark`), outcome)
   }
   const job = await forwarded('--export=NONE')
   const variables = ada.read(`/run/gridnode-overflow/users/${ada.uid}/${job}/environment`)
