@@ -27,7 +27,10 @@ function directory(cwd: string, script: string) {
     exists: (name: string) => ada.exists(`${cwd}/${name}`),
     submit: (options: string, args = '') => run(`sbatch --parsable ${options} job.sh ${args}`),
     until: (id: string, state: RegExp) =>
-      eventually(async () => (assert.match(await show(id), state), true)),
+      eventually(async () => {
+        assert.match(await show(id), state)
+        return true
+      }),
     untilOutput: (text: string) => eventually(() => read('out').includes(text)),
     spool: `/run/gridnode-overflow/users/${ada.uid}`,
   }
@@ -40,7 +43,11 @@ async function whileFull(work: () => Promise<void>): Promise<void> {
   const bob = campus.site('slurm').user('bob')
   await bob.run("sbatch -n 8 -o /dev/null --wrap 'sleep 900'")
   await eventually(() => bob.run('squeue -h -u bob -t running | grep .'))
-  await work().finally(() => bob.run('scancel -u bob'))
+  try {
+    await work()
+  } finally {
+    await bob.run('scancel -u bob')
+  }
 }
 
 t('[FORWARD-2] [FORWARD-3] a job has the same files and exit code as under Slurm', async () => {
@@ -200,12 +207,12 @@ t('[FORWARD-8] a job does not run again if the controller loses its end', async 
   const id = await one.submit('-p grid -t 10 -o out')
   await one.untilOutput('started')
   await overflow.stopController()
-  await root.run(`cp -a ${slurmDirectory}/state /root/saved`)
+  await root.run(`cp -a ${slurmDirectory}/state ~/saved`)
   await overflow.startController()
   await root.run(`scancel -b -s USR1 ${id}
     until squeue -h -t completed -j ${id} | grep -q .; do sleep 0.2; done`)
   await overflow.stopController('KILL')
-  await root.run(`rm -r ${slurmDirectory}/state; mv /root/saved ${slurmDirectory}/state`)
+  await root.run(`rm -r ${slurmDirectory}/state; mv ~/saved ${slurmDirectory}/state`)
   await overflow.startController()
   await eventually(() => one.run(`squeue -h -t completed -j ${id} -O RestartCnt | grep 1`))
   assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\n'])
