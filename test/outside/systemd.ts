@@ -224,7 +224,10 @@ manual(
     assert.equal(await site.run('ada', 'cat work/answer; grep -cx other work/log'), '42\n1\n')
 
     await site.run('root', `systemctl stop ${unit}`)
-    assert.match(await health(), /^WARNING: the overflow service is not running[^]*systemctl start/)
+    assert.match(
+      await health(),
+      /^warning overflow_service\n +the overflow service is not running[^]*systemctl start/m,
+    )
   },
 )
 
