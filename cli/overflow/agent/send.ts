@@ -46,7 +46,7 @@ const snapshotMsMax = 30 * 60_000
 const retryMs = 1_000
 const signalVariable = 'GRIDNODE_SIGNAL'
 const temporaryReasons = ['unreachable', 'draining', 'credit', 'gave_back', 'failing']
-const temporaryCodes = ['unreachable', 'busy', 'spool_full', 'too_many_jobs', 'queue_full']
+const temporaryCodes = ['unreachable', 'busy', 'spool_full']
 
 /** Stores the signed job, or why the job returns. */
 export async function prepare(agent: Agent, one: Tracked, launch: Launch): Promise<void> {
@@ -92,7 +92,7 @@ async function requireShare({ table, slurm }: Agent, { stored }: Tracked): Promi
     .map((key) => table.get(key))
     .filter((one) => one?.job !== undefined && !one.isDone)
   if (sent.length < max || !(await slurm.isContended(stored!.partition))) return
-  throw failure('too_many_jobs', `you have ${max} forwarded jobs, and other users are waiting`)
+  throw failure('busy', `you have ${max} forwarded jobs, and other users are waiting`)
 }
 
 /** Repeating this is harmless, because the daemon recognizes a signed job. */
@@ -195,9 +195,15 @@ async function awaitSlot(
   const job = unshape({ ...document, script: '', args: [], environment: [] })
   const body = { job, wishes: unshape(constraints ?? {}) }
   let silentMs = 0
+  let quote: QuoteResponse | undefined
   for (const startEpochMs = terminal.nowEpochMs(); ; await terminal.sleep(retryMs)) {
-    const quote: QuoteResponse = await client().call('POST /v1/quotes', { body })
-    if (quote.plans.length > 0 && freeSlots(quote) > 0) return undefined
+    try {
+      quote = await client().call('POST /v1/quotes', { body })
+    } catch (error) {
+      if (!hasCode(error, 'busy')) throw error
+    }
+    // A burst of jobs exceeds the limit on quotes. Admission has seen free cores for them.
+    if (!quote || (quote.plans.length > 0 && freeSlots(quote) > 0)) return undefined
     const { site: home } = await client().call('GET /v1/info')
     const others = quote.sites.filter(({ site }) => site !== home)
     const details = others.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)

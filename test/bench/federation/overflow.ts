@@ -124,12 +124,15 @@ async function proxyMemory(home: CampusSite, host: CampusSite): Promise<Figure[]
   await host.restart()
   const [bob, root] = [home.user('bob'), home.user('root')]
   await submitSleepers(bob, 'main,grid', proxies)
-  await eventually(async () => {
-    const running = (await nativeJobs(home)).filter(
-      (job) => isActive(job) && job.comment.includes('running at'),
-    )
-    return running.length === proxies
-  })
+  let returned: string | undefined
+  await eventually(
+    async () => {
+      const comments = (await nativeJobs(home)).filter(isActive).map(({ comment }) => comment)
+      returned = comments.find((one) => one.includes('returned'))
+      return comments.filter((one) => one.includes('running at')).length === proxies
+    },
+    { unless: () => returned },
+  )
   const megabytes = async (listPids: string): Promise<number> => {
     const text = await root.run(
       `for pid in $(${listPids}); do cat /proc/$pid/smaps_rollup || :; done`,

@@ -1,7 +1,11 @@
 // Tests jobs that the cluster's own sbatch sends to the proxy partition. Plain Slurm is the reference.
 
+import { openKey } from '../../../cli/base/user-key.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
+import { toHex } from '../../../protocol/base/crypto.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
 import { assert, eventually, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
 
@@ -216,4 +220,22 @@ t('[FORWARD-8] a job does not run again if the controller loses its end', async 
   await overflow.startController()
   await eventually(() => one.run(`squeue -h -t completed -j ${id} -O RestartCnt | grep 1`))
   assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\n'])
+})
+
+t('[FORWARD-4] a job is forwarded although its owner has used up the quotes', async () => {
+  const ada = campus.site('slurm').user('ada')
+  const one = directory('burst', 'true')
+  await ada.run('gridnode status')
+  const key = toHex(openKey(ada.path('.config/gridnode/user.key')).publicKey)
+  const job = unshape({ ...jobWith({ place: 'home' }).document, user: 'ada', key })
+  const quote = () => campus.site('slurm').client.call('POST /v1/quotes', { body: { job } })
+  await eventually(() =>
+    quote().then(
+      () => false,
+      (error: Error) => error.message.includes('rate limit'),
+    ),
+  )
+  const id = await one.submit('-p grid -t 5 -a 1-6')
+  await one.until(id, /^(COMPLETED\|grid.*\n?){6}$/)
+  assert.equal(await one.run(`squeue -h -t all -j ${id} -O RestartCnt | sort -u`), '0')
 })
