@@ -21,11 +21,13 @@ import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/inherited-environment.ts'
 import { sudoArguments, usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { Workspace } from '../staging/workspace.ts'
-import { codeOf, Problem } from '../system/failure.ts'
+import { codeOf, ignoring, Problem } from '../system/failure.ts'
 import { temporaryName } from '../system/generation.ts'
 import { readOwnFile } from './own-file.ts'
+import { inspectAsAccount } from './sudo-inspect.ts'
 
 const timeoutMs = 6 * 3_600_000
+const inspectMsMax = 60_000
 const batchSize = 256
 
 /** Lists entries as they were before the daemon got access: mode, change time and path. */
@@ -105,11 +107,15 @@ export function withJobAccounts(workspace: Workspace): Workspace {
     peek: (directory, stream, range) =>
       sharing(directory, () => workspace.peek(directory, stream, range)),
     async inspect(directory, path, range) {
-      const names = path.split('/').filter((name) => name !== '')
-      const ancestors = names.map((_, at) => join(directory, ...names.slice(0, at + 1)))
-      // The workspace rejects such a path.
-      if (!names.includes('..')) await asOwner(directory, sharePaths, [directory, ...ancestors])
-      return workspace.inspect(directory, path, range)
+      if ((await jobAccountOf(directory)) === undefined)
+        return workspace.inspect(directory, path, range)
+      await asOwner(directory, sharePaths, [directory])
+      const found = await workspace.inspect(directory, path, range).catch(ignoring('EACCES'))
+      // A directory that the group can read but not search appears empty.
+      if (found && (found.kind === 'file' || found.entries.length > 0)) return found
+      return inspectAsAccount(path, range, (script, args) =>
+        asOwner(directory, script, [directory, ...args], AbortSignal.timeout(inspectMsMax)),
+      )
     },
     async removeTasks(tranche, tasks) {
       for (let at = 0; at < tasks.length; at += batchSize) {
@@ -242,9 +248,9 @@ async function asOwner(
   script: string,
   paths: readonly string[],
   signal?: AbortSignal,
-): Promise<void> {
+): Promise<string> {
   const uid = await jobAccountOf(directory)
-  if (uid === undefined) return
+  if (uid === undefined) return ''
   const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths], {
     timeoutMs,
     signal,
@@ -252,6 +258,7 @@ async function asOwner(
     cwd: '/',
   })
   requireSuccess(result, `cannot access ${directory} as its owner`)
+  return result.stdout
 }
 
 function requireSuccess({ code, stderr }: RunResult, message: string): void {

@@ -28,7 +28,7 @@ const pageBytesMax = 200 * 1024
 /**
  * A job can create more names than fit in memory. Beyond this limit, arbitrary ones are omitted.
  */
-const namesMax = 100_000
+export const namesMax = 100_000
 
 /**
  * Lists a directory or reads part of a file. A listing has the first entries by name or, with
@@ -101,6 +101,6 @@ async function pageOf(directory: FileHandle, offset: number): Promise<InspectedP
   return { kind: 'directory', entries: entries.sort((a, b) => (a.name < b.name ? -1 : 1)) }
 }
 
-function refused(path: string, why: string): StagingError {
+export function refused(path: string, why: string): StagingError {
   return new StagingError('PATH_REFUSED', `${quoted(path)} ${why}`)
 }

@@ -19,7 +19,7 @@ const submit = (host: SiteId): string => `gridnode submit --sites ${host}.exampl
 
 /** Returns the job's id and the real path of its directory, once its task runs. */
 async function startSleeper(user: User, host: SiteId): Promise<{ job: string; path: string }> {
-  const script = 'umask 077; echo private >secret; echo "at $PWD" >where; exec sleep 280'
+  const script = 'umask 077; mkdir d; echo private >d/secret; echo "at $PWD" >where; exec sleep 280'
   const job = /[0-9a-f]{12}/.exec(await user.run(`${submit(host)} -- sh -c '${script}'`))![0]
   const path = await eventually(
     async () => /^at (.*)$/m.exec((await user.attempt(`gridnode job peek ${job} where`)).out)?.[1],
@@ -69,8 +69,9 @@ for (const [host, home] of [
     assert.equal(await got('copy'), 'data\n')
     assert.equal(await got('link'), '')
 
-    assert.equal(await bob.run(`gridnode job exec ${other.job} -- cat secret`), 'private\n')
-    assert.equal(await bob.run(`gridnode job peek ${other.job} secret`), 'private\n')
+    assert.equal(await bob.run(`gridnode job peek ${other.job} d/secret`), 'private\n')
+    const read = `gridnode job exec ${other.job} -- sh -c 'cat d/secret; stat -c %a d d/secret'`
+    assert.equal(await bob.run(read), 'private\n700\n600\n')
     const sleeps = async (): Promise<boolean> =>
       (await site.user('root').attempt('pgrep -fx "sleep 279"')).code === 0
     const client = await bob.run(

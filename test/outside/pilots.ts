@@ -43,6 +43,8 @@ def square(n):
 with parsl.load(parsl.Config(executors=[executor], strategy="none")):
     while len(executor.connected_managers()) < 3:
         assert not executor.bad_state_is_set, executor.executor_exception
+        ended = [(job, job.stderr_summary) for job in executor.status_facade.values() if job.terminal]
+        assert not ended, ended
         time.sleep(1)
     squares, sites = zip(*[future.result() for future in [square(n) for n in range(100)]])
     print(sum(squares), *set(sites))
