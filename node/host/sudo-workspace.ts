@@ -88,7 +88,7 @@ export function withJobAccounts(workspace: Workspace): Workspace {
   return {
     ...workspace,
     async collect(directory, patterns, options) {
-      await asOwner(directory, shareTree, [directory], options.signal)
+      await asOwner(directory, shareTree, [directory], { signal: options.signal })
       const restore = options.attributes ? await readOriginals(workspace, directory) : undefined
       return workspace.collect(directory, patterns, { ...options, restore })
     },
@@ -114,7 +114,7 @@ export function withJobAccounts(workspace: Workspace): Workspace {
       // A directory that the group can read but not search appears empty.
       if (found && (found.kind === 'file' || found.entries.length > 0)) return found
       return inspectAsAccount(path, range, (script, args) =>
-        asOwner(directory, script, [directory, ...args], AbortSignal.timeout(inspectMsMax)),
+        asOwner(directory, script, [directory, ...args], { timeoutMs: inspectMsMax }),
       )
     },
     async removeTasks(tranche, tasks) {
@@ -247,13 +247,13 @@ async function asOwner(
   directory: string,
   script: string,
   paths: readonly string[],
-  signal?: AbortSignal,
+  limits: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number } = {},
 ): Promise<string> {
   const uid = await jobAccountOf(directory)
   if (uid === undefined) return ''
   const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths], {
     timeoutMs,
-    signal,
+    ...limits,
     env: ownEnvironment(),
     cwd: '/',
   })
