@@ -32,7 +32,7 @@ export const orders: Readonly<Record<string, string>> = {
     'batch | embedded | federation → no-scheduler | processes → ' +
     'tranche-store | largest | routes | gate | rank → driver → capacity | job-account',
   cli:
-    'build | main → command-table → admin-table → ' +
+    'build | main → command-table → ' +
     'completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes | overflow → ' +
     'compat | demo → results → accounting | ' +

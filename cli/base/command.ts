@@ -331,3 +331,8 @@ function fillLines(words: readonly string[], width: number): string[] {
   if (line !== '' || lines.length === 0) lines.push(line)
   return lines
 }
+
+/** Returns subcommands that run the top-level commands of the same names. */
+export function members(...names: readonly string[]): Record<string, Subcommand> {
+  return Object.fromEntries(names.map((command) => [command, { command }]))
+}
