@@ -36,7 +36,7 @@ const [fieldEnd, recordEnd] = ['\u001F', '\u001E']
 export const jobFormat = fields.map((name) => `${name}:${fieldEnd}`).join(',') + recordEnd
 
 /** The backfill scheduler gives this limit to a job that has none. */
-const yearMinutes = 365 * 24 * 60
+export const yearMinutes = 365 * 24 * 60
 const phaseBytesMax = 600
 const endedStates =
   /^(COMPLETED|CANCELLED|FAILED|TIMEOUT|NODE_FAIL|PREEMPTED|BOOT_FAIL|DEADLINE|OUT_OF_MEMORY)$/

@@ -7,6 +7,7 @@ import { parseSeconds, parseTime } from '../../../node/scheduler/slurm/output.ts
 import { clock } from '../../../node/system/clock.ts'
 import { entropy } from '../../../node/system/entropy.ts'
 import { codeOf, Failure } from '../../../node/system/failure.ts'
+import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
 
 const jobFields = [
@@ -123,9 +124,14 @@ export function scontrol(settings: OverflowSettings, ...words: readonly string[]
   return command(settings, ['scontrol', ...words, '--all', '--oneliner'])
 }
 
-/** The raw ID of an array's last task would address the entire array. */
+/**
+ * The raw ID of an array's last task would address the entire array. Outside brackets, a comma
+ * separates jobs: `26_1,3` includes job 3.
+ */
 export function nameOf({ arrayId, tasks }: Pick<QueuedJob, 'arrayId' | 'tasks'>): string {
-  return tasks === '' ? String(arrayId) : `${arrayId}_${tasks}`
+  if (tasks === '') return String(arrayId)
+  if (!tasks.includes(',')) return `${arrayId}_${tasks}`
+  return `${arrayId}_[${formatRanges(rangesOf(tasks.split(',').map(Number)))}]`
 }
 
 export async function updateJob(

@@ -1,7 +1,6 @@
 // Clears what would block the proxy partition indefinitely: jobs that fit no site, and the drained
 // nodes and held jobs that a crash of slurmctld leaves.
 
-import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import { commentWith } from '../agent/slurm-job.ts'
 import { readNodes } from './gate.ts'
 import { nameOf, scontrol, setPartitions, updateJob, type QueuedJob } from './slurm.ts'
@@ -48,11 +47,9 @@ export function openUnblocking(service: Service): () => Promise<void> {
 
 /** [ADMIT-13] */
 async function setAside({ settings }: Service, job: QueuedJob): Promise<void> {
-  const tasks = job.tasks && `[${formatRanges(rangesOf(job.tasks.split(',').map(Number)))}]`
-  const target = { ...job, tasks }
   const others = job.partitions.filter((name) => name !== settings.partition)
-  if (others.length > 0) await setPartitions(settings, target, others)
-  else await updateJob(settings, target, 'StartTime=now+600')
+  if (others.length > 0) await setPartitions(settings, job, others)
+  else await updateJob(settings, job, 'StartTime=now+600')
   const phase = `${others.length > 0 ? 'returned' : 'waiting'}: no other site has ${job.cores} cores`
-  await updateJob(settings, target, `Comment=${commentWith(job.comment, phase)}`)
+  await updateJob(settings, job, `Comment=${commentWith(job.comment, phase)}`)
 }

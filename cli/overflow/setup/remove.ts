@@ -6,6 +6,7 @@ import { dirname } from 'node:path'
 import { printResult, type Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
+import { yearMinutes } from '../agent/slurm-job.ts'
 import { removeReservations } from '../service/gate.ts'
 import { nameOf, readJobs, setPartitions, updateJob, type QueuedJob } from '../service/slurm.ts'
 import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
@@ -16,8 +17,6 @@ import { stopOrphans } from './supervise.ts'
 import { removeUnit, serviceLock } from './unit.ts'
 
 const stopMsMax = 120_000
-/** The limit that the backfill scheduler gives to a job without one. */
-const yearMinutes = 365 * 24 * 60
 const listedJobsMax = 10
 /** The name of the settings while the service stops, and after an interruption at that point. */
 const parked = `${overflowPaths.settings}.removing`

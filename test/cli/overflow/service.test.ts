@@ -14,7 +14,7 @@ import { parseOffers, parseSlots } from '../../../cli/overflow/service/market.ts
 import { isOptedIn } from '../../../cli/overflow/service/opt-in.ts'
 import { hasForfeited, lostPoints, tiesOf, winsTie } from '../../../cli/overflow/service/place.ts'
 import { readSpool } from '../../../cli/overflow/service/requests.ts'
-import { parseQueue } from '../../../cli/overflow/service/slurm.ts'
+import { nameOf, parseQueue } from '../../../cli/overflow/service/slurm.ts'
 import { readStatus, serviceFindings, statusFile } from '../../../cli/overflow/service/status.ts'
 import { extendedLimit, scanPauseMs } from '../../../cli/overflow/service/watch.ts'
 import { assert, suite } from '../../harness.ts'
@@ -232,4 +232,9 @@ t('[ADMIT-12] only a hold for a failed launch is released', () => {
     reasons.map((Reason) => queued({ Reason }).hasLaunchFailed),
     [true, false, false],
   )
+})
+
+t('the name of several tasks selects no other job', () => {
+  const names = ['', '3', '1,3,4,5'].map((tasks) => nameOf({ arrayId: 26, tasks }))
+  assert.equal(names, ['26', '26_3', '26_[1,3-5]'])
 })
