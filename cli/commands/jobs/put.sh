@@ -25,4 +25,7 @@ umask 077
 set -C
 head -c "$3" >"./$5" || exit 1
 [ "$(wc -c <"./$5")" -eq "$3" ] || fail 'the transfer was interrupted'
-chmod "$4" "./$5" && mv -f "./$5" "./$2"
+chmod "$4" "./$5" || exit 1
+# The file may end the task, which kills this shell before it can exit.
+echo "$5 complete"
+mv -f "./$5" "./$2" && echo "$5 stored"

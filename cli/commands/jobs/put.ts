@@ -72,8 +72,9 @@ async function runPut(context: Context): Promise<number> {
     const release = await records.lockFiles(record.root)
     try {
       const [sent, row] = [records.listing(home.job), await currentRow(context, home.job)]
-      await deliver(context, home, task, delivery)
-      if (row) await recordDelivery(terminal, { record, sent, run: runOf(row, task) }, delivery)
+      const isStored = await deliver(context, home, task, delivery)
+      if (row && isStored)
+        await recordDelivery(terminal, { record, sent, run: runOf(row, task) }, delivery)
     } finally {
       release?.()
     }
@@ -117,15 +118,17 @@ function treePath(
   return record ? join(relative(record.root, record.directory), plain) : plain
 }
 
+/** Returns false if the task ended while the complete file was being renamed. */
 async function deliver(
   context: Context,
   home: JobHome,
   task: number,
   { path, content, mode }: Delivery,
-): Promise<void> {
+): Promise<boolean> {
   const session = freshNonce()
+  const part = partPrefix + session
   const words = [dirname(path), basename(path), `${content.length}`, mode.toString(8)]
-  const command = ['/bin/sh', '-c', program, 'gridnode-put', ...words, partPrefix + session]
+  const command = ['/bin/sh', '-c', program, 'gridnode-put', ...words, part]
   const start = { session, task, command, terminal: 0, rows: 0, columns: 0 }
   const signal = AbortSignal.timeout(deliveryMsMax)
   const notDelivered = (code: string, why: string): Error =>
@@ -135,7 +138,15 @@ async function deliver(
     opened.stream.end(content)
     const [own, others] = await Promise.all([lastText(opened.stream), lastText(opened.errors)])
     const code = opened.exit()?.code
-    if (code !== 0) throw notDelivered('conflict', own || others || `exit code ${code}`)
+    if (code === 0 || own.includes(`${part} stored`)) return true
+    if (!own.endsWith(`${part} complete`)) {
+      const why = own.replace(`${part} complete; `, '')
+      throw notDelivered('conflict', why || others || `exit code ${code}`)
+    }
+    await context.terminal.err.write(
+      'note: the task was ending as the file arrived, and may not have read it\n',
+    )
+    return false
   } catch (error) {
     if (error instanceof TooOld) {
       const advice = "write the file with 'gridnode job exec --stdin'"

@@ -54,9 +54,9 @@ t(
   },
 )
 
-t('[EARLY-6] a task of submit at Grid Engine receives a file of 1 MiB', async () => {
+t('[EARLY-6] a task at Grid Engine receives 1 MiB, and may end at once', async () => {
   const user = campus.site('slurm').user('ada')
-  const script = 'echo >ready; until [ -e data ]; do sleep 1; done; cksum <data'
+  const script = 'echo >ready; until [ -e data ]; do :; done; exec cksum <data'
   const submit = `gridnode submit -q --sites sge.example -t 5m -- sh -c '${script}'`
   const job = (await user.run(`mkdir put; cd put; ${submit}`)).trim()
   await eventually(async () => (await user.attempt(`gridnode job peek ${job} ready`)).code === 0)

@@ -287,7 +287,8 @@ t('[EARLY-6] a delivery is complete, and stays in the directory of the task', (c
     const { status, stdout } = spawnSync('sh', args, { cwd: join(base, 'task'), input: '1\n' })
     return `${status} ${String(stdout)}`
   }
-  assert.equal([put('d', '-f'), put('.', 'link')], ['0 ', '0 '])
+  const stored = '0 .part complete\n.part stored\n'
+  assert.equal([put('d', '-f'), put('.', 'link')], [stored, stored])
   assert.match(put('out', 'f'), /^1 a link leads out/)
   assert.match(put('none', 'f'), /^1 its directory does not exist/)
   assert.match(put('.', 'd'), /^1 it is a directory/)
