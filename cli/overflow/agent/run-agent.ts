@@ -8,7 +8,7 @@ import { startHelper } from '../../results/copy-back-helper.ts'
 import { repeatOnChanges } from '../../results/job-changes.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { attempt } from '../../submit/local-paths.ts'
-import type { Agent, Forwarded, Tracked } from './forwarded.ts'
+import { showPhase, type Agent, type Forwarded, type Tracked } from './forwarded.ts'
 import { openSlurm } from './slurm.ts'
 import { bellOf, proxyIds } from './spool.ts'
 import { tendProxy } from './tend-proxy.ts'
@@ -17,12 +17,14 @@ interface Scheduled extends Tracked {
   dueEpochMs: number
   pauseMs: number
   isBusy: boolean
+  failingEpochMs?: number | undefined
 }
 
 const tickMs = 50
 const pauseMsMax = 2_000
 /** The next job of a workflow then finds the agent running. */
 const idleMsMax = 60_000
+const unreportedMsMax = 20_000
 const snapshotsMax = 4
 const logLinesMax = 1_000
 
@@ -69,13 +71,25 @@ async function step(
   const before = one.stored
   Object.assign(one, { isBusy: true, dueEpochMs: Infinity })
   // The daemon or the controller may be down, so every failure is retried.
-  const next = await tendProxy(agent, one).catch((error: unknown) => log(one.id, error))
+  const next = await tendProxy(agent, one).catch(async (error: unknown) => {
+    log(one.id, error)
+    await showFailure(agent, one, error)
+  })
+  if (next) one.failingEpochMs = undefined
   if (next === 'never') all.delete(one.id)
   one.pauseMs = one.stored === before ? Math.min(pauseMsMax, one.pauseMs * 1.1) : tickMs
   const now = agent.context.terminal.nowEpochMs()
   // Jobs that are due together share their queries.
   const dueEpochMs = next === 'soon' ? now + one.pauseMs : now + pauseMsMax - (now % pauseMsMax)
   Object.assign(one, { isBusy: false, dueEpochMs: Math.min(one.dueEpochMs, dueEpochMs) })
+}
+
+/** [FORWARD-3] The service reads the comment of a requeued job, so that one stays. */
+async function showFailure(agent: Agent, one: Scheduled, error: unknown): Promise<void> {
+  const now = agent.context.terminal.nowEpochMs()
+  if (now - (one.failingEpochMs ??= now) < unreportedMsMax) return
+  if (one.seen?.state !== 'running' || one.stored?.returning || one.hasOutcome) return
+  await showPhase(agent, one, `retrying: ${messageOf(error)}`).catch(() => undefined)
 }
 
 function submittedJobs(all: ReadonlyMap<number, Tracked>): string[] {

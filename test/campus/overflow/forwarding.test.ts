@@ -159,6 +159,21 @@ t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', asy
   assert.equal(one.read('ran'), 'run\nrun\n')
 })
 
+t('[FORWARD-3] the comment shows why a signal has not arrived', async () => {
+  const one = directory('outage', `trap 'touch stop' USR1; echo started; ${waits}`)
+  const id = await one.submit('-p grid -t 10 -o out')
+  await one.untilOutput('started')
+  await one.until(id, /gridnode: running at/)
+  await campus.site('slurm').stop()
+  try {
+    await one.run(`scancel -b -s USR1 ${id}`)
+    await one.until(id, /^RUNNING\|grid\|gridnode: retrying: /)
+  } finally {
+    await campus.site('slurm').start()
+  }
+  await one.until(id, /^COMPLETED\|grid\|gridnode: ran at/)
+})
+
 t('[FORWARD-7] the daemon cancels a job whose proxy and agent are gone', async () => {
   const one = directory('orphan', `echo started; ${waits}`)
   const id = await one.submit('-p grid -t 10 -o out --no-requeue')
