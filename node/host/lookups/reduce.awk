@@ -13,6 +13,8 @@ function note(kind, path) {
 # A job that probes for many names in one directory has in effect listed it.
 function miss(path,  parent) {
   if (("missing", path) in seen || path ~ unshared) return
+  # zsh examines the directory of the host's account, and the home may have an account of that name.
+  if (path == ENVIRON["gn_account_home"]) return
   parent = path
   sub(/\/[^\/]*$/, "", parent)
   # The owner's shell would not have searched the PATH of this host.
