@@ -29,6 +29,8 @@ const defaultMemory = '1M'
 
 const identityNames =
   /^SLURM_(JOB_?ID|JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME)$/
+/** Slurm's pbs plugin, or the owner, sets these for the scripts of other schedulers. */
+const borrowedNames = /^(PBS_(O_\w+|JOBNAME|JOBDIR|ARRAY\w+|ACCOUNT|QUEUE)|SGE_O_\w+|LS_SUBCWD)$/
 /** These describe the proxy node, or would select another key and other records than the agent's. */
 const foreignNames =
   /^((CUDA|ROCR)_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SBATCH_\w+|XDG_(STATE|CONFIG)_HOME|GRIDNODE_(?!BATCH_(?!HELPER)|SHARE)\w+)$/
@@ -105,8 +107,14 @@ function exportedNames(env: Variables): string | undefined {
 /** The task sees the IDs and the name that the job has at its home. */
 export function identityVariables({ fields }: SlurmJob, env: Variables): EnvironmentOption[] {
   return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
-    .filter(([name]) => identityNames.test(name))
+    .filter(([name]) => identityNames.test(name) || borrowedNames.test(name))
     .map(([name, value]) => ({ name, value }))
+}
+
+/** Returns a variable of another scheduler that the script uses, and that a host would take for its own. */
+export function unsendableVariable(script: string, env: Variables): string | undefined {
+  const used = script.match(/(?<=\$\{?)(PBS|LSB|SGE)_\w+/g)
+  return used?.find((name) => Object.hasOwn(env, name) && !borrowedNames.test(name))
 }
 
 export function submittersVariables(env: Variables): Variables {

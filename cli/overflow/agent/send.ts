@@ -32,7 +32,13 @@ import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withheldLines } from '../../submit/variables.ts'
 import { readSettings } from '../settings.ts'
 import { store, waitedMs, type Agent, type Return, type Tracked } from './forwarded.ts'
-import { identityVariables, sbatchArguments, submittersVariables, whyLocal } from './job-request.ts'
+import {
+  identityVariables,
+  sbatchArguments,
+  submittersVariables,
+  unsendableVariable,
+  whyLocal,
+} from './job-request.ts'
 import type { SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
 
@@ -176,6 +182,8 @@ function portableScript(job: SlurmJob, launch: Launch, site: JobOptions) {
   }
   const script = scriptText(launch.script)
   if (!script) throw stays('the script is not a text file')
+  const variable = unsendableVariable(script.text, launch.env)
+  if (variable) throw stays(`it uses $${variable} of this cluster`)
   const defaults = { ...site, ...defaultOptions(launch.env) }
   // Images and remote data would also run the user's programs on this machine.
   if (hasOwnOptions(script.text, defaults)) {

@@ -4,6 +4,8 @@ import {
   sbatchArguments,
   submittersVariables,
   whyLocal,
+  identityVariables,
+  unsendableVariable,
 } from '../../../cli/overflow/agent/job-request.ts'
 import { parsePartitions } from '../../../cli/overflow/agent/partitions.ts'
 import { commentWith, parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
@@ -52,6 +54,14 @@ t('[FORWARD-5] what only this cluster provides keeps a job here', () => {
     why({}, { _SLURM_SPANK_OPTION_pyxis_container_image: 'x' })!,
     'pyxis_container_image',
   )
+})
+
+t('[FORWARD-2] the variables of a PBS script are sent, or keep the job here', () => {
+  const env = { PBS_O_WORKDIR: '/w', PBS_JOBID: '7' }
+  const sent = identityVariables(jobWith({}), env).map(({ name }) => name)
+  assert.equal(sent, ['PBS_O_WORKDIR', 'SLURM_JOB_NAME'])
+  assert.equal(unsendableVariable('cd $PBS_O_WORKDIR; echo $LSB_JOBID', env), undefined)
+  assert.equal(unsendableVariable('mkdir $PBS_JOBID', env), 'PBS_JOBID')
 })
 
 t("[FORWARD-1] a job's variables select neither the agent's key nor the proxy's devices", () => {
