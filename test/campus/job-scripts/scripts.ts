@@ -1,7 +1,7 @@
 // The job scripts that must work at every site, and the expected outcome of each. Their files are
 // in test/fixtures/job-scripts/.
 
-import type { Flavour, SiteId } from './campus.ts'
+import type { Flavour, SiteId } from '../campus.ts'
 
 export interface JobScript {
   readonly name: string
