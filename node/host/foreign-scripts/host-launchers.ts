@@ -5,7 +5,7 @@
 
 import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { readProgram } from '../../system/program-file.ts'
-import { stepProgram } from './step.ts'
+import { stepProgram, patternFunction } from './step.ts'
 
 interface HostScheduler {
   /** A variable that is set only in a job of this scheduler. */
@@ -110,7 +110,10 @@ gn_wrap() {
     command -v "$1") || return 0
   {
     gn_header
-    printf 'gn_own_job=$SLURM_JOB_ID gn_program=%s\\n%s\\n' "$(gn_quote "$gn_program")" "$3"
+    cat <<'GN_PROGRAM_END'
+${patternFunction}
+GN_PROGRAM_END
+    printf 'gn_program=%s\\n%s\\n' "$(gn_quote "$gn_program")" "$3"
     export -p | grep -E "^export ($2)=.*[^\\\\]$" | grep -v "='[^']*$" | grep -v '="[^"]*$'
     printf '%s\\n' "$4"
     cat <<'GN_PROGRAM_END'

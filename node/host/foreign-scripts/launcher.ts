@@ -6,7 +6,7 @@
 
 import { awaitChild } from '../../scheduler/processes/await-child.ts'
 import { readProgram } from '../../system/program-file.ts'
-import { execFunction } from './step.ts'
+import { execFunction, patternFunction } from './step.ts'
 
 interface LauncherSpec {
   readonly name: string
@@ -55,6 +55,7 @@ gn_numbers() {
   ${numbers}
 }
 ${execFunction}
+${patternFunction}
 ${setup}
 ${read}
 ${start}

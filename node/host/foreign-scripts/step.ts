@@ -10,6 +10,8 @@ import { readProgram } from '../../system/program-file.ts'
 /** Defines `gn_exec COMMAND...`. */
 export const execFunction = readProgram('./programs/exec-command.sh', import.meta.url)
 
+export const patternFunction = readProgram('./programs/file-pattern.sh', import.meta.url)
+
 /** Its header sets the other parameters of step.sh. */
 export const stepProgram = `gn_view_program=${quotedWord(viewProgram)}
 ${execFunction}

@@ -1,4 +1,4 @@
-# The first part of an emulated launcher (launcher.ts). It follows exec-command.sh.
+# The first part of an emulated launcher (launcher.ts). It follows exec-command.sh and file-pattern.sh.
 #
 # Parameters: `gn_launcher`, its name, and the function `gn_numbers`, which exports the variables of
 # task number `$task` of `$GN_TASKS`.
@@ -41,13 +41,13 @@ one() {
   [ -z "$GN_OUT" ] || exec >>"$(named "$GN_OUT")" || exit 1
   if [ -n "$GN_ERR" ]; then exec 2>>"$(named "$GN_ERR")" || exit 1
   elif [ -n "$GN_OUT" ]; then exec 2>&1; fi
-  unset GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
+  unset GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR GN_INDEX
   eval "$gn_restore"
   gn_exec "$@"
 }
 named() {
-  printf %s "$1" | sed -e "s/%[0-9]*t/$task/g" -e "s/%[0-9]*[jA]/$SLURM_JOB_ID$LSB_JOBID/g" \
-    -e "s/%[0-9]*a/$SLURM_ARRAY_TASK_ID/g" -e 's/^none$/\/dev\/null/'
+  gn_expand "$1" "$task"
+  if [ "$1" = none ]; then echo /dev/null; else printf %s "$gn_path"; fi
 }
 if [ -n "$GN_STEP" ]; then
   unset GN_STEP

@@ -15,10 +15,13 @@ case $GN_TASKS in *[!0-9]* | 0) fail "expected a number of tasks, got '$GN_TASKS
 if [ "$GN_TASKS" -gt 1 ] && [ "${nodes:-1}" -gt 1 ]; then
   fail "cannot start tasks on $nodes nodes: this host has no $gn_missing"
 fi
+case $GN_OUT$GN_ERR in
+  *%*) GN_INDEX=$(awk -v own=$$ '$1 == own { at = NR - 1 } END { print at + 0 }' "$gn/steps") ;;
+esac
 for file in "$GN_OUT" "$GN_ERR"; do
-  case $file in '' | *%*) ;; *) : >"$file" || exit 1 ;; esac
+  case $file in '' | none | *%*) ;; *) : >"$file" || exit 1 ;; esac
 done
-export GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
+export GN_INDEX GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
 [ "$GN_TASKS" -gt 1 ] || one 0 "$@"
 if [ "$mpi" != none ] && command -v mpiexec >/dev/null 2>&1; then
   # Several steps may run concurrently, each with the process count that it requests.

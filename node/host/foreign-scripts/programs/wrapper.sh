@@ -1,8 +1,7 @@
-# The wrapper of one of the host's launchers (host-launchers.ts). It follows quote.sh.
+# The wrapper of one of the host's launchers (host-launchers.ts). It follows file-pattern.sh and quote.sh.
 #
 # Parameters: `gn_program` (the real launcher), `gn_shell`, `gn_seen`, `gn_real`, `gn_roots` (the
-# directory of the task's roots), `gn_own_job` (the job id that the script sees), and any of the
-# following. Lists are shell patterns.
+# directory of the task's roots), and any of the following. Lists are shell patterns.
 #
 # - `gn_flags`: options without a separate value.
 # - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
@@ -50,7 +49,10 @@ gn_option() {
   if gn_is "$1" "$gn_chdir"; then
     case $3 in /*) gn_cwd=$3 ;; *) gn_cwd=$(pwd -P)/$3 ;; esac
     gn_outside "$gn_cwd"
-  elif gn_is "$1" "$gn_files"; then gn_outside "$3"
+  elif gn_is "$1" "$gn_files"; then
+    # The host's srun would insert the ID and the name that the job has there.
+    [ "$gn_name" != srun ] || [ -z "$gn_own_job" ] || gn_expand "$3"
+    gn_outside "$gn_path"
   elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
   elif gn_is "$1" "$gn_host_lists"; then gn_hosts=0; fi
   if [ "$2" = ' ' ]; then gn_add "$1" "$gn_path"; else gn_add "$1$2$gn_path"; fi

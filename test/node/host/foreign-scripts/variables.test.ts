@@ -293,6 +293,16 @@ const pbsTask = (ctx: Context, lines: string, more: Partial<JobDocument> = {}): 
 
 const sorted = (text: string): string[] => text.trim().split('\n').toSorted()
 
+t('[VAR-2] without Slurm, srun expands the symbols of file names', (ctx) => {
+  const { code, directory } = slurmTask(
+    ctx,
+    `export SLURM_JOB_ID=12 SLURM_ARRAY_JOB_ID=10 SLURM_ARRAY_TASK_ID=2
+srun -n1 -o %A_%3a-%j-%2t%% true && srun -n1 -o %x-%u-%n-%J true`,
+  )
+  const names = ['.gridnode', '10_002-12-00%', 'j-alice-0-12.1']
+  assert.equal([code, readdirSync(directory).toSorted()], [0, names])
+})
+
 t(
   '[VAR-2] without Slurm, srun starts SLURM_NTASKS processes in parallel, or as many as -n requests',
   (ctx) => {
