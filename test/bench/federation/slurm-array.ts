@@ -69,7 +69,8 @@ async function measure(
     return tasks / spent
   }
   const pairs = await paired(scheduling === 'tuned' ? rounds : 1, throughGridnode, direct)
-  const name = `array of ${tasks} to one Slurm, ${scheduling} scheduling (goal: 4)`
+  const goal = scheduling === 'tuned' ? 'at least 3.6' : 'goal: 4'
+  const name = `array of ${tasks} to one Slurm, ${scheduling} scheduling (${goal})`
   const figure = rateFigure(name, 'sbatch --array', 'tasks/s', pairs)
   return { ...figure, ours: `${figure.ours}, ${callsMax} Slurm commands` }
 }

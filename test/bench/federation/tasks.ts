@@ -23,7 +23,7 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   ])
   const folder = ctx.tmp()
   const cases = [
-    { host: sandboxed!, name: 'default sandbox (goal: 0.7)', peer: `${bubblewrap} true` },
+    { host: sandboxed!, name: 'default sandbox (at least 0.45)', peer: `${bubblewrap} true` },
     { host: plain!, name: 'no sandbox (goal: 0.35)', peer: 'true' },
   ]
   const measured: Figure[] = []

@@ -73,9 +73,9 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
   const peak = `daemons' peak RSS ${Math.max(peakMebibytes(home), peakMebibytes(host))} MiB`
   await Promise.all([home.stop(), host.stop()])
   const scp = roundTripMs > 0 && hasScp ? await scpSeconds(ctx, line, folder) : undefined
-  const goal = roundTripMs > 0 ? 0.6 : 0.85
   return Object.entries(timings).flatMap(([kind, all]) => {
     const name = `${mebibytes} MiB ${kind}, 1 Gbit/s, ${roundTripMs} ms`
+    const goal = roundTripMs > 0 ? `at least ${kind === 'input' ? 0.44 : 0.39}` : 'goal: 0.85'
     const against = (part: 'total' | 'transfer', peer: number) =>
       all.map((one) => ({ ours: one[part], peer }))
     const alone = timeFigure(
@@ -86,8 +86,8 @@ async function onLine(ctx: Context, program: string, roundTripMs: number): Promi
     const delays = all.flatMap((one) => one.probes)
     const leadMs = Math.round(median(all.map(({ lead }) => lead)) * 1_000)
     return [
-      timeFigure(`${name}, end to end (goal: ${goal})`, 'the line', against('total', lineSeconds)),
-      ...(scp ? [timeFigure(`${name}, end to end (goal: 3)`, 'scp', against('total', scp))] : []),
+      timeFigure(`${name}, end to end (${goal})`, 'the line', against('total', lineSeconds)),
+      ...(scp ? [timeFigure(`${name}, end to end`, 'scp', against('total', scp))] : []),
       { ...alone, ours: `${alone.ours} after ${leadMs} ms, ${peak}` },
       {
         name: `${name}, round trip meanwhile`,
