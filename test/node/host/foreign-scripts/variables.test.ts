@@ -151,7 +151,15 @@ t('[VAR-3] SLURM_TASKS_PER_NODE has the number of processes on each node', (ctx)
   assert.equal(perNode({ chunks, environment: tasks('8') }), '4(x2)')
   assert.equal(perNode({ chunks, environment: tasks('5') }), '3,2')
   assert.equal(perNode({ chunks, environment: [] }), '1(x2)')
-  const slurm = { ...hostVariables, SLURM_JOB_NODELIST: 'n[1-2]', SLURM_TASKS_PER_NODE: '5,3' }
+  // Without a configuration, scontrol would look for a controller in the DNS.
+  const conf = join(ctx.tmp(), 'slurm.conf')
+  writeFileSync(conf, 'ClusterName=test\nSlurmctldHost=localhost\n')
+  const slurm = {
+    ...hostVariables,
+    SLURM_CONF: conf,
+    SLURM_JOB_NODELIST: 'n[1-2]',
+    SLURM_TASKS_PER_NODE: '5,3',
+  }
   assert.equal(
     perNode({ chunks, environment: tasks('8') }, slurm),
     '5,3',
