@@ -44,6 +44,8 @@ srun -N 1 -n1 --exclusive -D sub --time 1 ../tool.sh >chdir
 srun -lN1 -ln 1 --export=NONE -- /bin/cat "$PWD/input" >bare
 PATH=/usr/bin:/bin srun -o "$PWD/rank%t" cat input
 srun --multi-prog programs >multi
+SLURM_JOB_NAME=alleles srun -N1 -n1 -uo %x.out cat input
+test -s alleles.out
 srun -N1 -n1 -o %x-%A_%2a-%j-%u-%t%% cat input
 test -s job.sh-$SLURM_ARRAY_JOB_ID"_07-$SLURM_JOB_ID-ada-0%"
 greet() { echo "$SLURM_JOB_ID $SLURM_ARRAY_TASK_ID"; }; export -f greet

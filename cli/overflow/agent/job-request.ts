@@ -1,6 +1,7 @@
 // [FORWARD-2] Restates Slurm's record of a job as arguments of sbatch. The record includes the command
 // line, submit filters and later updates, which the script's directives do not.
 
+import { pbsIdVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
 import type { Field, SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
@@ -28,7 +29,7 @@ const gpuOptions: readonly (readonly [Field, string])[] = [
 const defaultMemory = '1M'
 
 const identityNames =
-  /^SLURM_(JOB_?ID|JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME)$/
+  /^SLURM_(JOB_?ID|JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME|OPEN_MODE)$/
 /** Slurm's pbs plugin, or the owner, sets these for the scripts of other schedulers. */
 const borrowedNames = /^(PBS_(O_\w+|JOBNAME|JOBDIR|ARRAY\w+|ACCOUNT|QUEUE)|SGE_O_\w+|LS_SUBCWD)$/
 /** These describe the proxy node, or would select another key and other records than the agent's. */
@@ -107,13 +108,15 @@ function exportedNames(env: Variables): string | undefined {
 /** The task sees the IDs and the name that the job has at its home. */
 export function identityVariables({ fields }: SlurmJob, env: Variables): EnvironmentOption[] {
   return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
-    .filter(([name]) => identityNames.test(name) || borrowedNames.test(name))
-    .map(([name, value]) => ({ name, value }))
+    .filter(
+      ([name]) => identityNames.test(name) || borrowedNames.test(name) || name === 'PBS_JOBID',
+    )
+    .map(([name, value]) => ({ name: name === 'PBS_JOBID' ? pbsIdVariable : name, value }))
 }
 
-/** Returns a variable of another scheduler that the script uses, and that a host would take for its own. */
+/** Returns a variable of another scheduler that the script uses, and that not every host can set. */
 export function unsendableVariable(script: string, env: Variables): string | undefined {
-  const used = script.match(/(?<=\$\{?)(PBS|LSB|SGE)_\w+/g)
+  const used = script.match(/\b(PBS|LSB|SGE)_\w+/g)
   return used?.find((name) => Object.hasOwn(env, name) && !borrowedNames.test(name))
 }
 

@@ -32,7 +32,7 @@ const schedulers: readonly HostScheduler[] = [
     variables: 'SLURM_[A-Z0-9_]*',
     launchers: {
       srun: `gn_flags='${srunFlags}' gn_chdir='-D --chdir' gn_separator=:
-gn_files='-[eio] --error --input --output --task-prolog --task-epilog'`,
+gn_files='-[eio] --er* --inp* --ou* --task-prolog --task-epilog'`,
     },
   },
   {

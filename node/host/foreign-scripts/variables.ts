@@ -5,7 +5,11 @@
 import { shownId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
-import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  decodeVariables,
+  type JobVariables,
+  pbsIdVariable,
+} from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
@@ -280,7 +284,10 @@ function slurm(facts: TaskFacts): Assigned[] {
           ['SLURM_JOB_GPUS', `"\${gn_gpus:-$(seq -s , 0 ${(chunk?.gpus ?? document.gpus) - 1})}"`],
           ['SLURM_GPUS_ON_NODE', String(chunk?.gpus ?? document.gpus)],
         ]
+  // [FORWARD-2] Under its own name, it would make the host appear to run PBS.
+  const pbsId = variablesIn(document).named.get(pbsIdVariable)
   return [
+    ...(pbsId === undefined ? [] : [['PBS_JOBID', singleQuoted(pbsId)] as const]),
     ['SLURM_JOB_ID', ownId(facts)],
     ['SLURM_JOBID', ownId(facts)],
     ['SLURM_JOB_NAME', singleQuoted(document.name)],

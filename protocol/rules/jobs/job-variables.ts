@@ -17,6 +17,9 @@ export interface JobVariables {
 
 type Entries = JobDocument['environment']
 
+/** The `PBS_JOBID` that Slurm's pbs plugin has given to a forwarded job. */
+export const pbsIdVariable = 'GRIDNODE_PBS_JOBID'
+
 const namedEntry = 'GRIDNODE_NAMED'
 const moreEntry = 'GRIDNODE_MORE_'
 const valueBytesMax = 32_768

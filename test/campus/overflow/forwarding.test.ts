@@ -78,6 +78,23 @@ t('[FORWARD-2] [FORWARD-3] a job has the same files and exit code as under Slurm
   assert.equal(seen[1], seen[0])
 })
 
+t('[VAR-2] steps write the same files as under Slurm', async () => {
+  const script = `srun --open-mode=append -o kept echo new
+    srun -n 2 -o %x-%t echo new
+    srun -uo %a echo bundled; srun --out=b%b echo abbreviated; srun -o 'e\\%j' echo escaped
+    srun -o all echo all; srun -o none echo none; srun -i kept wc -l; sh helper`
+  const seen = []
+  for (const partition of ['main', 'grid']) {
+    const one = directory(`steps-${partition}`, script)
+    const id =
+      await one.run(`echo old | tee kept alleles-0 >alleles-1; echo 'echo $PBS_JOBID' >helper
+      PBS_JOBID=77 sbatch --parsable -p ${partition} -t 5 -N 1 -n 2 -a 12 -J alleles -o out job.sh`)
+    await one.until(id, new RegExp(`^COMPLETED.${partition}`))
+    seen.push(await one.run('grep -r . | sort'))
+  }
+  assert.equal(seen[1], seen[0])
+})
+
 t('[FORWARD-1] an array overflows, and a native afterok job sees its results', async () => {
   const one = directory(
     'array',

@@ -59,7 +59,7 @@ t('[FORWARD-5] what only this cluster provides keeps a job here', () => {
 t('[FORWARD-2] the variables of a PBS script are sent, or keep the job here', () => {
   const env = { PBS_O_WORKDIR: '/w', PBS_JOBID: '7' }
   const sent = identityVariables(jobWith({}), env).map(({ name }) => name)
-  assert.equal(sent, ['PBS_O_WORKDIR', 'SLURM_JOB_NAME'])
+  assert.equal(sent, ['PBS_O_WORKDIR', 'GRIDNODE_PBS_JOBID', 'SLURM_JOB_NAME'])
   assert.equal(unsendableVariable('cd $PBS_O_WORKDIR; echo $LSB_JOBID', env), undefined)
   assert.equal(unsendableVariable('mkdir $PBS_JOBID', env), 'PBS_JOBID')
 })

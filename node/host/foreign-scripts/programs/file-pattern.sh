@@ -20,6 +20,7 @@ gn_expand() {
       J*) gn_value=$gn_own_job gn_tail=.%s$gn_tail ;;
       A*) gn_value=${gn_own_array:-$gn_own_job} ;;
       a*) gn_value=${gn_own_task:-4294967294} ;;
+      b*) gn_value=$((${gn_own_task:-4294967294} % 10)) ;;
       x*) gn_value=$gn_own_name gn_width= ;;
       u*) gn_value=$gn_own_user gn_width= ;;
       t+) gn_value=$2 ;;
@@ -33,4 +34,6 @@ gn_expand() {
     gn_path=$gn_path$gn_value
   done
   gn_path=$gn_path$gn_tail
+  # srun would take a name such as `0` or `alleles` for a keyword.
+  case $gn_path in "$1" | /*) ;; *) gn_path=./$gn_path ;; esac
 }

@@ -38,16 +38,21 @@ one() {
     to=$((from + GN_GPUS - 1))
     CUDA_VISIBLE_DEVICES=$(printf %s "$CUDA_VISIBLE_DEVICES" | cut -d, -f "$from-$to")
   fi
+  [ -z "$GN_IN" ] || exec <"$(named "$GN_IN")" || exit 1
   [ -z "$GN_OUT" ] || exec >>"$(named "$GN_OUT")" || exit 1
   if [ -n "$GN_ERR" ]; then exec 2>>"$(named "$GN_ERR")" || exit 1
   elif [ -n "$GN_OUT" ]; then exec 2>&1; fi
-  unset GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR GN_INDEX
+  unset GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_IN GN_OUT GN_ERR GN_INDEX
   eval "$gn_restore"
   gn_exec "$@"
 }
 named() {
   gn_expand "$1" "$task"
-  if [ "$1" = none ]; then echo /dev/null; else printf %s "$gn_path"; fi
+  case $1 in
+    none) echo /dev/null ;;
+    *\\*) printf %s "$1" | tr -d '\134' ;;
+    *) printf %s "$gn_path" ;;
+  esac
 }
 if [ -n "$GN_STEP" ]; then
   unset GN_STEP
@@ -56,4 +61,4 @@ fi
 gn=${0%/bin/*}
 # Records this process, so that signals can be sent to all steps.
 echo $$ >>"$gn/steps"
-GN_TASKS= GN_PROGRAMS= GN_GPUS= GN_SHARE= GN_OUT= GN_ERR= mpi= nodes=
+GN_TASKS= GN_PROGRAMS= GN_GPUS= GN_SHARE= GN_IN= GN_OUT= GN_ERR= gn_mode= mpi= nodes=

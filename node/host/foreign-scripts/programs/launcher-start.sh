@@ -2,7 +2,7 @@
 # parsed and removed the options. It has set `GN_TASKS` and `nodes` (the number of nodes required),
 # and may have set:
 #
-# - `GN_OUT`, `GN_ERR`: files for the streams;
+# - `GN_IN`, `GN_OUT`, `GN_ERR`: files for the streams, and `gn_mode`, which is `append` to keep them;
 # - `GN_GPUS`: GPUs per `GN_SHARE` tasks;
 # - `GN_PROGRAMS`: the argument is a list of programs;
 # - `mpi`: `none` to disable mpiexec.
@@ -15,13 +15,18 @@ case $GN_TASKS in *[!0-9]* | 0) fail "expected a number of tasks, got '$GN_TASKS
 if [ "$GN_TASKS" -gt 1 ] && [ "${nodes:-1}" -gt 1 ]; then
   fail "cannot start tasks on $nodes nodes: this host has no $gn_missing"
 fi
-case $GN_OUT$GN_ERR in
+case $GN_IN$GN_OUT$GN_ERR in
   *%*) GN_INDEX=$(awk -v own=$$ '$1 == own { at = NR - 1 } END { print at + 0 }' "$gn/steps") ;;
 esac
 for file in "$GN_OUT" "$GN_ERR"; do
-  case $file in '' | none | *%*) ;; *) : >"$file" || exit 1 ;; esac
+  case $gn_mode in [aA]*) break ;; esac
+  task=0
+  while [ -n "$file" ] && [ "$task" -lt "$GN_TASKS" ]; do
+    : >"$(named "$file")" || exit 1
+    case $file in *%*t*) task=$((task + 1)) ;; *) break ;; esac
+  done
 done
-export GN_INDEX GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
+export GN_INDEX GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_IN GN_OUT GN_ERR
 [ "$GN_TASKS" -gt 1 ] || one 0 "$@"
 if [ "$mpi" != none ] && command -v mpiexec >/dev/null 2>&1; then
   # Several steps may run concurrently, each with the process count that it requests.

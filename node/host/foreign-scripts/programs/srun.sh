@@ -4,7 +4,7 @@
 # shellcheck shell=sh
 
 # shellcheck disable=SC2153 # Slurm has both variables.
-GN_GPUS=${SLURM_GPUS_PER_TASK##*:} nodes=$SLURM_NNODES each=
+GN_GPUS=${SLURM_GPUS_PER_TASK##*:} nodes=$SLURM_NNODES each= gn_mode=$SLURM_OPEN_MODE
 option() {
   case $1 in
     -n | --ntasks) GN_TASKS=$2 ;;
@@ -13,11 +13,15 @@ option() {
     -c | --cpus-per-task) export SLURM_CPUS_PER_TASK="$2" ;;
     --gpus-per-task) GN_GPUS=${2##*:} ;;
     -D | --chdir) cd "$2" || exit 1 ;;
-    -o | --output) GN_OUT=$2 ;;
-    -e | --error) GN_ERR=$2 ;;
+    -o | --ou*) [ "$2" = all ] || GN_OUT=$2 ;;
+    -e | --er*) [ "$2" = all ] || GN_ERR=$2 ;;
+    --op*) gn_mode=$2 ;;
     --mpi) mpi=$2 ;;
     --multi-prog) GN_PROGRAMS=yes ;;
-    -i | --input) [ "$2" = none ] || fail "$1 is not supported here: redirect it in the command" ;;
+    -i | --inp*) case $2 in
+      all | 0) fail "$1 $2 is not supported here: redirect it in the command" ;;
+      *) GN_IN=$2 ;;
+    esac ;;
     --export) case ,$2, in
       *,NONE,*) fail '--export=NONE is not supported here' ;;
       *=*) fail "$1 with values is not supported here: export them before srun" ;;
@@ -39,6 +43,7 @@ while [ $# -gt 0 ]; do
       [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
+    -[EHOQXZlsuv]?*) value=-${1#-?}; shift; set -- "$value" "$@"; continue ;;
     -[EHIKOQXZklsuv]*) ;;
     -?*) value=${1#-?}; option "${1%"$value"}" "$value" ;;
     *) break ;;

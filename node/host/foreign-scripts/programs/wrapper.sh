@@ -87,7 +87,8 @@ while [ $# -gt 0 ]; do
     -?*)
       if gn_is "$1" '--*=*'; then gn_option "${1%%=*}" = "${1#*=}"
       elif gn_is "$gn_name$1" 'srun-[EHOQVXZhlsuv]*[ABCDGJLMNRSTWacdeimnopqrtwx]' &&
-        ! gn_is "${1%?}" '-*[!EHOQVXZhlsuv]*'; then gn_add "$1" "$2"; shift
+        ! gn_is "${1%?}" '-*[!EHOQVXZhlsuv]*'; then
+        gn_add "${1%?}"; gn_option "-${1#"${1%?}"}" ' ' "$2"; shift
       elif gn_is_flag "$1" || [ $# -eq 1 ]; then gn_add "$1"
       elif gn_is "$1" '--* -?' || gn_is "$gn_name$1" 'qrsh* aprun-c[cp] aprun-s[ln]'; then
         gn_option "$1" ' ' "$2"; shift
