@@ -69,7 +69,7 @@ resume_service() {
   return 1
 }
 
-has_overflow() { grep -qsF "\"$(readlink -f $program)/cli/gridnode\"" $overflow_settings; }
+has_overflow() { grep -qsF "\"$(readlink -f $program)/cli/gridnode\"" "$overflow_settings"*; }
 
 # The service rebuilds the hook when it starts. Proxies and agents keep running.
 restart_overflow() {

@@ -37,7 +37,7 @@
     - name: Remove the partition, the hook and the overflow service
       ansible.builtin.command:
         cmd: /usr/bin/gridnode overflow remove
-        removes: /etc/gridnode-overflow/settings.json
+        removes: /etc/gridnode-overflow/settings.json*
       register: gridnode_overflow_removal
 
     - name: Provide an empty list of lines to later roles
