@@ -65,15 +65,16 @@ async function runPut(context: Context): Promise<number> {
   const records = home.site === '' && awaitsCopyBack(terminal) ? openRecords(terminal) : undefined
   const record = records?.get(home.job)
   const delivery = { ...read, path: treePath(record, source, named) }
+  let confirmed: boolean
   if (!records || !record || record.whole || record.returnsOnlyRoots) {
-    await deliver(context, home, task, delivery)
+    confirmed = await deliver(context, home, task, delivery)
   } else {
     // A stop file may end the task at once, and its merge must wait for the record.
     const release = await records.lockFiles(record.root)
     try {
       const [sent, row] = [records.listing(home.job), await currentRow(context, home.job)]
-      const isStored = await deliver(context, home, task, delivery)
-      if (row && isStored)
+      confirmed = await deliver(context, home, task, delivery)
+      if (row && confirmed)
         await recordDelivery(terminal, { record, sent, run: runOf(row, task) }, delivery)
     } finally {
       release?.()
@@ -83,7 +84,7 @@ async function runPut(context: Context): Promise<number> {
   const of = home.detail.tasks.total > 1 ? `task ${task} of ` : ''
   return printResult(
     context,
-    { job: home.job, task, path, sizeBytes: content.length },
+    { job: home.job, task, path, sizeBytes: content.length, confirmed },
     () => `delivered ${printable(path)} to ${of}job ${home.label}\n`,
   )
 }
