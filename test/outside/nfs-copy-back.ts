@@ -30,7 +30,8 @@ t.before(async (ctx) => {
   writeFileSync(join(machine.shared, 'job.sh'), script)
   await machine.run(`
     ${gridnode} init --dir ${site} --found testers --cores 2 --memory 2GiB \\
-      --listen /ip4/127.0.0.1/tcp/7700 --set accounts.shared=true a.example
+      --listen /ip4/127.0.0.1/tcp/7700 --set accounts.shared=true \\
+      --set accounts.in_place=false a.example
     ${gridnode} start --dir ${site} >/admin/shared/daemon.log 2>&1 &
     until grep -q 'is up at' /admin/shared/daemon.log; do
       kill -0 $! || { cat /admin/shared/daemon.log; exit 1; }

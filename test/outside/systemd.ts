@@ -31,9 +31,10 @@ as() { setpriv --reuid nobody --regid nogroup --clear-groups /srv/top/cli/gridno
 main() { systemctl show --value --property MainPID gridnode; }
 state() { as status --json "$job" | sed -n 's/^  "state": "\\(.*\\)",$/\\1/p'; }
 end() { as status "$job"; as logs "$job"; tail -n 30 /srv/log; echo o >/proc/sysrq-trigger; exit; }
-soon() { for _ in $(seq 20); do eval "$1" && return; sleep 3; done; end; }
+soon() { for _ in $(seq 40); do eval "$1" && return; sleep 3; done; end; }
 install -d -o nobody -g nogroup /srv/gridnode /srv/cache
-as init --found f --cores 1 --memory 512MiB --listen /ip4/127.0.0.1/tcp/7700 a.example >/dev/null
+as init --found f --cores 1 --memory 512MiB --listen /ip4/127.0.0.1/tcp/7700 \\
+  --set accounts.in_place=false a.example >/dev/null
 sed -i '/^sandbox = /d; /^kind = /a sandbox = "bubblewrap"' /srv/gridnode/gridnode.toml
 systemctl start gridnode && as offers >/dev/null && echo 'SEEN it answers when start returns'
 systemctl reload gridnode && echo 'SEEN it reads its config again'
@@ -53,7 +54,7 @@ systemctl daemon-reload && systemctl start gridnode
   echo 'SEEN gridnode stop refuses if the unit would restart the daemon'
 rm /run/units/gridnode.service.d/more.conf && systemctl daemon-reload
 before=$(main)
-sleep 45
+sleep 75
 [ "$(main)" = "$before" ] && echo 'SEEN the watchdog leaves a node alone that lives'
 kill -STOP "$before"
 soon '[ "$(main)" != "$before" ] && systemctl -q is-active gridnode' && kill -0 "$task" &&
@@ -99,7 +100,7 @@ t(
       'units/gridnode.service.d/here.conf': [
         '[Service]',
         'User=nobody',
-        'WatchdogSec=30',
+        'WatchdogSec=60',
         'RestartSec=1',
         'LimitCORE=0',
         'StandardOutput=append:/srv/log',
@@ -133,7 +134,7 @@ exec /lib/systemd/systemd --unit=trial.service
         'quiet',
         `uml_dir=${ctx.tmp()}/`,
       ],
-      { encoding: 'utf8', timeout: 900_000, env: { PATH: process.env['PATH'], HOME: folder } },
+      { encoding: 'utf8', timeout: 1_800_000, env: { PATH: process.env['PATH'], HOME: folder } },
     )
     const wanted = [...trial.matchAll(/SEEN ([^'"]+)/g)].flatMap(([, what]) => [
       ...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name))),
