@@ -1,6 +1,7 @@
 // Copy-back from two login nodes that share a home on the Linux NFS server. Each node has its own
 // NFS client with the default caches, and each of its shells has its own pid namespace. The nodes
 // use different groups, so a result file shows which of them has copied it.
+// time limit: 3600 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -55,11 +55,18 @@ shift
 # glibc start with set_robust_list, and those of Go with sigaltstack.
 gn_options='-D -f --seccomp-bpf -qq -y -e signal=none -e verbose=execve -e status=successful,failed
   -e trace=%file,fchdir,ptrace,clone,/^getdents,set_robust_list,sigaltstack'
+# strace dies of SIGALRM unless it has attached within 3 s, which an overloaded node may exceed.
+gn_can_trace() {
+  for _ in 1 2 3 4 5; do
+    # shellcheck disable=SC2086 # The options are separate words.
+    gn_error=$("$gn_strace" $gn_options -o /dev/null true 2>&1 </dev/null)
+    case $? in 0) [ -z "$gn_error" ]; return ;; 142) ;; *) break ;; esac
+  done
+  return 1
+}
 # A step that the task itself has started is already traced.
-# shellcheck disable=SC2086 # The options are separate words.
 if [ -e .gridnode-unrecorded ] || ! gn_strace=$(command -v strace) || ! command -v awk >/dev/null ||
-  ! grep -q '^TracerPid:[[:space:]]*0$' /proc/self/status ||
-  ! gn_error=$("$gn_strace" $gn_options -o /dev/null true 2>&1 </dev/null) || [ -n "$gn_error" ]; then
+  ! grep -q '^TracerPid:[[:space:]]*0$' /proc/self/status || ! gn_can_trace 2>/dev/null; then
   PATH=$gn_path
   exec "$@"
 fi

@@ -179,6 +179,14 @@ t('[MISS-1] a node without strace runs the command without a record', async (ctx
   assert.equal([await code, existsSync(path)], [4, false])
 })
 
+t('[MISS-1] a tracer that attaches too late is tried again, without a message', async (ctx) => {
+  const bin = ctx.tmp()
+  const lateOnce = 'mkdir "$0.late" 2>/dev/null && kill -s ALRM $$; exec /usr/bin/strace "$@"'
+  writeFileSync(`${bin}/strace`, `#!/bin/sh\n${lateOnce}\n`, { mode: 0o755 })
+  const { child, code, lines } = start(ctx, '[ -e x ]', { GRIDNODE_HOST_PATH: `${bin}:/usr/bin` })
+  assert.equal([await text(child.stderr), await code, lines()], ['', 1, ['missing /job/x']])
+})
+
 t('[MISS-1] a record that cannot be read does not fail the collection of results', async () => {
   const peek = () => Promise.reject(Object.assign(new Error('a link'), { code: 'ELOOP' }))
   assert.equal((await readLookups({ peek }, '/task')).length, 0)
