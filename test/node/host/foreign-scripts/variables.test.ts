@@ -475,3 +475,8 @@ t(
     assert.equal(execFileSync(own, ['-n', '2', 'x'], { encoding: 'utf8' }), 'real 7 -n 2 x\n')
   },
 )
+
+t('[VAR-2] jsrun keeps the output of an earlier step in a file with a pattern', (ctx) => {
+  const script = 'jsrun -n 1 -o out.%p echo a; jsrun -n 1 -o out.%p echo b; sort out.*'
+  assert.equal(lsfTask(ctx, script).out, 'a\nb\n')
+})
