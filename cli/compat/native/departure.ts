@@ -16,6 +16,7 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { newMsMax } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
@@ -91,6 +92,11 @@ export async function withHolds<Result>(
 ): Promise<Result | undefined> {
   const release = await openRecords(context.terminal).lock('holds')
   return release && step().finally(release)
+}
+
+/** Grid Engine lists a task before its begin time like one that waits for resources. */
+export function isTooEarly({ beginEpochMs }: TravelPlan, nowEpochMs: number): boolean {
+  return nowEpochMs < beginEpochMs + newMsMax
 }
 
 function throttleOf({ batch }: TravelPlan): number | undefined {

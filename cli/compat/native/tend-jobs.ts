@@ -38,6 +38,7 @@ import { reviewDependents } from './awaited-parents.ts'
 import { leaveForCopy, reviewCopies } from './copies/queue-copies.ts'
 import {
   depart,
+  isTooEarly,
   queuedMsMax,
   tasksThatMayLeave,
   unplacedMsMax,
@@ -228,7 +229,7 @@ async function copyAll(
     // The job may have started or left during the uploads of others.
     const work = (await nativeJobs(context)).work.find((one) => one.job === job)
     const plan = records.jobs.get(job)?.plan
-    if (!work || !plan || plan.beginEpochMs > now || !needsReview(work)) continue
+    if (!work || !plan || isTooEarly(plan, now) || !needsReview(work)) continue
     if (tasksThatMayLeave({ context, work, plan }) <= 0) continue
     const known = attemptsOf(tending, job)
     const waitedMs = now - known.copyEpochMs!
@@ -427,7 +428,7 @@ async function departAll(
       (one) => one.coresFree > 0 && !work.uncertainSites.includes(one.site),
     )
     const plan = usable.length > 0 && records.jobs.get(work.job)?.plan
-    if (!plan || plan.beginEpochMs > terminal.nowEpochMs()) continue
+    if (!plan || isTooEarly(plan, terminal.nowEpochMs())) continue
     if (tasksThatMayLeave({ context, work, plan }) <= 0) continue
     const { cores } = sizeOf(plan.batch.options)
     if (!usable.some((offer) => offer.coresFree >= cores)) continue

@@ -15,7 +15,7 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { newMsMax, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { BatchDriver } from '../../scheduler/batch/driver.ts'
@@ -75,8 +75,6 @@ const pauseMsMin = 1_000
 const pauseMsMax = 10_000
 const historyGapMsMin = 3_000
 const historyGapMsMax = 60_000
-/** Longer than the scheduling interval of Grid Engine, which is 15 s by default. */
-const newMsMax = 20_000
 /** Longer than the delay with which schedulers write their accounting. */
 const missingMsMax = 60_000
 const unseenMsMax = 30 * 86_400_000

@@ -140,3 +140,9 @@ export type NativeUpdate = Shaped<typeof nativeUpdateShape>
 
 /** [NATIVE-11] The begin time of a job whose dependency the owner's process applies. */
 export const awaitingEpochMs = 4_000_000_000_000
+
+/**
+ * [NATIVE-4] The time in which a scheduler considers an eligible task. Longer than the scheduling
+ * interval of Grid Engine, which is 15 s by default.
+ */
+export const newMsMax = 20_000
