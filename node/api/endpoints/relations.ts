@@ -157,7 +157,7 @@ export async function issueForOperator(
   { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
   params: OperatorRequest,
 ): Reply<IssuedResponse> {
-  const response = await watchers.request(loop, { kind: 'operatorRequested', asked: params })
+  const response = await watchers.requestIssue(loop, { kind: 'operatorRequested', asked: params })
   if (response.kind !== 'issued') return refusalOf(response)
   const { sids, detail, note, left } = response
   return ok({ sids, detail, note, left })

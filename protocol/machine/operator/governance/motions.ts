@@ -1,7 +1,7 @@
 // Turns an operator's request into a motion or a vote, and reports what the motion still needs.
 
 import { compareBytes, type SiteName } from '../../../base/ids.ts'
-import { ok } from '../../../base/outcome.ts'
+import { ok, refuse } from '../../../base/outcome.ts'
 import { plural } from '../../../base/units.ts'
 import {
   decisionsOf,
@@ -93,7 +93,7 @@ function castVote(turn: Turn, motion: Motion): OperatorResult {
   const notReady = whyNoPublicStatements(turn)
   // The last remaining member has no peer that could confirm its ledger.
   if (notReady && !(notReady.reason === 'not_heard' && isRecovery(motion))) {
-    return conflict(notReadyMessages[notReady.reason])
+    return refuse({ code: notReady.reason, detail: notReadyMessages[notReady.reason] })
   }
   const leading = isRecovery(motion) ? undefined : leadingMotion(view)
   if (leading !== undefined && leading !== motionId(motion)) {

@@ -334,3 +334,16 @@ t('[CLOSE-2] the debt of a retired site can be forgiven after a restart', () => 
   pass(world, untilHeardMs)
   assert.match(request(world, a, forgive), /^issued: forgave/)
 })
+
+t('[DELIVER-8] a motion just after a restart gets the code on which the API retries', () => {
+  const [world, a, b] = governed()
+  restart(world, b)
+  meet(world, b, a)
+  const change = { authorities: names(a) }
+  const asked = { verb: 'propose', change, recover: false } as const
+  const effects = dispatch(world, b, { kind: 'operatorRequested', request: 'r', asked })
+  const { answer } = effects.find((one) => one.kind === 'answer')!
+  assert.equal(answer.kind === 'refused' && answer.code, 'not_heard')
+  pass(world, untilHeardMs)
+  assert.match(request(world, b, asked), /^issued/)
+})
