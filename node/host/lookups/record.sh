@@ -16,7 +16,7 @@ if [ "$gn_mode" = --filter ]; then
   exec >/dev/null 2>&1
   export LC_ALL=C PATH="$GRIDNODE_RECORDER_PATH"
   gn_log=$GRIDNODE_RECORDER_LOG
-  gn_account_home=$(getent passwd "$(id -u)" </dev/null)
+  gn_account_home=$(timeout -s KILL 5 getent passwd "$(id -u)" </dev/null)
   gn_account_home=${gn_account_home%:*}
   export gn_account_home="${gn_account_home##*:}"
   # mawk would otherwise wait for a full buffer.
