@@ -133,6 +133,7 @@ export async function collectTask(
           document.outputs.includes(rootsDirectory) && !isCheckpoint && !tranche.inputs,
         baseline: await baselineOf(parts, work, { task, isCheckpoint, isVerified }),
         inputs: () => inputsOf(parts, work),
+        hasNoInputs: !inputTreeOf(work),
         isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.
         isChangedOnly: returnsChangedFiles(document) && !isCheckpoint && !tranche.inputs,

@@ -59,6 +59,8 @@ export interface CollectOptions {
   readonly restore?: ((manifest: Manifest) => Manifest) | undefined
   /** Loads the files that the task started with. Not called for a small tree. */
   readonly inputs?: () => Promise<Manifest>
+  /** Saves the search for an overlay. */
+  readonly hasNoInputs?: boolean
   /** Allows unchanged inputs to be omitted from the tree. */
   readonly isChangedOnly?: boolean
   /** The path under which the task saw its directory, if its owner can receive links. */

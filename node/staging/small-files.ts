@@ -259,6 +259,9 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     using directory = directoryIn(parent, String(task))
     if (globs.length > 0) gather(all, directory, '')
     using own = directoryIn(directory, reservedName)
+    if ((fstatSync(directory.fd).mode & fstatSync(own.fd).mode & 0o500) !== 0o500) {
+      throw new NotSmall()
+    }
     for (const name of streamNames) addStream(all, own, name)
     const found = manifestFrom(all.files, all.directories, {
       directoryModes: all.directoryModes,

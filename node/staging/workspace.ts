@@ -288,10 +288,12 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
-      await unlock(directory)
-      const overlay = await overlayOf(directory)
+      const { outsideOf, hasNoInputs } = collectOptions
+      const overlay = hasNoInputs ? undefined : await overlayOf(directory)
+      // Unlocking costs more than the whole fast path, which declines a locked directory.
+      const startsFast = !overlay && !baseline && outsideOf === undefined
+      if (!startsFast) await unlock(directory)
       if (overlay) return collectOverlay({ directory, tree: overlay }, patterns, collectOptions)
-      const { outsideOf } = collectOptions
       const hasOutside =
         outsideOf !== undefined &&
         (await opened(directory, (handle) => hasOutsideWrites(handle, outsideOf)))
@@ -313,6 +315,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         await storePacked(store, tree, owner)
         return { ...tree, problems: [], problemCount: 0 }
       }
+      if (startsFast) await unlock(directory)
       const collection = {
         ...collectOptions,
         store,

@@ -1,10 +1,11 @@
 // Tests staged copies, and how a host notices that a scratch cleaner has removed some of them.
 
-import { statSync } from 'node:fs'
+import { mkdirSync, statSync } from 'node:fs'
 import { lacksInputs } from '../../../node/scheduler/processes/input-check.ts'
+import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../harness.ts'
-import { MiB } from '../staging/sites.ts'
+import { MiB, openSite } from '../staging/sites.ts'
 import { openHost, shell } from './task-rig.ts'
 
 const t = suite('scratch cleaners at a host')
@@ -77,6 +78,19 @@ t('a task that locks its own directory is collected, and so charged', async (ctx
   assert.equal((await collect()).kind, 'taskCollected')
   // Root needs no permissions, so only the mode shows that another daemon could enter.
   assert.equal(statSync(`${directory}/.gridnode`).mode & 0o500, 0o500)
+})
+
+t('a locked directory is also unlocked if its task has no inputs', async (ctx) => {
+  const { workspace } = await openSite(ctx)
+  for (const [task, locked] of ['.', '.gridnode'].entries()) {
+    const directory = workspace.directory('0'.repeat(16) as TrancheId, task)
+    mkdirSync(`${directory}/.gridnode`, { recursive: true })
+    shell(directory, `echo out >.gridnode/stdout; chmod 300 ${locked}`)
+    const options = { owner: 'out', bytesMax: MiB, streams: true, hasNoInputs: true }
+    const { manifest } = await workspace.collect(directory, [], options)
+    assert.equal(manifest.files[0]?.path, 'stdout')
+    assert.equal(statSync(`${directory}/${locked}`).mode & 0o500, 0o500)
+  }
 })
 
 t('the holes of a sparse input are not filled', async (ctx) => {
