@@ -77,6 +77,20 @@ export const differences: readonly Difference[] = [
       'sbatch prints a number below 2^31, because the long decimal ids broke seeds and parsers.',
   },
   {
+    file: 'e2e/remote/submission-paths.test.ts',
+    was: "'../../../node/store/level.ts'",
+    now: JSON.stringify(import.meta.resolve('../../node/store/level.ts')),
+    kind: 'internal',
+    reason: 'The test reads the database directly, which has a newer layout.',
+  },
+  {
+    file: 'e2e/health.test.ts',
+    was: "'../../node/system/version.ts'",
+    now: JSON.stringify(import.meta.resolve('../../node/system/version.ts')),
+    kind: 'internal',
+    reason: 'The test takes the expected version from the source of the program.',
+  },
+  {
     file: 'e2e/remote/http-api.test.ts',
     was: '      submittedEpochMs: 0,\n',
     now: '      number: 0,\n      submittedEpochMs: 0,\n',
