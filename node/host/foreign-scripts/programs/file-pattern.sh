@@ -3,7 +3,7 @@
 # It must precede any code that replaces the script's variables with those of the host.
 # shellcheck shell=sh
 
-gn_own_job=$SLURM_JOB_ID gn_own_array=$SLURM_ARRAY_JOB_ID gn_own_task=$SLURM_ARRAY_TASK_ID
+gn_own_job=${SLURM_JOB_ID:-$LSB_JOBID} gn_own_array=$SLURM_ARRAY_JOB_ID gn_own_task=$SLURM_ARRAY_TASK_ID
 gn_own_name=$SLURM_JOB_NAME gn_own_user=${SLURM_JOB_USER:-$USER}
 
 # Sets gn_path. With a task's number as the second argument, it also expands the symbols of the step.
@@ -16,7 +16,7 @@ gn_expand() {
     gn_tail=${gn_tail#"$gn_width"}
     gn_letter=${gn_tail%"${gn_tail#?}"} gn_tail=${gn_tail#?}
     case $gn_letter${2:++} in
-      j*) gn_value=${gn_own_job:-$LSB_JOBID} ;;
+      j*) gn_value=$gn_own_job ;;
       J*) gn_value=$gn_own_job gn_tail=.%s$gn_tail ;;
       A*) gn_value=${gn_own_array:-$gn_own_job} ;;
       a*) gn_value=${gn_own_task:-4294967294} ;;

@@ -55,5 +55,3 @@ done
 nodes=$(((sets + here - 1) / here)) GN_SHARE=$each
 [ "$nodes" -le "$hosts" ] || nodes=$hosts
 GN_TASKS=${GN_TASKS:-$((sets * each))}
-# Symbols such as %p are not expanded, so several steps may share such a file.
-case $GN_OUT$GN_ERR in *%*) gn_mode=append ;; esac

@@ -480,3 +480,9 @@ t('[VAR-2] jsrun keeps the output of an earlier step in a file with a pattern', 
   const script = 'jsrun -n 1 -o out.%p echo a; jsrun -n 1 -o out.%p echo b; sort out.*'
   assert.equal(lsfTask(ctx, script).out, 'a\nb\n')
 })
+
+t('[VAR-2] jsrun truncates a plain file beside one with a pattern', (ctx) => {
+  const script = `echo old >res; jsrun -n 1 -o res -k err.%A echo new
+cat res "err.$LSB_JOBID" 2>&1`
+  assert.equal(lsfTask(ctx, script).out, 'new\n')
+})
