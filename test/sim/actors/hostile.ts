@@ -1,6 +1,7 @@
 // Sends hostile messages: garbage, truncated and modified messages, replays, and messages of one
 // site that are sent by another. Law 7: a message that is not authentic changes only counters.
 
+import { get } from '../../../node/loop/tables.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
@@ -137,7 +138,9 @@ function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
   const { kind } = decoded.value
   if (passedOn.has(kind)) return
   if (decoded.value.kind === 'statements') return notTaken(victim, from, decoded.value.notes)
-  const tables = stepped(victim, from, heard.encoded).map(({ table }) => table)
+  const tables = stepped(victim, from, heard.encoded)
+    .filter((write) => !isOwnPosition(victim, from, write))
+    .map(({ table }) => table)
   if (tables.some((table) => ofItself[kind] === table)) return
   requireThat(
     tables.every((table) => harmless.has(table)),
@@ -147,6 +150,13 @@ function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
       `changed ${tables.join(', ')} at ${victim.identity.site}`,
   )
   victim.process!.loop.push({ kind: 'messageReceived', from, encoded: heard.encoded })
+}
+
+/** [GOVERN-8] A sender that agrees ends its own dissent, and a new member's wait for it. */
+function isOwnPosition(victim: Machine, from: SiteName, { table, key, value }: Write): boolean {
+  if (value !== undefined) return false
+  if (table === 'dissenters') return key === from
+  return table === 'joining' && get(victim.process!.loop.tables, table, 'own')?.sponsor === from
 }
 
 /**
