@@ -22,6 +22,7 @@ import { createWorld, startEpochMs } from './world.ts'
 const regressions = [
   ...[
     481, 202_400_729, 202_400_736, 976_031_454, 976_031_458, 933_520_057, 170_264_867, 495_894_274,
+    513_481_017,
   ].map((seed) => profileOf(seed)),
   ...[157_725_115, 753_456_830].map((seed) => profileOf(seed, { kind: 'all' })),
 ]

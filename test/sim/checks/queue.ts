@@ -1,7 +1,6 @@
 // Checks the home's queue in runs of the kind `queues`, from the sites' tables and the simulated
 // schedulers: order, no starvation, no idle site beside waiting work, and safe recalls.
 
-import { trancheIdOf } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, rangesSize } from '../../../protocol/base/ranges.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
 import type { Auction, HomeTranche, Job } from '../../../protocol/machine/model/home-records.ts'
@@ -12,7 +11,7 @@ import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { requireThat } from './oracle.ts'
 import { expectedOrder, type ExpectedOrder } from './queue-order.ts'
-import { fitsSite, isDrained, watchStarvation } from './starvation.ts'
+import { awaitsOperator, fitsSite, isDrained, rows, watchStarvation } from './starvation.ts'
 
 /** A round that was open when a job became pending, or that the job lost, is over by then. */
 const roundMs = 12_000
@@ -33,10 +32,6 @@ interface HomeState {
   readonly overtaken: Map<string, number>
   /** By site: when it last failed a call. By job: when an award to it last failed. */
   readonly failedAt: Map<string, number>
-}
-
-function rows<K extends keyof CoreTables>({ disk }: Machine, table: K): CoreTables[K][] {
-  return [...disk.records(table).keys()].map((key) => disk.get(table, key) as CoreTables[K])
 }
 
 /** Returns counts that grow during the run: how often a job was passed, and under which exemption. */
@@ -256,16 +251,6 @@ function watchIdleSites(world: World): void {
     }
   }
   world.time.after(sampleMs, sample)
-}
-
-/** [RECOVER-4] [EXPOSURE-2] A host refuses a restored home until its open claims are resolved. */
-function awaitsOperator({ identity, restores, disk }: Machine, host: Machine): boolean {
-  const isLost = ({ sid, state, contract }: CoreTables['ledgerHolds']): boolean =>
-    state === 'held' &&
-    (host.disk.get('exposed', contract) as CoreTables['exposed'] | undefined)?.home ===
-      identity.site &&
-    !disk.has('homeTranches', trancheIdOf(sid))
-  return restores > 0 && rows(host, 'ledgerHolds').some(isLost)
 }
 
 /** A bid is binding, even if its home never uses it. */

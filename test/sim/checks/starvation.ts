@@ -4,7 +4,9 @@
 //
 // Nothing is read from a daemon's memory: the schedulers show the starts, and the disks the jobs' ends.
 
+import { trancheIdOf } from '../../../protocol/base/ids.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { remaining } from '../actors/liars.ts'
 import { jobWith } from '../actors/users.ts'
@@ -28,6 +30,20 @@ export function isDrained({ draining, disk }: Machine): boolean {
   return draining || disk.has('drained', 'own')
 }
 
+export function rows<K extends keyof CoreTables>({ disk }: Machine, table: K): CoreTables[K][] {
+  return [...disk.records(table).keys()].map((key) => disk.get(table, key) as CoreTables[K])
+}
+
+/** [RECOVER-4] [EXPOSURE-2] A host refuses a restored home until its open claims are resolved. */
+export function awaitsOperator({ identity, restores, disk }: Machine, host: Machine): boolean {
+  const isLost = ({ sid, state, contract }: CoreTables['ledgerHolds']): boolean =>
+    state === 'held' &&
+    (host.disk.get('exposed', contract) as CoreTables['exposed'] | undefined)?.home ===
+      identity.site &&
+    !disk.has('homeTranches', trancheIdOf(sid))
+  return restores > 0 && rows(host, 'ledgerHolds').some(isLost)
+}
+
 export function watchStarvation(world: World, counts: Record<string, number>): void {
   const { profile, time, machines } = world
   // A dishonest host can keep a task for much longer.
@@ -46,11 +62,14 @@ export function watchStarvation(world: World, counts: Record<string, number>): v
       submit(`wide-${user}`, user, Math.max(...sizes))
     }
     const waiting = waitingJobs(world)
-    const [stream, watched] = [waiting.filter(isNarrow), waiting.filter((one) => !isNarrow(one))]
+    const stream = waiting.filter(isNarrow)
+    const watched = waiting.filter((one) => !isNarrow(one) && hasHost(world, one))
     if (watched.length === 0 && elapsedMs > wideAfterMs) {
       counts['streams'] = 1
       counts['seconds of streams'] = elapsedMs / 1_000
-      for (const { site, signed } of stream) world.cancel(machineOf(world, site), signed.id)
+      // A wide job without a host would otherwise wait for a day.
+      const own = waiting.filter(({ signed }) => /^(narrow|wide)-/.test(signed.document.name))
+      for (const { site, signed } of own) world.cancel(machineOf(world, site), signed.id)
       return
     }
     requireThat(elapsedMs < waitMinutesMax * 60_000, 'no starvation', () => {
@@ -70,11 +89,18 @@ function isNarrow({ signed }: SubmittedJob): boolean {
   return signed.document.name.startsWith('narrow-')
 }
 
+function hasHost(world: World, { site, signed }: SubmittedJob): boolean {
+  const home = machineOf(world, site)
+  return remaining(world.machines).some(
+    (host) => !isDrained(host) && fitsSite(signed.document, host) && !awaitsOperator(home, host),
+  )
+}
+
 function machineOf({ machines }: World, site: string): Machine {
   return machines.find(({ identity }) => identity.site === site)!
 }
 
-/** Returns the jobs that fit a site, have not ended, and of which no scheduler has started a task. */
+/** Returns the jobs that have not ended, and of which no scheduler has started a task. */
 function waitingJobs(world: World): SubmittedJob[] {
   const sites = remaining(world.machines)
   const history = world.machines.flatMap(({ scheduler }) => scheduler.history!)
@@ -83,7 +109,6 @@ function waitingJobs(world: World): SubmittedJob[] {
     const home = machineOf(world, site)
     if (started.has(document.name) || !sites.includes(home)) return false
     const stored = home.disk.get('jobs', id) as Job | undefined
-    const isOpen = stored ? stored.state.kind === 'open' : !answered
-    return isOpen && sites.some((one) => !isDrained(one) && fitsSite(document, one))
+    return stored ? stored.state.kind === 'open' : !answered
   })
 }
