@@ -95,8 +95,10 @@ t('[NATIVE-11] Grid Engine runs a Slurm array from 0, after its begin time', asy
   const ada = nativeUser(campus, 'sge', 'slurm')
   await ada.enter('array')
   const script = 'echo $(id -un) $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID $SLURM_JOB_ID'
+  // An idle Grid Engine can notice a begin time so late that the tasks may leave [NATIVE-4].
+  ada.write('job.sh', `#!/bin/sh\n#GRID --sites home\n${script}\n`)
   const submitted = Date.now()
-  const job = await ada.run(`sbatch --parsable -H -a 0-2 --begin now+20 --wrap '${script}'`)
+  const job = await ada.run('sbatch --parsable -H -a 0-2 --begin now+20 job.sh')
   await ada.run(`scancel ${job}_1`)
   await ada.until(job, ({ tasks, tasksHeld }) => tasksHeld === 2 && tasks.cancelled === 1)
   const listed = await nativeUser(campus, 'sge', 'grid_engine').run('qstat -g d')
