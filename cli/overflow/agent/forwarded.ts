@@ -66,6 +66,7 @@ type Wait =
   | 'recorded'
   | 'withdrawn'
   | 'refused'
+  | 'orphaned'
 
 /** One job, as the agent last saw it. */
 export interface Tracked {

@@ -1,8 +1,8 @@
-// [FORWARD-8] Delivers the outcome of a job again if the controller has crashed before saving it.
-// Slurm would otherwise run the job a second time.
+// [FORWARD-8] Repeats the delivery of an outcome, or a requeue, if the controller has crashed before
+// saving it. Slurm would otherwise run the job a second time, or wait for a proxy that is gone.
 
 import { hourMs } from '../../../protocol/base/units.ts'
-import { store, type Agent, type Forwarded, type Tracked } from './forwarded.ts'
+import { store, waitedMs, type Agent, type Forwarded, type Tracked } from './forwarded.ts'
 import type { SlurmJob } from './slurm-job.ts'
 
 /** The controller saves its state every few seconds, and a node repeats its report every 15 s. */
@@ -26,10 +26,22 @@ export async function isEndSaved(
   // Slurm would miss the proxy only when its node next registers.
   if (!(await isOutcomeLost(agent, stored)) || now - (await slurm.bootEpochMs()) < saveMsMax)
     return false
-  if (!stored.mayRequeue) await slurm.update(job, 'Requeue=1')
+  await requeue(agent, one, job)
+  return false
+}
+
+/** Handles a job that Slurm lists as running in the proxy partition, although it has no proxy. */
+export async function repeatLostRequeue(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
+  if (waitedMs(agent, one, 'orphaned') < saveMsMax) return
+  one.since.orphaned = undefined
+  // The proxy of a later start may still be in the prolog.
+  if (job.startEpochMs <= (await agent.slurm.bootEpochMs())) await requeue(agent, one, job)
+}
+
+async function requeue({ slurm }: Agent, one: Tracked, job: SlurmJob): Promise<void> {
+  if (!one.stored!.mayRequeue) await slurm.update(job, 'Requeue=1')
   await slurm.requeue(job)
   one.seenAt = ''
-  return false
 }
 
 export async function isOutcomeLost(

@@ -6,7 +6,7 @@ import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
-import { isEndSaved, isOutcomeLost } from './lost-outcome.ts'
+import { isEndSaved, isOutcomeLost, repeatLostRequeue } from './lost-outcome.ts'
 import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
@@ -137,7 +137,12 @@ async function settleDetached(
   job: SlurmJob | undefined,
 ): Promise<boolean> {
   const { job: id, partition, restarts, unsent, homes = [] } = one.stored!
-  if (id === undefined) return job?.state !== 'running' || !job.partitions.includes(partition)
+  if (job?.state === 'running' && job.partitions.includes(partition)) {
+    await repeatLostRequeue(agent, one, job)
+    return false
+  }
+  one.since.orphaned = undefined
+  if (id === undefined) return true
   if (job && !job.partitions.includes(partition)) {
     return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')
   }
@@ -148,14 +153,16 @@ async function settleDetached(
     await copyCancelledBack(agent.context, [{ job: id }])
     return true
   }
-  if (job.state === 'running') return false
   // [FORWARD-8] The job would otherwise start here as well.
   const others = job.partitions.filter((name) => name !== partition)
   if (others.length > 0) {
     store(agent, one, { homes: [...new Set([...homes, ...others])] })
     await agent.slurm.update(job, `Partition=${partition}`)
   }
-  await showPhase(agent, one, 'reattaching to its run at another site')
+  const phase = 'reattaching to its run at another site'
+  // The service needs this comment, which a crash of the controller can undo.
+  if (!job.fields.Comment.endsWith(phase)) one.phase = undefined
+  await showPhase(agent, one, phase)
   return false
 }
 

@@ -176,6 +176,33 @@ t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', asy
   assert.equal(one.read('ran'), 'run\nrun\n')
 })
 
+t(
+  '[FORWARD-8] a job reattaches although a crash of the controller has undone its requeue',
+  async () => {
+    const one = directory(
+      'undone',
+      `trap 'touch stop' USR1; echo run >>ran; echo started; ${waits}`,
+    )
+    const root = campus.site('slurm').user('root')
+    const state = await root.run("scontrol show config | sed -n 's/^StateSaveLocation *= //p'")
+    const id = await one.submit('-p grid -t 30 -o out')
+    await one.untilOutput('started')
+    await overflow.stopController('TERM')
+    await root.run(`cd ${state.trim()}; cp -p job_state saved`)
+    await overflow.startController()
+    await one.run(`scontrol requeuehold ${id}`)
+    await one.until(id, /^PENDING.*reattaching/)
+    await overflow.stopController('KILL')
+    await root.run(`cd ${state.trim()}; mv saved job_state`)
+    await overflow.startController()
+    await eventually(() => one.run(`squeue -h -t running -j ${id} -O RestartCnt | grep 1`))
+    await one.until(id, /^RUNNING\|grid.*running at/)
+    await one.run(`scancel -b -s USR1 ${id}`)
+    await one.until(id, /^COMPLETED/)
+    assert.equal(one.read('ran'), 'run\n')
+  },
+)
+
 t('[FORWARD-3] the comment shows why a signal has not arrived', async () => {
   const one = directory('outage', `trap 'touch stop' USR1; echo started; ${waits}`)
   const id = await one.submit('-p grid -t 10 -o out')
