@@ -13,7 +13,7 @@ import { requestFromTask, type JobHome, type JobReader, type LogRequest } from '
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { selectRunningTask } from '../jobs/select-task.ts'
 import { printBoth } from '../jobs/task-output.ts'
-import { taskRowsOf } from '../jobs/task-rows.ts'
+import { taskRanges, taskRowsOf } from '../jobs/task-rows.ts'
 
 type Stream = LogRequest['stream']
 
@@ -53,8 +53,9 @@ async function runLogs(context: Context): Promise<number> {
   const { detail } = home
   const tasks = (await taskRowsOf(home, detail)).map((row) => row.task)
   if (detail.tasks.total === 1) {
-    if (tasks.length === 0) throw notStarted(detail)
-    return oneTask(context, home, { task: tasks[0]!, stream, follow })
+    if (tasks.length > 0) return oneTask(context, home, { task: tasks[0]!, stream, follow })
+    if (!follow) throw notStarted(detail)
+    return followUnplaced(context, home, stream)
   }
   if (follow) {
     throw usageFailure(
@@ -70,6 +71,16 @@ async function runLogs(context: Context): Promise<number> {
     await oneTask(context, home, { task: one, stream, follow })
   }
   return exitCodes.done
+}
+
+/** A task has no row until it is awarded, which may be long after `submit` has returned. */
+async function followUnplaced(context: Context, home: JobHome, stream: Stream | 'both') {
+  const [task] = taskRanges(home.detail.taskNumbers)[0]!
+  const code = await oneTask(context, home, { task, stream, follow: true })
+  if (code !== exitCodes.done) return code
+  const detail = await home.status()
+  if (detail.taskRows.length === 0) throw notStarted(detail)
+  return code
 }
 
 async function withOwnFiles(context: Context, home: JobHome): Promise<JobHome> {

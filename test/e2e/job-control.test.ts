@@ -70,6 +70,7 @@ const states = ({ taskRows }: JobDetail): TaskRow['state'][] => taskRows.map(({ 
 t('a job is held, queried, altered and released from a third site', async () => {
   const script = 'echo "$GRIDNODE_SITE"; mkdir -p made/empty'
   const job = await submit(script, '--out', 'made', '--hold', '--sites', 'b.example')
+  const followers = ['a', 'c'].map((letter) => gridnode(site(letter), ['logs', '--follow', job]))
   assert.match(await done(site('c'), 'status', job.slice(0, 6)), 'held until released by its owner')
   assert.match(await done(site('c'), 'why', `${job}@a.example`), 'no auction was held')
   await done(site('c'), 'alter', '--rename', 'other', '--walltime', '10m', job)
@@ -80,9 +81,23 @@ t('a job is held, queried, altered and released from a third site', async () => 
   assert.equal(readFileSync(join(folder, 'awaited', 'stdout'), 'utf8'), 'b.example\n')
   assert.equal((await ended(home(), job)).state, 'done')
   assert.equal(await done(site('c'), 'logs', '--follow', job), 'b.example\n')
+  for (const { code, out, err } of await Promise.all(followers)) {
+    assert.equal([code, out, err], [0, 'b.example\n', ''])
+  }
   await done(site('c'), 'fetch', job, 'fetched')
   assert.equal(readFileSync(join(folder, 'fetched', 'stdout'), 'utf8'), 'b.example\n')
   assert.ok(existsSync(join(folder, 'fetched', 'made', 'empty')))
+})
+
+t('logs --follow fails if the job is cancelled before it is placed', async () => {
+  const job = await submit('true', '--hold', '--array', '7')
+  const followers = ['a', 'c'].map((letter) => gridnode(site(letter), ['logs', '--follow', job]))
+  await done(site('c'), 'status', job)
+  await done(home(), 'cancel', job)
+  for (const { code, err } of await Promise.all(followers)) {
+    assert.equal(code, 1)
+    assert.match(err, /no task of \S+ has started/)
+  }
 })
 
 t(
