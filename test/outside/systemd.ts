@@ -256,7 +256,8 @@ manual(
     const balance = async (): Promise<number> =>
       Number(await site.quietly('root', 'gridnode billing ledger --json | jq -r .pairs[0].balance'))
     const [keys, owed] = [await checksums('/srv/gridnode/keys /etc/gridnode'), await balance()]
-    assert.ok(owed > 0)
+    // Both sites have paid each other, so the sign depends on the jobs' durations.
+    assert.ok(Math.abs(owed) > 0, `the balance is ${owed}`)
     await site.run('root', 'apt-get remove -y gridnode && test ! -e /opt/gridnode')
     assert.equal(
       [await unitProperty('ActiveState'), await unitProperty('LoadState')],
