@@ -127,6 +127,10 @@ t(
   },
 )
 
+t('[RECOVER-4] only the jobs of a restored home wait for its operator', () => {
+  run(profileOf(513_490_928, { kind: 'queues' }))
+})
+
 t("[QUEUE-8] an array does not fill a host's queue during the round of an earlier job", () => {
   run(profileOf(1_009, { kind: 'queues' }))
 })

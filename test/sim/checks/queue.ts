@@ -7,11 +7,11 @@ import type { Auction, HomeTranche, Job } from '../../../protocol/machine/model/
 import { auctionKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { remaining } from '../actors/liars.ts'
-import type { Machine } from '../site/machine.ts'
+import { rows, type Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { requireThat } from './oracle.ts'
 import { expectedOrder, type ExpectedOrder } from './queue-order.ts'
-import { awaitsOperator, fitsSite, isDrained, rows, watchStarvation } from './starvation.ts'
+import { awaitsOperator, fitsSite, isDrained, watchStarvation } from './starvation.ts'
 
 /** A round that was open when a job became pending, or that the job lost, is over by then. */
 const roundMs = 12_000

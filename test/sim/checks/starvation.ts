@@ -12,7 +12,7 @@ import { remaining } from '../actors/liars.ts'
 import { jobWith } from '../actors/users.ts'
 import { hasStream } from '../queue-settings.ts'
 import { seededRandom } from '../random.ts'
-import type { Machine } from '../site/machine.ts'
+import { rows, type Machine } from '../site/machine.ts'
 import type { SubmittedJob, World } from '../world-state.ts'
 import { requireThat } from './oracle.ts'
 
@@ -28,10 +28,6 @@ export function fitsSite({ cores, gpus = 0 }: JobDocument, { profile }: Machine)
 
 export function isDrained({ draining, disk }: Machine): boolean {
   return draining || disk.has('drained', 'own')
-}
-
-export function rows<K extends keyof CoreTables>({ disk }: Machine, table: K): CoreTables[K][] {
-  return [...disk.records(table).keys()].map((key) => disk.get(table, key) as CoreTables[K])
 }
 
 /** [RECOVER-4] [EXPOSURE-2] A host refuses a restored home until its open claims are resolved. */

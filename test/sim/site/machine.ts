@@ -10,7 +10,7 @@ import type { Write } from '../../../protocol/base/tables.ts'
 import { microcredits, zeroMicrocredits, type Microcredits } from '../../../protocol/base/units.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
-import type { Self } from '../../../protocol/machine/model/tables.ts'
+import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
 import type { UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import { peopleOf } from '../actors/allowance-draws.ts'
 import type { Faults } from '../kinds.ts'
@@ -161,6 +161,10 @@ export function openMachine(world: Surroundings, at: number): Machine {
     world,
   }
   return machine
+}
+
+export function rows<K extends keyof CoreTables>({ disk }: Machine, table: K): CoreTables[K][] {
+  return [...disk.records(table).keys()].map((key) => disk.get(table, key) as CoreTables[K])
 }
 
 export function selfOf(machine: Machine, federation: FederationId): Self {
