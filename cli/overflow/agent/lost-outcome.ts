@@ -2,7 +2,14 @@
 // saving it. Slurm would otherwise run the job a second time, or wait for a proxy that is gone.
 
 import { hourMs } from '../../../protocol/base/units.ts'
-import { store, waitedMs, type Agent, type Forwarded, type Tracked } from './forwarded.ts'
+import {
+  showPhase,
+  store,
+  waitedMs,
+  type Agent,
+  type Forwarded,
+  type Tracked,
+} from './forwarded.ts'
 import type { SlurmJob } from './slurm-job.ts'
 
 /** The controller saves its state every few seconds, and a node repeats its report every 15 s. */
@@ -38,9 +45,15 @@ export async function repeatLostRequeue(agent: Agent, one: Tracked, job: SlurmJo
   if (job.startEpochMs <= (await agent.slurm.bootEpochMs())) await requeue(agent, one, job)
 }
 
-async function requeue({ slurm }: Agent, one: Tracked, job: SlurmJob): Promise<void> {
-  if (!one.stored!.mayRequeue) await slurm.update(job, 'Requeue=1')
-  await slurm.requeue(job)
+async function requeue(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
+  const [{ slurm }, { mayRequeue }] = [agent, one.stored!]
+  if (!mayRequeue) await slurm.update(job, 'Requeue=1')
+  const refusal = await slurm.requeue(job)
+  if (!mayRequeue) await slurm.update(job, 'Requeue=0')
+  // Slurm also refuses if the job has ended or been requeued meanwhile.
+  if (refusal !== undefined && (await slurm.job(one.id))?.state === 'running') {
+    await showPhase(agent, one, `retrying: the proxy is lost, and the requeue failed: ${refusal}`)
+  }
   one.seenAt = ''
 }
 

@@ -77,3 +77,12 @@ export function commentWith(current: string, phase: string): string {
   const own = current.replace(/(^|; )gridnode: .*$/s, '')
   return `${own}${own === '' ? '' : '; '}gridnode: ${clip(printable(phase), phaseBytesMax)}`
 }
+
+const marks = ['returned', 'reattaching', 'waiting'] as const
+
+/** The first word of a phase on which the service acts. */
+export type Mark = (typeof marks)[number]
+
+export function markOf(comment: string): Mark | undefined {
+  return marks.find((mark) => comment.includes(`gridnode: ${mark}`))
+}

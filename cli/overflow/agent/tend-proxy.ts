@@ -11,7 +11,7 @@ import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
 import { prepare, returnFor, submit } from './send.ts'
-import type { SlurmJob } from './slurm-job.ts'
+import { markOf, type SlurmJob } from './slurm-job.ts'
 import {
   accept,
   endProxy,
@@ -159,10 +159,9 @@ async function settleDetached(
     store(agent, one, { homes: [...new Set([...homes, ...others])] })
     await agent.slurm.update(job, `Partition=${partition}`)
   }
-  const phase = 'reattaching to its run at another site'
   // The service needs this comment, which a crash of the controller can undo.
-  if (!job.fields.Comment.endsWith(phase)) one.phase = undefined
-  await showPhase(agent, one, phase)
+  if (markOf(job.fields.Comment) !== 'reattaching') one.phase = undefined
+  await showPhase(agent, one, 'reattaching to its run at another site')
   return false
 }
 

@@ -8,6 +8,7 @@ import { clock } from '../../../node/system/clock.ts'
 import { entropy } from '../../../node/system/entropy.ts'
 import { codeOf, Failure } from '../../../node/system/failure.ts'
 import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
+import { markOf, type Mark } from '../agent/slurm-job.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
 
 const jobFields = [
@@ -76,7 +77,7 @@ export interface QueuedJob {
   readonly hasLaunchFailed: boolean
   readonly comment: string
   /** From the comment, which the owner can change. */
-  readonly mark: 'returned' | 'reattaching' | 'waiting' | undefined
+  readonly mark: Mark | undefined
 }
 
 export interface ProxyNode {
@@ -250,9 +251,7 @@ function jobOf(row: JobRow): QueuedJob {
     reservation: row.Reservation,
     hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
     comment: row.Comment,
-    mark: (['returned', 'reattaching', 'waiting'] as const).find((mark) =>
-      row.Comment.includes(`gridnode: ${mark}`),
-    ),
+    mark: markOf(row.Comment),
   }
 }
 

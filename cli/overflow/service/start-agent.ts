@@ -1,4 +1,4 @@
-// [ADMIT-11] Starts a user's agent for a requeued job, which has no proxy that could do so.
+// [ADMIT-11] Starts a user's agent for a job that has no proxy that could do so.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

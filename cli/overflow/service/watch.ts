@@ -41,6 +41,8 @@ const lookupsPerPassMax = 8
 const updatesPerPassMax = 64
 const idleScanMs = 5_000
 const agentRestartMs = 10_000
+/** A running job's proxy starts the agent itself, unless that proxy is lost. */
+const agentCheckMs = 60_000
 const extensionMinutesMax = 1_440
 /** A proxy whose job does not start stops counting against the offers after this time. */
 const claimSecondsMax = 600
@@ -267,10 +269,14 @@ function isReattaching({ settings, records }: Service, job: QueuedJob): boolean 
 /** [ADMIT-11] */
 async function startAgents({ service, seen, agentStartsMs }: Watch): Promise<void> {
   const now = clock.monotonicMs()
-  for (const [uid, atMs] of agentStartsMs)
-    if (atMs + agentRestartMs < now) agentStartsMs.delete(uid)
-  for (const { uid, state, mark } of seen.values()) {
-    if (state !== 'PENDING' || mark === 'waiting' || agentStartsMs.has(uid)) continue
+  for (const [uid, atMs] of agentStartsMs) if (atMs + agentCheckMs < now) agentStartsMs.delete(uid)
+  for (const { uid, state, mark, starts } of seen.values()) {
+    const sinceMs = now - (agentStartsMs.get(uid) ?? -Infinity)
+    const isDue =
+      state === 'PENDING'
+        ? mark !== 'waiting' && sinceMs > agentRestartMs
+        : Math.min(sinceMs, (nowSeconds() - starts) * 1_000) > agentCheckMs
+    if (!isDue) continue
     agentStartsMs.set(uid, now)
     await service.attempt('start an agent', () => startAgent(service, uid))
   }

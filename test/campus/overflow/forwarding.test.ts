@@ -1,13 +1,14 @@
 // Tests jobs that the cluster's own sbatch sends to the proxy partition. Plain Slurm is the reference.
 
 import { openKey } from '../../../cli/base/user-key.ts'
+import { overflowPaths } from '../../../cli/overflow/settings.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { openCampus, type Campus } from '../campus.ts'
-import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
+import { setUpOverflow, slurmDirectory, type OverflowSite, servicePid } from './overflow-site.ts'
 
 let campus: Campus
 let overflow: OverflowSite
@@ -177,7 +178,7 @@ t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', asy
 })
 
 t(
-  '[FORWARD-8] a job reattaches although a crash of the controller has undone its requeue',
+  '[FORWARD-8] a job reattaches although a crash of the controller has undone its requeue, and its agent is gone',
   async () => {
     const one = directory(
       'undone',
@@ -194,7 +195,11 @@ t(
     await one.until(id, /^PENDING.*reattaching/)
     await overflow.stopController('KILL')
     await root.run(`cd ${state.trim()}; mv saved job_state`)
+    // The service would restart the agent for as long as it knows the job as pending.
+    await root.run(`kill -STOP ${servicePid}`)
     await overflow.startController()
+    await one.run(`kill -KILL $(cat ${overflowPaths.spool}/$(id -u)/agent)`)
+    await root.run(`kill -CONT ${servicePid}`)
     await eventually(() => one.run(`squeue -h -t running -j ${id} -O RestartCnt | grep 1`))
     await one.until(id, /^RUNNING\|grid.*running at/)
     await one.run(`scancel -b -s USR1 ${id}`)

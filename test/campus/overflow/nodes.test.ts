@@ -11,6 +11,7 @@ import {
   slurmDirectory,
   withSlurmDaemons,
   type OverflowSite,
+  servicePid,
 } from './overflow-site.ts'
 
 const t = suite('campus: proxy nodes')
@@ -18,7 +19,6 @@ const conf = `${slurmDirectory}/slurm.conf`
 const included = `${slurmDirectory}/more.conf`
 const files = '/var/lib/gridnode-overflow/node'
 const setup = `${withSlurmDaemons} gridnode overflow setup`
-const servicePid = '$(cat /run/overflow-serve.pid)'
 /** Leaves a file if it runs on the proxy machine. */
 const marker = '#!/bin/sh\nif [ "$(hostname)" = slurm-head ]; then mktemp /dev/shm/ran.XXXX; fi\n'
 let campus: Campus

@@ -25,6 +25,7 @@ export const withSlurmDaemons = `PATH=${slurmPrefix ?? '/usr'}/sbin:$PATH`
 
 const logFile = '/var/log/gridnode-overflow.log'
 const pidFile = '/run/overflow-serve.pid'
+export const servicePid = `$(cat ${pidFile})`
 
 /** @param args further arguments of `gridnode overflow setup` */
 export async function setUpOverflow(
