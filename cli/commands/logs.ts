@@ -54,7 +54,7 @@ async function runLogs(context: Context): Promise<number> {
   const tasks = (await taskRowsOf(home, detail)).map((row) => row.task)
   if (detail.tasks.total === 1) {
     if (tasks.length > 0) return oneTask(context, home, { task: tasks[0]!, stream, follow })
-    if (!follow) throw notStarted(detail)
+    if (!follow || detail.endedEpochMs !== undefined) throw notStarted(detail)
     return followUnplaced(context, home, stream)
   }
   if (follow) {
@@ -76,6 +76,7 @@ async function runLogs(context: Context): Promise<number> {
 /** A task has no row until it is awarded, which may be long after `submit` has returned. */
 async function followUnplaced(context: Context, home: JobHome, stream: Stream | 'both') {
   const [task] = taskRanges(home.detail.taskNumbers)[0]!
+  if (!context.json) await context.terminal.err.write(`note: ${notStarted(home.detail).message}\n`)
   const code = await oneTask(context, home, { task, stream, follow: true })
   if (code !== exitCodes.done) return code
   const detail = await home.status()

@@ -82,7 +82,7 @@ t('a job is held, queried, altered and released from a third site', async () => 
   assert.equal((await ended(home(), job)).state, 'done')
   assert.equal(await done(site('c'), 'logs', '--follow', job), 'b.example\n')
   for (const { code, out, err } of await Promise.all(followers)) {
-    assert.equal([code, out, err], [0, 'b.example\n', ''])
+    assert.equal([code, out], [0, 'b.example\n'], err)
   }
   await done(site('c'), 'fetch', job, 'fetched')
   assert.equal(readFileSync(join(folder, 'fetched', 'stdout'), 'utf8'), 'b.example\n')
@@ -96,7 +96,7 @@ t('logs --follow fails if the job is cancelled before it is placed', async () =>
   await done(home(), 'cancel', job)
   for (const { code, err } of await Promise.all(followers)) {
     assert.equal(code, 1)
-    assert.match(err, /no task of \S+ has started/)
+    assert.match(err, /^gridnode: no task of \S+ has started/m)
   }
 })
 

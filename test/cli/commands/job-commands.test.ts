@@ -400,6 +400,20 @@ logs('reports when no task has started', async (ctx) => {
   assert.equal([ran.code, ran.err], [1, 'gridnode: no task of 3f2a91c0b7d4 has started: no bids\n'])
 })
 
+logs('--follow says why it waits, and follows a task that has no host yet', async (ctx) => {
+  const waiting = { taskRows: [], tasks: counts({ waiting: 1 }), taskNumbers: '7', note: 'no bids' }
+  const routes = {
+    ...logRoutes,
+    'GET /v1/jobs/3f2a': { json: { ...activeDetail, ...waiting } },
+    [`GET /v1/jobs/${activeDetail.job}`]: { json: activeDetail },
+  }
+  assert.equal(await ask(ctx, routes, ['logs', '3f2a', '--follow', '-s', 'stdout']), {
+    code: 0,
+    out: '7 stdout 1\n',
+    err: 'note: no task of 3f2a91c0b7d4 has started: no bids\n',
+  })
+})
+
 const cancel = suite('gridnode cancel')
 
 cancel("signs the request with the owner's key", async (ctx) => {
