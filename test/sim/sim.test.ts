@@ -131,6 +131,10 @@ t('[RECOVER-4] only the jobs of a restored home wait for its operator', () => {
   run(profileOf(513_490_928, { kind: 'queues' }))
 })
 
+t('[TRANCHE-9] a lapsed tranche whose claim is disputed settles when the operator accepts', () => {
+  run(profileOf(66_065_128, { kind: 'copies' }))
+})
+
 t("[QUEUE-8] an array does not fill a host's queue during the round of an earlier job", () => {
   run(profileOf(1_009, { kind: 'queues' }))
 })

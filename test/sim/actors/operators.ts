@@ -8,7 +8,7 @@ import type { OperatorRequest } from '../../../protocol/machine/model/operator-r
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { isFaultless } from '../profile.ts'
 import { seededRandom, type Random } from '../random.ts'
-import type { Machine } from '../site/machine.ts'
+import { rows, type Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
 /** The number of operator commands in a run. Some are refused. */
@@ -23,14 +23,28 @@ export function startOperators(world: World): void {
     time.after(random.int(profile.minutes * 60_000), () => {
       const word = wordAt(machine, random)
       if (!word) return
-      world.log(`operator of ${machine.identity.site}: ${word.verb}`)
-      world.ask(machine, {
-        times: 1_000,
-        ask: (request) => ({ kind: 'operatorRequested', request, asked: word }),
-        answered: (answer) => world.log(`operator of ${machine.identity.site}: ${answer.kind}`),
-      })
+      command(world, machine, word)
+      if (word.verb === 'dispute') concedeLater(world, machine, word.hold)
     })
   }
+}
+
+function command(world: World, machine: Machine, asked: OperatorRequest): void {
+  world.log(`operator of ${machine.identity.site}: ${asked.verb}`)
+  world.ask(machine, {
+    times: 1_000,
+    ask: (request) => ({ kind: 'operatorRequested', request, asked }),
+    answered: (answer) => world.log(`operator of ${machine.identity.site}: ${answer.kind}`),
+  })
+}
+
+/** [TRANCHE-9] Only an operator ends a dispute. This one does so after the faults. */
+function concedeLater(world: World, machine: Machine, hold: string): void {
+  world.time.after((world.profile.minutes + 1) * 60_000, () => {
+    const record = rows(machine, 'ledgerHolds').find(({ sid }) => sid === hold)
+    if (record?.disputed && record.endedIndex === 0)
+      command(world, machine, { verb: 'accept', hold })
+  })
 }
 
 /** In runs with allocations, a host records a payment, and blocks a site for some seconds. */
