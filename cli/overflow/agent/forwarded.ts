@@ -67,11 +67,14 @@ type Wait =
   | 'withdrawn'
   | 'refused'
   | 'orphaned'
+  | 'returned'
 
 /** One job, as the agent last saw it. */
 export interface Tracked {
   readonly id: number
   stored: Forwarded | undefined
+  /** The record of a job that was requeued without a run, until the controller has saved that. */
+  former?: Forwarded | undefined
   seen?: SlurmJob | undefined
   /** Identifies the circumstances under which `seen` was read. */
   seenAt?: string

@@ -41,15 +41,32 @@ export async function isEndSaved(
 export async function repeatLostRequeue(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
   if (waitedMs(agent, one, 'orphaned') < saveMsMax) return
   one.since.orphaned = undefined
+  const bootEpochMs = await agent.slurm.bootEpochMs()
+  if (agent.context.terminal.nowEpochMs() - bootEpochMs < saveMsMax) return
   // The proxy of a later start may still be in the prolog.
-  if (job.startEpochMs <= (await agent.slurm.bootEpochMs())) await requeue(agent, one, job)
+  if (job.startEpochMs <= bootEpochMs) await requeue(agent, one, job)
+}
+
+/** Returns whether a job that has left without a run needs nothing more. */
+export async function isReturnSaved(
+  agent: Agent,
+  one: Tracked,
+  job: SlurmJob | undefined,
+): Promise<boolean> {
+  const former = one.former!
+  const isSameStart = job?.state === 'running' && job.restarts === former.restarts
+  if (isSameStart && job.startEpochMs <= (await agent.slurm.bootEpochMs())) {
+    store(agent, one, former)
+    Object.assign(one, { former: undefined, phase: undefined, since: {} })
+    return false
+  }
+  return waitedMs(agent, one, 'returned') > saveMsMax
 }
 
 async function requeue(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
   const [{ slurm }, { mayRequeue }] = [agent, one.stored!]
   if (!mayRequeue) await slurm.update(job, 'Requeue=1')
   const refusal = await slurm.requeue(job)
-  if (!mayRequeue) await slurm.update(job, 'Requeue=0')
   // Slurm also refuses if the job has ended or been requeued meanwhile.
   if (refusal !== undefined && (await slurm.job(one.id))?.state === 'running') {
     await showPhase(agent, one, `retrying: the proxy is lost, and the requeue failed: ${refusal}`)

@@ -6,7 +6,7 @@ import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
-import { isEndSaved, isOutcomeLost, repeatLostRequeue } from './lost-outcome.ts'
+import { isEndSaved, isOutcomeLost, isReturnSaved, repeatLostRequeue } from './lost-outcome.ts'
 import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
@@ -41,9 +41,10 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
   if (proxy && job?.state === 'running' && !one.sending) await attach(agent, one, proxy, job)
   const { stored } = one
   if (!stored) {
+    if (one.former && !found) return (await isReturnSaved(agent, one, job)) ? 'never' : 'later'
     if (proxy) endProxy(proxy)
     // A proxy creates its directory before it has written all files.
-    return job?.state === 'running' ? 'later' : forget(agent, one, found)
+    return job?.state === 'running' && !one.former ? 'later' : forget(agent, one, found)
   }
   if (stored.isDone)
     return (await isEndSaved(agent, one, job)) ? forget(agent, one, found) : 'later'
@@ -98,7 +99,7 @@ async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): 
     one.stored = { partition, minutes, mayRequeue: fields.Requeue !== '0', restarts, pid, digest }
     store(agent, one, {})
   }
-  Object.assign(one, { since: {}, phase: undefined })
+  Object.assign(one, { since: {}, phase: undefined, former: undefined })
 }
 
 async function advance(agent: Agent, one: Tracked, proxy: Proxy): Promise<Next> {
@@ -136,12 +137,15 @@ async function settleDetached(
   one: Tracked,
   job: SlurmJob | undefined,
 ): Promise<boolean> {
-  const { job: id, partition, restarts, unsent, homes = [] } = one.stored!
+  const { job: id, partition, restarts, mayRequeue, unsent, homes = [] } = one.stored!
   if (job?.state === 'running' && job.partitions.includes(partition)) {
     await repeatLostRequeue(agent, one, job)
     return false
   }
   one.since.orphaned = undefined
+  if (job?.state === 'pending' && !mayRequeue && job.fields.Requeue !== '0') {
+    await agent.slurm.update(job, 'Requeue=0')
+  }
   if (id === undefined) return true
   if (job && !job.partitions.includes(partition)) {
     return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')
@@ -172,10 +176,14 @@ async function showEnd(agent: Agent, one: Tracked): Promise<void> {
 
 /** A proxy needs its directory until it has exited. */
 function forget({ table, spool }: Agent, one: Tracked, proxy: Proxy | undefined): Next {
-  if (one.stored) table.remove(String(one.id))
+  const { stored } = one
+  if (stored) table.remove(String(one.id))
+  if (stored && (stored.returning || stored.job === undefined)) {
+    Object.assign(one, { former: stored, seenAt: '' })
+  }
   one.stored = undefined
   const current = readProxy(spool, one.id)
   if (current?.isAlive || current?.pid !== proxy?.pid) return 'later'
   removeProxy(spool, one.id)
-  return 'never'
+  return one.former ? 'later' : 'never'
 }

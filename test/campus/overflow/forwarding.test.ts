@@ -1,7 +1,6 @@
 // Tests jobs that the cluster's own sbatch sends to the proxy partition. Plain Slurm is the reference.
 
 import { openKey } from '../../../cli/base/user-key.ts'
-import { overflowPaths } from '../../../cli/overflow/settings.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
@@ -53,6 +52,18 @@ async function whileFull(work: () => Promise<void>): Promise<void> {
   } finally {
     await bob.run('scancel -u bob')
   }
+}
+
+/** Crashes the controller after `change`, and restarts it with the state from before. */
+async function undoByCrash(change: () => Promise<unknown>): Promise<void> {
+  const root = campus.site('slurm').user('root')
+  await overflow.stopController()
+  await root.run(`cp -a ${slurmDirectory}/state ~/saved`)
+  await overflow.startController()
+  await change()
+  await overflow.stopController('KILL')
+  await root.run(`rm -r ${slurmDirectory}/state; mv ~/saved ${slurmDirectory}/state`)
+  await overflow.startController()
 }
 
 t('[FORWARD-2] [FORWARD-3] a job has the same files and exit code as under Slurm', async () => {
@@ -185,20 +196,15 @@ t(
       `trap 'touch stop' USR1; echo run >>ran; echo started; ${waits}`,
     )
     const root = campus.site('slurm').user('root')
-    const state = await root.run("scontrol show config | sed -n 's/^StateSaveLocation *= //p'")
     const id = await one.submit('-p grid -t 30 -o out')
     await one.untilOutput('started')
-    await overflow.stopController('TERM')
-    await root.run(`cd ${state.trim()}; cp -p job_state saved`)
-    await overflow.startController()
-    await one.run(`scontrol requeuehold ${id}`)
-    await one.until(id, /^PENDING.*reattaching/)
-    await overflow.stopController('KILL')
-    await root.run(`cd ${state.trim()}; mv saved job_state`)
-    // The service would restart the agent for as long as it knows the job as pending.
-    await root.run(`kill -STOP ${servicePid}`)
-    await overflow.startController()
-    await one.run(`kill -KILL $(cat ${overflowPaths.spool}/$(id -u)/agent)`)
+    await undoByCrash(async () => {
+      await one.run(`scontrol requeuehold ${id}`)
+      await one.until(id, /^PENDING.*reattaching/)
+      // The service would restart the agent for as long as it knows the job as pending.
+      await root.run(`kill -STOP ${servicePid}`)
+    })
+    await one.run(`kill -KILL $(cat ${one.spool}/agent)`)
     await root.run(`kill -CONT ${servicePid}`)
     await eventually(() => one.run(`squeue -h -t running -j ${id} -O RestartCnt | grep 1`))
     await one.until(id, /^RUNNING\|grid.*running at/)
@@ -272,18 +278,37 @@ t("[FORWARD-8] the output of a requeued job does not replace another writer's", 
 t('[FORWARD-8] a job does not run again if the controller loses its end', async () => {
   const root = campus.site('slurm').user('root')
   const one = directory('lost', `trap 'touch stop' USR1; echo run >>ran; echo started; ${waits}`)
-  const id = await one.submit('-p grid -t 10 -o out')
+  const id = await one.submit('-p grid -t 10 -o out --no-requeue')
   await one.untilOutput('started')
-  await overflow.stopController()
-  await root.run(`cp -a ${slurmDirectory}/state ~/saved`)
-  await overflow.startController()
-  await root.run(`scancel -b -s USR1 ${id}
-    until squeue -h -t completed -j ${id} | grep -q .; do sleep 0.2; done`)
-  await overflow.stopController('KILL')
-  await root.run(`rm -r ${slurmDirectory}/state; mv ~/saved ${slurmDirectory}/state`)
-  await overflow.startController()
+  await undoByCrash(() =>
+    root.run(`scancel -b -s USR1 ${id}
+    until squeue -h -t completed -j ${id} | grep -q .; do sleep 0.2; done`),
+  )
   await eventually(() => one.run(`squeue -h -t completed -j ${id} -O RestartCnt | grep 1`))
   assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\n'])
+  assert.equal(await one.run(`squeue -h -t all -j ${id} -O Requeue`), '0')
+})
+
+t('[FORWARD-8] a job returns again if the controller loses its return', async () => {
+  const hidden = Buffer.from('../left').toString('hex')
+  const one = directory(
+    'lost-return',
+    `if [ "$GRIDNODE_SITE" ]; then trap 'touch stop' USR1; echo started; ${waits}; fi
+    python3 -c "print(open(bytes.fromhex('${hidden}')).read(1))"`,
+  )
+  await one.run('echo 7 >../left')
+  let id = ''
+  await whileFull(async () => {
+    id = await one.submit('-p main,grid -t 30 -o out')
+    await one.untilOutput('started')
+    await undoByCrash(async () => {
+      await one.run(`scancel -b -s USR1 ${id}`)
+      await eventually(() => one.run(`test ! -e ${one.spool}/${id} && echo gone`))
+    })
+    await one.until(id, /^PENDING\|main\|gridnode: returned: .*it needed/)
+  })
+  await one.until(id, /^COMPLETED\|main/)
+  assert.equal(one.read('out'), '7\n')
 })
 
 t('[FORWARD-4] a job is forwarded although its owner has used up the quotes', async () => {
