@@ -10,7 +10,7 @@ const cases = 200
 /** Truncated names, inputs that cannot be merged, full trees, inherited modes, broken links. */
 const regressions = [
   200115, 200174, 200334, 200850, 303139, 305534, 315166, 400465, 501599, 502174, 506369, 509833,
-  517636, 521712, 601848, 605295, 720475, 750451, 758017, 950378,
+  517636, 521712, 601848, 605295, 720475, 750451, 758017, 950378, 66065225, 66065256,
 ]
 
 t(`${cases} generated cases keep the rule`, async (ctx) => {

@@ -90,7 +90,8 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const misses = new Map<string, Miss>()
   for (const lookup of entries) {
     const [path, weight] = judge(lookup, check) ?? ['', 'never']
-    const miss = { kind: lookup.kind, path, named: lookup.path, isCertain: weight === 'always' }
+    const kind = lookup.kind === 'denied' ? 'unwritable' : lookup.kind
+    const miss: Miss = { kind, path, named: lookup.path, isCertain: weight === 'always' }
     if (counts(weight)) misses.set(path, miss)
   }
   // A program that fails has usually looked for the file last.
@@ -117,6 +118,12 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
     // The scan has expanded a pattern of the script there, and its matches were sent.
     const isExpected = found?.[1] === 'always' && check.record.snapshot?.matched?.includes(path)
     return isExpected ? [found[0], 'failed'] : found
+  }
+  if (kind === 'denied') {
+    const { real } = resolveLinks(path)
+    // The job's directory has the modes of the home, or those that the task has set.
+    const isOwn = isInside(real, check.record.root) && !isUnder(real, check.layers)
+    return isOwn ? undefined : judge({ kind: 'unwritable', path }, check)
   }
   if (kind === 'traced') return [path, 'always']
   if (!['missing', 'listed', 'imported', 'unwritable'].includes(kind)) return undefined

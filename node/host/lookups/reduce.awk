@@ -127,6 +127,6 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   if (error == "" && call ~ /^mkdir/ && $1 == claimer) note("claimed", normalized(path))
   if (error == "") { if (call == "chdir") enter(normalized(path)); else note("created", path) }
   else if (error !~ /^(ENOEN|ENOTD|EACCE|EROFS)/) next
-  else if (error == "EROFS" || call ~ /^(mkdir|creat)/ || rest ~ /^, O_[A-Z_|]*O_CREAT/) note("unwritable", path)
+  else if (error == "EROFS" || call ~ /^(mkdir|creat)/ || rest ~ /^, O_[A-Z_|]*O_CREAT/) note(error == "EACCE" ? "denied" : "unwritable", path)
   else miss(path)
 }

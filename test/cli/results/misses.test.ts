@@ -95,6 +95,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['missing ~/data, created ~/data', '~/data'],
     ['created ~/data, listed ~/data', '~/data/x.csv'],
     ['unwritable ~/data/new', '~/data/new'],
+    ['denied ~/job/../data/new', '~/data/new'],
     ['imported ~/part', '~/part/other'],
     ['traced /', '/'],
     ['home /var/guest/., missing /var/guest/.toolrc', '~/.toolrc'],
@@ -113,7 +114,7 @@ t('[MISS-3] a path does not count if it is absent, was sent, or is known to be h
     'listed ~/job, listed ~/only, listed ~/env/envs',
     'missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
     `missing ~/.cache/snakemake, missing ~/${sources}, missing ~/${sources}/runtime-cache`,
-    'unwritable ~/env/__pycache__, unwritable ~/nosuch/x',
+    'unwritable ~/env/__pycache__, unwritable ~/nosuch/x, denied ~/job/moved',
   ]) {
     assert.equal(misses(lines), ['', '', ''], lines)
   }
@@ -161,6 +162,7 @@ t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx)
     ['missing ~/job/../link/sent', '~/link/sent'],
     ['missing ~/only/.y z', String.raw`~/only/.y\ z`],
     ['unwritable ~/data/new', '~/data'],
+    ['denied ~/data/new', '~/data'],
     ['listed ~', undefined],
   ] as const) {
     assert.equal(/--share (.*)'$/.exec(notes(lines)[0]!)?.[1], entry, lines)

@@ -22,7 +22,7 @@ const pathLengthMax = 4_096
  * the recorder had. `incomplete`: the record has reached a limit. The last two have the path `/`.
  * `home`: the task's HOME. `updated`: a file was read, and then rewritten. `claimed`: a directory was
  * created by a command that fails if it exists. `globbed`: a directory was read, probably by a shell.
- * `read`: a file with a watched name was opened for reading.
+ * `read`: a file with a watched name was opened for reading. `denied`: a write failed because of a mode.
  */
 export const lookupKinds = [
   'missing',
@@ -37,6 +37,7 @@ export const lookupKinds = [
   'claimed',
   'globbed',
   'read',
+  'denied',
 ] as const
 
 export interface Lookup {
