@@ -1,6 +1,7 @@
 // Tests jobs that wait in their home's scheduler while Slurm and Grid Engine are both full of other
 // users' jobs: each starts at the cluster that frees first.
 
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import { hasEnded, inPlace, nativeUser, type NativeUser } from './native-site.ts'
@@ -10,7 +11,9 @@ type Cluster = 'slurm' | 'sge'
 let campus: Campus
 const t = suite('campus: copies of native jobs')
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { sge: {}, slurm: {} }, set: inPlace })
+  // A run of less than a second would otherwise be free.
+  const sge = { set: { 'tariff.task': '"0.01 cr"' } }
+  campus = await openCampus(ctx, { sites: { sge, slurm: {} }, set: inPlace })
 })
 
 const asBob = async (site: Cluster, script: string) =>
@@ -47,6 +50,8 @@ async function slurmUser(directory: string): Promise<NativeUser> {
   await ada.enter(directory)
   return ada
 }
+
+const isSettled = (job: JobDetail): boolean => hasEnded(job) && job.held === '0'
 
 const script = (body: string): string =>
   `#!/bin/sh\n#SBATCH -t 2 --requeue\necho "at $GRIDNODE_SITE" >>ran\n${body}\n`
@@ -101,7 +106,7 @@ t('[NATIVE-13] [NATIVE-14] the host frees first, and jobs see their current file
   edited.write('input', 'new\n')
   await free('sge')
   for (const job of [first, plain]) {
-    const { state, sites, contracts } = await busy.until(job, hasEnded)
+    const { state, sites, contracts } = await busy.until(job, isSettled)
     assert.equal([state, sites], ['done', ['sge.example']])
     assert.equal(contracts.filter(({ accepted }) => accepted !== '0').length, 1)
   }
