@@ -18,6 +18,8 @@ export interface Forwarded {
   readonly partition: string
   readonly minutes: number | undefined
   readonly mayRequeue: boolean
+  /** The agent has set that flag. This stays until the next start, as a crash can undo the reset. */
+  readonly isRequeueForced?: boolean
   /** Slurm's count of restarts when the latest proxy started, and that proxy's process ID. */
   readonly restarts: number
   readonly pid: number

@@ -10,6 +10,7 @@ import {
   type Forwarded,
   type Tracked,
 } from './forwarded.ts'
+import { forceRequeue } from './requeue.ts'
 import type { SlurmJob } from './slurm-job.ts'
 
 /** The controller saves its state every few seconds, and a node repeats its report every 15 s. */
@@ -64,11 +65,9 @@ export async function isReturnSaved(
 }
 
 async function requeue(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
-  const [{ slurm }, { mayRequeue }] = [agent, one.stored!]
-  if (!mayRequeue) await slurm.update(job, 'Requeue=1')
-  const refusal = await slurm.requeue(job)
+  const refusal = await forceRequeue(agent, one, job)
   // Slurm also refuses if the job has ended or been requeued meanwhile.
-  if (refusal !== undefined && (await slurm.job(one.id))?.state === 'running') {
+  if (refusal !== undefined && (await agent.slurm.job(one.id))?.state === 'running') {
     await showPhase(agent, one, `retrying: the proxy is lost, and the requeue failed: ${refusal}`)
   }
   one.seenAt = ''

@@ -9,6 +9,7 @@ import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { showPhase, type Agent, type Tracked, waitedMs } from './forwarded.ts'
+import { forceRequeue, restoreRequeueFlag } from './requeue.ts'
 import type { SlurmJob } from './slurm-job.ts'
 import { endProxy, errorPath, requestLimit, type Proxy, isRecorded } from './spool.ts'
 
@@ -24,7 +25,7 @@ export async function returnHome(
   proxy: Proxy | undefined,
 ): Promise<boolean> {
   const { slurm } = agent
-  const { returning, mayRequeue, partition, restarts } = one.stored!
+  const { returning, partition, restarts } = one.stored!
   if (one.since.refused && waitedMs(agent, one, 'refused') < refusedRetryMs) return false
   one.since.refused = undefined
   if (!(await isWithdrawn(agent, one, returning!.why))) return false
@@ -33,8 +34,7 @@ export async function returnHome(
   const job = await slurm.job(one.id)
   if (job?.state === 'running' && job.partitions.includes(partition)) {
     if (proxy) requestLimit(proxy, undefined)
-    if (!mayRequeue) await slurm.update(job, 'Requeue=1')
-    const refusal = await slurm.requeue(job)
+    const refusal = await forceRequeue(agent, one, job)
     if (refusal === undefined) return false
     await reportStranded(agent, one, proxy, refusal)
     if (proxy) endProxy(proxy, 1)
@@ -72,9 +72,9 @@ export async function isWithdrawn(agent: Agent, one: Tracked, why: string): Prom
 
 async function move(agent: Agent, one: Tracked, job: SlurmJob, proxy: Proxy | undefined) {
   const { slurm } = agent
-  const { returning, mayRequeue, partition, minutes, homes = [] } = one.stored!
+  const { returning, partition, minutes, homes = [] } = one.stored!
   const own = [...new Set([...job.partitions, ...homes])].filter((name) => name !== partition)
-  if (!mayRequeue) await slurm.update(job, 'Requeue=0')
+  await restoreRequeueFlag(agent, one, job)
   if (minutes !== undefined && job.minutes !== minutes && one.stored!.extendedMinutes) {
     await slurm.update(job, `TimeLimit=${minutes}`)
   }

@@ -9,6 +9,7 @@ import { request, showPhase, store, type Agent, type Tracked } from './forwarded
 import { isEndSaved, isOutcomeLost, isReturnSaved, repeatLostRequeue } from './lost-outcome.ts'
 import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
+import { restoreRequeueFlag } from './requeue.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
 import { prepare, returnFor, submit } from './send.ts'
 import { markOf, type SlurmJob } from './slurm-job.ts'
@@ -91,7 +92,9 @@ async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): 
     stored && (proxy.isRerun || stored.isDone) && !(await isOutcomeLost(agent, stored))
   const { pid, empty: emptied } = proxy
   if (stored?.digest === digest && stored.job !== undefined && !isRerun) {
-    store(agent, one, { restarts, pid, emptied, isDone: false, deliveredEpochMs: undefined })
+    await restoreRequeueFlag(agent, one, job)
+    const cleared = { isDone: false, deliveredEpochMs: undefined, isRequeueForced: false }
+    store(agent, one, { restarts, pid, emptied, ...cleared })
   } else {
     if (stored?.job !== undefined) await request(agent, one, 'cancel')
     const [partition = ''] = job.partitions
@@ -137,15 +140,13 @@ async function settleDetached(
   one: Tracked,
   job: SlurmJob | undefined,
 ): Promise<boolean> {
-  const { job: id, partition, restarts, mayRequeue, unsent, homes = [] } = one.stored!
+  const { job: id, partition, restarts, unsent, homes = [] } = one.stored!
   if (job?.state === 'running' && job.partitions.includes(partition)) {
     await repeatLostRequeue(agent, one, job)
     return false
   }
   one.since.orphaned = undefined
-  if (job?.state === 'pending' && !mayRequeue && job.fields.Requeue !== '0') {
-    await agent.slurm.update(job, 'Requeue=0')
-  }
+  if (job?.state === 'pending') await restoreRequeueFlag(agent, one, job)
   if (id === undefined) return true
   if (job && !job.partitions.includes(partition)) {
     return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')

@@ -275,6 +275,17 @@ t("[FORWARD-8] the output of a requeued job does not replace another writer's", 
   assert.match(one.read('out'), /^other\n.*entire output follows\nstarted\nended\n$/s)
 })
 
+t('[FORWARD-8] a job keeps the Requeue flag that its owner sets during the run', async () => {
+  const one = directory('flag', `trap 'touch stop' USR1; echo started; ${waits}`)
+  const id = await one.submit('-p grid -t 10 -o out --no-requeue')
+  await one.untilOutput('started')
+  await one.run(`scontrol update JobId=${id} Requeue=1; scontrol requeue ${id}`)
+  await one.until(id, /^RUNNING\|grid.*running at/)
+  await one.run(`scancel -b -s USR1 ${id}`)
+  await one.until(id, /^COMPLETED/)
+  assert.equal(await one.run(`squeue -h -t all -j ${id} -O Requeue`), '1')
+})
+
 t('[FORWARD-8] a job does not run again if the controller loses its end', async () => {
   const root = campus.site('slurm').user('root')
   const one = directory('lost', `trap 'touch stop' USR1; echo run >>ran; echo started; ${waits}`)

@@ -1,0 +1,27 @@
+// Requeues a job regardless of its `Requeue` flag, and restores the flag that its owner has set.
+
+import { store, type Agent, type Tracked } from './forwarded.ts'
+import type { SlurmJob } from './slurm-job.ts'
+
+/** Returns Slurm's refusal, if any. */
+export async function forceRequeue(
+  agent: Agent,
+  one: Tracked,
+  job: SlurmJob,
+): Promise<string | undefined> {
+  if (job.fields.Requeue === '0') {
+    store(agent, one, { isRequeueForced: true })
+    await agent.slurm.update(job, 'Requeue=1')
+  }
+  const refusal = await agent.slurm.requeue(job)
+  if (refusal !== undefined && one.stored!.isRequeueForced) {
+    await agent.slurm.update(job, 'Requeue=0')
+  }
+  return refusal
+}
+
+export async function restoreRequeueFlag(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
+  if (one.stored!.isRequeueForced && job.fields.Requeue !== '0') {
+    await agent.slurm.update(job, 'Requeue=0')
+  }
+}
