@@ -29,12 +29,15 @@ export function startOperators(world: World): void {
   }
 }
 
-function command(world: World, machine: Machine, asked: OperatorRequest): void {
+function command(world: World, machine: Machine, asked: OperatorRequest, then?: () => void): void {
   world.log(`operator of ${machine.identity.site}: ${asked.verb}`)
   world.ask(machine, {
     times: 1_000,
     ask: (request) => ({ kind: 'operatorRequested', request, asked }),
-    answered: (answer) => world.log(`operator of ${machine.identity.site}: ${answer.kind}`),
+    answered(answer) {
+      world.log(`operator of ${machine.identity.site}: ${answer.kind}`)
+      then?.()
+    },
   })
 }
 
@@ -54,14 +57,7 @@ function startRelations(world: World): void {
     const { site } = random.pick(world.machines).identity
     const amount = microcredits(BigInt(random.between(1, 2_000)))
     const say = (asked: OperatorRequest, then?: () => void): void =>
-      world.ask(machine, {
-        times: 1_000,
-        ask: (request) => ({ kind: 'operatorRequested', request, asked }),
-        answered(answer) {
-          world.log(`operator of ${machine.identity.site}: ${asked.verb} ${site}: ${answer.kind}`)
-          then?.()
-        },
-      })
+      command(world, machine, asked, then)
     world.time.after(random.int(world.profile.minutes * 60_000), () => {
       say({ verb: 'settle_allocations', site, amount, reference: 'a transfer' })
       // A block terminates running tasks, but a calm run guarantees one attempt for each task.
