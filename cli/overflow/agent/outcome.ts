@@ -8,6 +8,7 @@ import { hasCode } from '../../base/failure.ts'
 import { openRecords } from '../../results/records.ts'
 import { outputFilesOf, writeAgain } from '../../results/write-streams.ts'
 import { showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
+import { mayRunAgain } from './requeue.ts'
 import { endProxy, requestLimit, type Proxy } from './spool.ts'
 
 /** Slurm checks time limits every 30 s, but OverTimeLimit may postpone that. */
@@ -16,8 +17,8 @@ const timeoutMsMax = 2 * minuteMs
 export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: BatchRow) {
   const { slurm, context } = agent
   const [job, [task]] = [one.seen!, row.taskRows]
-  const { minutes, mayRequeue } = one.stored!
-  const isLost = task?.reason === 'attempts_exhausted' && mayRequeue
+  const { minutes } = one.stored!
+  const isLost = task?.reason === 'attempts_exhausted' && (await mayRunAgain(agent, one))
   if (row.state !== 'cancelled' && (isLost || !one.hasStarted)) {
     return store(agent, one, { returning: { why: task?.detail ?? row.note } })
   }

@@ -5,6 +5,7 @@ import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
 import { queuedMsMax, unplacedMsMax } from '../../compat/native/departure.ts'
 import { request, showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
+import { mayRunAgain } from './requeue.ts'
 import { forwardSignal } from './signals.ts'
 import { requestLimit, type Proxy } from './spool.ts'
 
@@ -58,8 +59,11 @@ async function recallIfLate(agent: Agent, one: Tracked, row: BatchRow): Promise<
   one.isHeld = true
   const isConfirmed = isPlaced ? row.tasksHeld : row.onHold !== ''
   // A silent host may have started the job, so only one that may run again returns regardless.
-  if (!isConfirmed && (waitedMs(agent, one, 'held') < queuedMsMax || !one.stored!.mayRequeue))
-    return
+  if (!isConfirmed) {
+    if (waitedMs(agent, one, 'held') < queuedMsMax) return
+    one.since.held = undefined
+    if (!(await mayRunAgain(agent, one))) return
+  }
   const why = isPlaced ? `${task.site} has not started it` : 'no other site has taken it'
   store(agent, one, { returning: { why, isTemporary: true } })
 }

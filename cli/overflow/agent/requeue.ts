@@ -25,3 +25,8 @@ export async function restoreRequeueFlag(agent: Agent, one: Tracked, job: SlurmJ
     await agent.slurm.update(job, 'Requeue=0')
   }
 }
+
+/** The owner may have cleared the flag since the job was sent. */
+export async function mayRunAgain({ slurm }: Agent, one: Tracked): Promise<boolean> {
+  return one.stored!.mayRequeue && (await slurm.job(one.id))?.fields.Requeue !== '0'
+}

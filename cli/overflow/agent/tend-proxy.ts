@@ -88,18 +88,22 @@ async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): 
   const script = attempt(() => readFileSync(proxy.scriptPath, 'latin1'))
   if (!readProxy(agent.spool, one.id)?.isAlive) return
   const digest = sha256Hex(JSON.stringify([script, proxy.args, fields.WorkDir]))
+  if (stored?.digest === digest && stored.isRequeueForced) {
+    await restoreRequeueFlag(agent, one, job)
+    one.seen = { ...job, fields: { ...fields, Requeue: '0' } }
+  }
   const isRerun =
     stored && (proxy.isRerun || stored.isDone) && !(await isOutcomeLost(agent, stored))
   const { pid, empty: emptied } = proxy
   if (stored?.digest === digest && stored.job !== undefined && !isRerun) {
-    await restoreRequeueFlag(agent, one, job)
     const cleared = { isDone: false, deliveredEpochMs: undefined, isRequeueForced: false }
     store(agent, one, { restarts, pid, emptied, ...cleared })
   } else {
     if (stored?.job !== undefined) await request(agent, one, 'cancel')
     const [partition = ''] = job.partitions
     Object.assign(one, { row: undefined, hasStarted: false, isHeld: false, hasOutcome: false })
-    one.stored = { partition, minutes, mayRequeue: fields.Requeue !== '0', restarts, pid, digest }
+    const mayRequeue = one.seen!.fields.Requeue !== '0'
+    one.stored = { partition, minutes, mayRequeue, restarts, pid, digest }
     store(agent, one, {})
   }
   Object.assign(one, { since: {}, phase: undefined, former: undefined })
@@ -146,7 +150,7 @@ async function settleDetached(
     return false
   }
   one.since.orphaned = undefined
-  if (job?.state === 'pending') await restoreRequeueFlag(agent, one, job)
+  if (job && job.state !== 'ended') await restoreRequeueFlag(agent, one, job)
   if (id === undefined) return true
   if (job && !job.partitions.includes(partition)) {
     return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')
