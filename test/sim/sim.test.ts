@@ -127,6 +127,10 @@ t(
   },
 )
 
+t('[RACE-4] an original that is held before its submission uses no attempt', () => {
+  run(profileOf(244_859_444))
+})
+
 t('[RECOVER-4] only the jobs of a restored home wait for its operator', () => {
   run(profileOf(513_490_928, { kind: 'queues' }))
 })

@@ -13,7 +13,7 @@ import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts
 import { notifyLosers } from './auction.ts'
 import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
-import { noteCededReport } from './copies/races.ts'
+import { isReturnedForCopy, noteCededReport } from './copies/races.ts'
 import { noteSetupFailure } from './failures/outcomes.ts'
 import { notePreemption } from './interruptible/preemption.ts'
 import { leaseUntil } from './leases.ts'
@@ -342,7 +342,10 @@ function onTaskReport(
     }
     // A run with a checkpoint is counted when the checkpoint arrives.
     if (preempted && !isSaved) countRun(turn, { ...known, report })
-    if (!isSaved) return placeAgain(turn, tranche.job, one, `${tranche.host}: ${verdict.detail}`)
+    if (!isSaved) {
+      const isAttempt = !job || !isReturnedForCopy(job, report)
+      return placeAgain(turn, tranche.job, one, `${tranche.host}: ${verdict.detail}`, { isAttempt })
+    }
   }
   if (verdict.kind === 'done') noteRan(turn, tranche.contract, report)
   if (report.tree === '') return finish(turn, withoutTree({ ...known, report }))

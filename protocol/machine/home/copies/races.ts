@@ -13,6 +13,11 @@ export function raceOf({ races }: Job, task: number): Race | undefined {
   return races?.find((race) => race.task === task)
 }
 
+/** [RACE-4] A host returns an original that it cannot hold. */
+export function isReturnedForCopy(job: Job, { task, how, started_ms }: TaskReport): boolean {
+  return how === 'requeued' && started_ms === 0 && raceOf(job, task)?.stage.kind === 'holding'
+}
+
 /** Stores the race of a task, or removes it. */
 export function setRace(turn: Turn, id: JobId, task: number, race: Race | undefined): void {
   const { races = [], ...job } = turn.view.get('jobs', id)!
