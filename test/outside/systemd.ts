@@ -214,6 +214,8 @@ manual(
         return true
       })
     await reaches(/running at a\.example[^]*^other$/m)
+    // [FORWARD-4] A slow auction may have requeued the job before its run.
+    const restarts = Number(await poll(`squeue -h -j ${job} -O RestartCnt`))
     assert.notMatch(await health(), /overflow_(service|settings)/)
 
     const pid = await unitProperty('MainPID', unit)
@@ -221,7 +223,7 @@ manual(
     assert.ok(![pid, '0'].includes(await unitProperty('MainPID', unit)), 'a new service runs')
     assert.match((await site.attempt('root', 'dpkg -r gridnode')).err, 'gridnode overflow remove')
     await site.run('other', "kill $(pgrep -u other -fx 'sleep 1777')")
-    await reaches(/JobState=COMPLETED .* Restarts=0 /)
+    await reaches(new RegExp(`JobState=COMPLETED .* Restarts=${restarts} `))
     assert.equal(await site.run('ada', 'cat work/answer; grep -cx other work/log'), '42\n1\n')
 
     await site.run('root', `systemctl stop ${unit}`)
