@@ -211,6 +211,8 @@ t(
     held.push(await submit(b, a, 'held', '--hold'))
     await submit(a, b, 'queued', `--cores ${cores}`)
     const squeue = "squeue -h -S i -o '%i %u %T'"
+    // A task is `queued` from its award, before its host has submitted it.
+    await eventually(() => b.quietly('root', `${squeue} | grep PENDING`))
     const queue = await b.run('root', squeue)
 
     await follow('Downgrade', true)
