@@ -91,6 +91,15 @@ t('[QUOTE-2] a site gets only as many tasks as can finish within its guest hours
   assert.equal(texts(both), ['a4 b2: 0-20 for 8', 'b6: 0-60 for 12'])
 })
 
+t('[QUOTE-2] a site without tasks takes no part of the concurrency limit', () => {
+  const others = [bidOf('b', { cap: 0, affordable: 2 }), bidOf('c', { slots: 2, affordable: 2 })]
+  for (const idle of [{ affordable: 0 }, { slots: 0, queue: 1, wait: 100, cap: 9 }]) {
+    const bids = [bidOf('a', { runs: 1, ...idle }), ...others]
+    const plans = plansFor(bids, wishOf({ tasks: 3, budget: 2, tasksAtOnce: 3 }))
+    assert.equal(texts(plans), ['b1 c2: 0-10 for 2'])
+  }
+})
+
 t('[QUOTE-3] a plan is dropped if another is at least as good in every criterion', () => {
   const plan = (cost: number, doneSeconds: number, ...names: string[]): Plan => ({
     shares: names.map((name) => ({ host: siteNamed(`${name}.example`), tasks: 1 })),
@@ -197,7 +206,8 @@ function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
   const found: Found[] = []
   for (let set = 1; set < 2 ** sites.length; set++) {
     const isIn = sites.map((_, at) => (set >> at) % 2 === 1)
-    if (isIn.filter(Boolean).length > wish.sitesMax) continue
+    const size = isIn.filter(Boolean).length
+    if (size > wish.sitesMax) continue
     const most = limitsOf(sites, isIn, wish.tasksAtOnce)
     const able = splits(wish.tasks, sites.length)
       .filter((split) =>
@@ -220,8 +230,9 @@ function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
     const cheapest = able.toSorted(
       (a, b) => a.cost - b.cost || a.seconds - b.seconds || a.sites - b.sites,
     )
-    found.push(...soonest.slice(0, 1))
-    if (wish.deadlineSeconds !== undefined) found.push(...cheapest.slice(0, 1))
+    const chosen = [soonest[0], wish.deadlineSeconds === undefined ? undefined : cheapest[0]]
+    // A site without tasks takes no part of the concurrency limit, so the smaller set decides.
+    found.push(...chosen.filter((one): one is Found => one?.sites === size))
   }
   const best = found.filter(
     (one) =>
