@@ -61,6 +61,7 @@ async function recallIfLate(agent: Agent, one: Tracked, row: BatchRow): Promise<
   // A silent host may have started the job, so only one that may run again returns regardless.
   if (!isConfirmed) {
     if (waitedMs(agent, one, 'held') < queuedMsMax) return
+    // Restarting the wait limits how often Slurm is asked.
     one.since.held = undefined
     if (!(await mayRunAgain(agent, one))) return
   }
