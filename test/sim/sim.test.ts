@@ -131,6 +131,10 @@ t('[RACE-4] an original that is held before its submission uses no attempt', () 
   run(profileOf(244_859_444))
 })
 
+t('[EXPOSURE-2] running tasks survive the end of a partition', () => {
+  run(profileOf(18_264_550, { kind: 'copies' }))
+})
+
 t('[RECOVER-4] only the jobs of a restored home wait for its operator', () => {
   run(profileOf(513_490_928, { kind: 'queues' }))
 })

@@ -94,7 +94,12 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
 
 export function onPeerUp(turn: Turn, site: SiteName): void {
   if (!isMember(turn.view, site)) return
-  turn.view.put('links', site, { up: true, sentThrough: 0, heard: false, told: false })
+  turn.view.put('links', site, {
+    sinceEpochMs: turn.now,
+    sentThrough: 0,
+    heard: false,
+    told: false,
+  })
   noteReached(turn, site)
   if (turn.view.get('offers', site)?.isSecondhand)
     change(turn, 'offers', site, { isSecondhand: false })

@@ -9,12 +9,14 @@ import { issue } from '../ledger/delivery.ts'
 import { isWritingSnapshot } from '../links/readiness.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { checkExposure } from './exposure.ts'
 import { isLeaseValid, reportOfTask, retryMsMin } from './records.ts'
 
 /** Longer than the time between two polls of the scheduler. */
 const unseenMs = 5_000
+/** The time that a reconnected home has to receive and accept the open claims. */
+const redeliveryMsMax = 60_000
 /**
  * [METER-2] Maximum number of unaccepted interim claims, well below the ledger's limit per credit
  * hold.
@@ -38,11 +40,18 @@ export function onMeter(turn: Turn, id: TrancheId): void {
   const exposed = checkExposure(turn, contract.sid)
   const runs = tranche.phase === 'submitting' || tranche.phase === 'running'
   if (!runs) return
-  // [EXPOSURE-2] An unreachable home has not refused to pay.
-  if (exposed !== undefined && !isUp(turn, tranche.home)) return
+  if (exposed !== undefined && !couldRespond(turn, tranche)) return
   if (exposed !== undefined) {
     stopWithNotice(turn, tranche, `stopped by ${turn.self.site}: ${exposed}`)
   } else if (isLeaseValid(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
+}
+
+/** [EXPOSURE-2] A home that has not received the claims yet has not refused to pay. */
+function couldRespond(turn: Turn, { id, home }: HostTranche): boolean {
+  const link = turn.view.get('links', home)
+  const graceMs = Math.min(redeliveryMsMax, (termsOf(turn, id)?.interim_s ?? 0) * 1000)
+  // The clock may have been set back.
+  return link !== undefined && Math.abs(turn.now - link.sinceEpochMs) >= graceMs
 }
 
 /** [METER-3] Usage is unknown while the scheduler is unreachable. */

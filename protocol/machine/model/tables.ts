@@ -319,7 +319,7 @@ export interface CoreTables
   exchanged: SiteName
   /** Volatile. By site. */
   links: {
-    readonly up: true
+    readonly sinceEpochMs: number
     readonly sentThrough: number
     /** Set if the peer's counter is consistent with the local log, so statements are delivered. */
     readonly heard: boolean

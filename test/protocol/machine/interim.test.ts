@@ -299,6 +299,23 @@ t(
   },
 )
 
+t('[EXPOSURE-2] a home that reconnects just before a check has time to accept the claims', () => {
+  for (const isPaying of [true, false]) {
+    const [world, home, host] = two({ exposurePermille: 90 })
+    submitJob(world, home, hours())
+    startAll(world, host)
+    const inTransit = statementsOf(host)
+    const stops = (): number => view(host).get('counters', 'tranches_stopped') ?? 0
+    pass(world, 199_000, inTransit)
+    dispatch(world, host, { kind: 'peerWentDown', site: home.name })
+    dispatch(world, host, { kind: 'peerCameUp', site: home.name })
+    pass(world, 3_000, inTransit)
+    assert.equal([[...view(host).entries('exposed')].length, stops()], [1, 0])
+    pass(world, 100_000, isPaying ? undefined : statementsOf(home))
+    assert.equal(stops(), isPaying ? 0 : 1)
+  }
+})
+
 t('[METER-2] a host issues no more interim claims once the maximum number await acceptance', () => {
   const [world, home, host] = two({ exposurePermille: 1_000, interimSeconds: 10 })
   dispatch(world, host, { kind: 'capacityObserved', capacity: capacity() })

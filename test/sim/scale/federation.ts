@@ -262,7 +262,7 @@ function profileFor(sites: number, seed: number, setup: Setup): Profile {
 
 /** Creates in advance the link records that a site would have for its peers after startup. */
 function linksOf(names: readonly SiteName[]): Map<string, Map<string, unknown>> {
-  const link: CoreTables['links'] = { up: true, sentThrough: 0, heard: true, told: true }
+  const link: CoreTables['links'] = { sinceEpochMs: 0, sentThrough: 0, heard: true, told: true }
   const heard: CoreTables['heardPeers'] = { epochMs: startEpochMs }
   return new Map<string, Map<string, unknown>>([
     ['links', new Map(names.map((name) => [name, link]))],
