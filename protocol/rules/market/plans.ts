@@ -86,7 +86,7 @@ export function plansFor(bids: readonly PlanBid[], constraint: PlanConstraint): 
         ? soonest
         : planBy(set, constraint, constraint.deadlineSeconds)!
     const cheapest = budget < soonest.cost ? soonestPlan(set, { ...constraint, budget })! : soonest
-    // If a site of the set gets no tasks, the smaller set yields the same plan.
+    // If a site of the set gets no tasks, the plan of the smaller set applies.
     plans.push(...new Set([soonest, cheapest].filter(({ shares }) => shares.length === set.length)))
   }
   return plans.sort(comparePlans)
