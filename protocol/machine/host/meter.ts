@@ -15,8 +15,8 @@ import { isLeaseValid, reportOfTask, retryMsMin } from './records.ts'
 
 /** Longer than the time between two polls of the scheduler. */
 const unseenMs = 5_000
-/** The time that a reconnected home has to receive and accept the open claims. */
-const redeliveryMsMax = 60_000
+/** The time for claims and acceptances to be delivered again after an interruption. */
+const redeliveryMs = 60_000
 /**
  * [METER-2] Maximum number of unaccepted interim claims, well below the ledger's limit per credit
  * hold.
@@ -40,18 +40,19 @@ export function onMeter(turn: Turn, id: TrancheId): void {
   const exposed = checkExposure(turn, contract.sid)
   const runs = tranche.phase === 'submitting' || tranche.phase === 'running'
   if (!runs) return
-  if (exposed !== undefined && !couldRespond(turn, tranche)) return
-  if (exposed !== undefined) {
-    stopWithNotice(turn, tranche, `stopped by ${turn.self.site}: ${exposed}`)
-  } else if (isLeaseValid(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
+  if (exposed !== undefined) stopIfUnpaid(turn, tranche, exposed)
+  else if (isLeaseValid(turn, tranche) && isSchedulerReachable(turn)) claimSoFar(turn, tranche)
 }
 
-/** [EXPOSURE-2] A home that has not received the claims yet has not refused to pay. */
-function couldRespond(turn: Turn, { id, home }: HostTranche): boolean {
-  const link = turn.view.get('links', home)
-  const graceMs = Math.min(redeliveryMsMax, (termsOf(turn, id)?.interim_s ?? 0) * 1000)
-  // The clock may have been set back.
-  return link !== undefined && Math.abs(turn.now - link.sinceEpochMs) >= graceMs
+/** [EXPOSURE-2] A home has not refused to pay while its response could not arrive. */
+function stopIfUnpaid(turn: Turn, tranche: HostTranche, exposed: string): void {
+  const link = turn.view.get('links', tranche.home)
+  if (!link) return
+  const ageMs = turn.now - link.sinceEpochMs
+  // The age is negative if the clock has been set back.
+  if (Math.abs(ageMs) < redeliveryMs) {
+    setTimer(turn, `meter/${tranche.id}`, link.sinceEpochMs + redeliveryMs)
+  } else stopWithNotice(turn, tranche, `stopped by ${turn.self.site}: ${exposed}`)
 }
 
 /** [METER-3] Usage is unknown while the scheduler is unreachable. */

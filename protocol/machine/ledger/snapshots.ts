@@ -12,7 +12,7 @@ import type { MachineResponse } from '../model/effects.ts'
 import type { EventOf } from '../model/events.ts'
 import { snapshotKey } from '../model/log-records.ts'
 import { signingTime } from '../model/time-doubt.ts'
-import { answer, count, setTimer, type Turn } from '../model/turn.ts'
+import { answer, change, count, setTimer, type Turn } from '../model/turn.ts'
 import { scheduleReconcile } from './quiet.ts'
 
 const snapshotsRetained = 24
@@ -71,6 +71,7 @@ export function finishSnapshot(
   view.remove('pendingSnapshot', 'own')
   for (const [peer, heard] of pending.heard) view.put('heardPeers', peer, heard)
   for (const peer of Array.from(view.entries('links'), ([name]) => name).sort(compareBytes)) {
+    change(turn, 'links', peer, { sinceEpochMs: now })
     turn.toDeliver.add(peer as SiteName)
     scheduleReconcile(turn, peer as SiteName)
   }

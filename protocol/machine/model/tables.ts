@@ -319,6 +319,7 @@ export interface CoreTables
   exchanged: SiteName
   /** Volatile. By site. */
   links: {
+    /** When the link came up, or the ledger last resumed after a snapshot [DAY-3]. */
     readonly sinceEpochMs: number
     readonly sentThrough: number
     /** Set if the peer's counter is consistent with the local log, so statements are delivered. */

@@ -9,7 +9,7 @@ import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { account, type HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
+import { account, openHead, type HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import {
@@ -299,22 +299,36 @@ t(
   },
 )
 
-t('[EXPOSURE-2] a home that reconnects just before a check has time to accept the claims', () => {
-  for (const isPaying of [true, false]) {
-    const [world, home, host] = two({ exposurePermille: 90 })
-    submitJob(world, home, hours())
-    startAll(world, host)
-    const inTransit = statementsOf(host)
-    const stops = (): number => view(host).get('counters', 'tranches_stopped') ?? 0
-    pass(world, 199_000, inTransit)
+const interruptions: Record<string, (world: World, home: Site, host: Site) => void> = {
+  'a reconnection'(world, home, host) {
     dispatch(world, host, { kind: 'peerWentDown', site: home.name })
     dispatch(world, host, { kind: 'peerCameUp', site: home.name })
-    pass(world, 3_000, inTransit)
-    assert.equal([[...view(host).entries('exposed')].length, stops()], [1, 0])
-    pass(world, 100_000, isPaying ? undefined : statementsOf(home))
-    assert.equal(stops(), isPaying ? 0 : 1)
-  }
-})
+  },
+  "the host's snapshot"(world, _, host) {
+    const { size } = openHead(view(host)).frontier
+    const value = { size, attempts: 1, requests: [], heard: [] }
+    commit(host, [{ table: 'pendingSnapshot', key: 'own', value }])
+    dispatch(world, host, { kind: 'snapshotWritten', detail: 'the disk is full' })
+  },
+}
+
+for (const [name, interrupt] of Object.entries(interruptions)) {
+  t(`[EXPOSURE-2] after ${name}, the home has a minute to accept the open claims`, () => {
+    for (const isPaying of [true, false]) {
+      const [world, home, host] = two({ exposurePermille: 90 })
+      submitJob(world, home, hours())
+      startAll(world, host)
+      const unpaid = statementsOf(home)
+      const stops = (): number => view(host).get('counters', 'tranches_stopped') ?? 0
+      pass(world, 199_000, unpaid)
+      interrupt(world, home, host)
+      pass(world, 3_000, unpaid)
+      assert.equal([[...view(host).entries('exposed')].length, stops()], [1, 0])
+      pass(world, 60_000, isPaying ? undefined : unpaid)
+      assert.equal(stops(), isPaying ? 0 : 1)
+    }
+  })
+}
 
 t('[METER-2] a host issues no more interim claims once the maximum number await acceptance', () => {
   const [world, home, host] = two({ exposurePermille: 1_000, interimSeconds: 10 })
