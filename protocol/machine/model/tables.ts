@@ -311,11 +311,9 @@ export interface CoreTables
   /** By `kind/id`: the due time in epoch milliseconds. */
   timers: number
 
-  /**
-   * Volatile. Key 'own': the sorted member names. In `exchanged`, key 'last': the last exchange's
-   * peer.
-   */
+  /** Volatile. Key 'own': the sorted member names. */
   roster: readonly SiteName[]
+  /** Volatile. Key 'last': the peer of the last exchange. */
   exchanged: SiteName
   /** Volatile. By site. */
   links: {
