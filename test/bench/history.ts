@@ -25,8 +25,13 @@ const openJobs = Number(process.env['GRIDNODE_BENCH_OPEN'] ?? 200_000)
 const baseline = '1000 finished jobs'
 const rounds = { start: 3, command: 7, route: 31 }
 
-/** These routes return every job, or are streams that stay open. */
-const unbounded = ['/v1/view/jobs/csv', '/v1/jobs/:id/events', '/v1/tunnel']
+/** These routes return every job, or are streams or long polls. */
+const unbounded = [
+  '/v1/view/jobs/csv',
+  '/v1/jobs/:id/events',
+  '/v1/tunnel',
+  '/v1/native-jobs/reads',
+]
 const lists = [
   '/v1/jobs?state=all',
   '/v1/jobs?state=all&user=user7&limit=2',
