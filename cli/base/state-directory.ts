@@ -27,6 +27,11 @@ export function stateDirectory(
   return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
 }
 
+/** [EARLY-2] Returns the directory with the provisional files of a job's running tasks. */
+export function provisionalDirectory(terminal: Pick<Terminal, 'env'>, job: string): string {
+  return join(stateDirectory(terminal), 'running', job)
+}
+
 /** Returns whether this account has jobs that need its background process. It creates nothing. */
 export function hasOpenJobs(terminal: Terminal): boolean {
   return awaitsCopyBack(terminal) || hasNativeJobs(terminal)

@@ -1,5 +1,6 @@
 // `gridnode status JOB...`: shows the details of jobs.
 
+import { existsSync } from 'node:fs'
 import {
   changedFilesText,
   copyBackWarnings,
@@ -36,6 +37,7 @@ import {
   printable,
   shortWords,
 } from '../base/output.ts'
+import { provisionalDirectory } from '../base/state-directory.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failingPlacesText, failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
@@ -148,6 +150,10 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   for (const text of nativeLines(detail)) fact('native', printable(text))
   if (detail.isPurged) fact('results', 'purged')
   for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
+  // A path is not wrapped, so that it can be copied.
+  const provisional = provisionalDirectory(terminal, detail.job)
+  if (existsSync(provisional))
+    lines.push(`  ${style.dim('files now'.padEnd(10))} ${printable(provisional)}`)
   const changedFiles = changedFilesText(detail, context.suggest)
   if (changedFiles !== '') fact('changes', changedFiles)
   for (const row of schedulingFacts(detail.scheduling, (at) => clockText(at, now))) fact(...row)

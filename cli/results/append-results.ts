@@ -32,7 +32,7 @@ const searchedBytesMax = 64 * 1024 * 1024
 
 /** Returns the function that appends, or undefined if the task did not append to the file. */
 export async function planAppend(
-  { context, record, task, outputFiles, received }: Merge,
+  { context, record, task, outputFiles }: Merge,
   candidate: Candidate,
 ): Promise<AppendResult | undefined> {
   const { file, before, part, target } = candidate
@@ -40,12 +40,10 @@ export async function planAppend(
   const isJoined = outputFiles.includes(target) && (statusOf(target)?.isFile() ?? false)
   if (isJoined && (await repeatsOutput(candidate))) return async () => undefined
   if (!isJoined && !(await isAppended(candidate))) return undefined
-  const copied = received.get(file.path)
-  if (copied && !(await startsWith(part, copied))) return undefined
   const isReplaced = isJoined && !(before && (await startsWith(part, before)))
   return async (mode) => {
     const local = statusOf(target)
-    const kept = isReplaced ? 0 : ((local && copied) ?? before)?.sizeBytes
+    const kept = isReplaced ? 0 : before?.sizeBytes
     const start = kept || (local?.size ? await repeatedHeaderBytes(candidate) : 0)
     if (!local) writeFileSync(target, '', { flag: 'a', mode: mode | 0o200 })
     // The task may have made the file read-only after it wrote to it.

@@ -12,10 +12,10 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
-import { readEarlyState, removeEarlyState } from '../submit/share/early-copies.ts'
+import { removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
-import { closeEarlyCopies, discard, retractDiscarded } from './early/retract.ts'
+import { closeCopies, closeOutdated } from './early/close-copies.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
 import {
@@ -41,11 +41,11 @@ export async function copyBack(
 ): Promise<'copied' | 'blocked' | 'busy'> {
   let isBlocked = false
   try {
-    if (!(await retractDiscarded(context, records, rows))) return 'busy'
+    if (!(await closeOutdated(context, records, rows))) return 'busy'
   } catch (error) {
     if (hasCode(error, 'unreachable')) throw error
     isBlocked = true
-    await warn(context, `cannot remove the files of a discarded run yet: ${messageOf(error)}`)
+    await warn(context, `cannot close the early copies of a run yet: ${messageOf(error)}`)
   }
   const isOutputPath = openOutputNames(records)
   for (const row of rows.toSorted(inEndedOrder)) {
@@ -121,18 +121,15 @@ async function copyJobBack(
         : superseded.has(task)
           ? copyOnlyStreams
           : copyTaskBack
-    const key = { job: row.job, task }
-    const early = readEarlyState(context.terminal, key)
-    if (early && (isDiscarded || early.tranche !== taskRow.tranche))
-      await discard(context.terminal, early)
+    const isMerged = copy === copyTaskBack
+    const early = await closeCopies(context, one, isMerged ? taskRow.tranche : undefined)
     const totals = await copyAndNote(records, one, async () => {
       const outcome = await copy(context, one)
-      const notes = await closeEarlyCopies(context.terminal, key, superseded.has(task))
-      return { ...outcome, notes: [...outcome.notes, ...notes] }
+      return { ...outcome, notes: [...outcome.notes, ...(early ?? [])] }
     })
     record = { ...record, brought: [...record.brought, task], totals }
     records.put(record)
-    if (early) removeEarlyState(context.terminal, key)
+    if (early) removeEarlyState(context.terminal, { job: row.job, task })
   }
   if (row.endedEpochMs !== undefined && row.mergeFailure !== undefined) {
     // Under the plain scheduler, these tasks would have run.

@@ -5,7 +5,7 @@
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
+import type { BatchRow, TreeListing } from '../../protocol/api/batch.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { examine, readEarlyStates, versionOfBytes } from '../submit/share/early-copies.ts'
@@ -70,18 +70,6 @@ export function deliveredFiles(terminal: Terminal, run: Run): readonly SentFile[
     if (isMissingFile(error)) return []
     throw error
   }
-}
-
-/** The host reports only the deletion of inputs. A delivered file is missing only if it was deleted. */
-export function withDeletedDeliveries(
-  tree: ResultTree,
-  delivered: readonly SentFile[],
-): ResultTree {
-  const { changes } = tree
-  if (!changes?.complete || delivered.length === 0) return tree
-  const returned = new Set(tree.files.map(({ path }) => path))
-  const missing = delivered.map(({ path }) => path).filter((path) => !returned.has(path))
-  return { ...tree, changes: { ...changes, deleted: [...changes.deleted, ...missing] } }
 }
 
 function listOf(terminal: Terminal, { job, task }: Run): string {

@@ -9,9 +9,8 @@ import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { revalidate } from '../base/shared-files.ts'
 import { applyDeletions, planDeletions, whyNothingIsDeleted } from './apply-deletions.ts'
 import { applyAttributes, applySteps } from './apply-steps.ts'
-import { withDeletedDeliveries } from './delivered-files.ts'
 import { openDownloads } from './download-results.ts'
-import { retractForMerge } from './early/retract.ts'
+import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
 import { reasonLines, type Merge, type MergeTask } from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
@@ -44,22 +43,25 @@ export async function mergeResults(
   results: ResultTree,
   delivered: readonly SentFile[] = [],
 ): Promise<MergeOutcome> {
-  const tree = withDeletedDeliveries(results, delivered)
-  const versions = { sent: sentEntries(sent, tree), returned: entriesOf(tree) }
-  const received = await retractForMerge({ ...task, ...versions })
-  const given = new Map(versions.sent)
+  const versions = { sent: sentEntries(sent, results), returned: entriesOf(results) }
+  const early = await adoptCopies({ ...task, ...versions })
+  const created = new Set([...early.keys()].filter((path) => !versions.sent.has(path)))
+  const given = new Map([...versions.sent, ...early])
   for (const file of delivered) {
     given.set(file.path, { kind: 'file', file })
-    received.delete(file.path)
+    created.delete(file.path)
   }
+  const added = [...created, ...delivered.map(({ path }) => path)]
   const merge: Merge = {
     ...task,
-    tree,
+    tree: withDeleted(
+      results,
+      added.filter((path) => !versions.returned.has(path)),
+    ),
     sent: given,
     returned: versions.returned,
-    received,
     local: openLocalTree(task.share),
-    undo: openUndoLog(task),
+    undo: openUndoLog(task, created),
     wholeDirectories: new Map(),
     notes: [],
     conflicts: [],
@@ -90,6 +92,13 @@ export async function mergeResults(
     conflicts: [...new Set(merge.conflicts)],
     unapplied: merge.unapplied.size,
   }
+}
+
+/** The host reports only the deletion of inputs. Other files are missing only if they were deleted. */
+function withDeleted(tree: ResultTree, missing: readonly string[]): ResultTree {
+  const { changes } = tree
+  if (!changes?.complete) return tree
+  return { ...tree, changes: { ...changes, deleted: [...changes.deleted, ...missing] } }
 }
 
 function changedPaths({ sent, returned, tree }: Merge): string[] {

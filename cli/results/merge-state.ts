@@ -3,7 +3,6 @@
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
 import { confirmLocks } from '../base/lock-file.ts'
-import type { Version } from '../submit/share/early-copies.ts'
 import { protectionOf } from '../submit/share/share.ts'
 import type { ResultFile, TaskSource } from './download-results.ts'
 import type { JobRecord } from './records.ts'
@@ -27,8 +26,6 @@ export interface Merge extends MergeTask {
   readonly tree: ResultTree
   readonly sent: Entries
   readonly returned: Entries<ResultFile>
-  /** [EARLY-3] What the local files that were edited since had already received of the task's. */
-  readonly received: ReadonlyMap<string, Version>
   readonly local: LocalTree
   readonly undo: UndoLog
   /** For the directories that new links lead to: whether all of their files were sent. */

@@ -97,8 +97,10 @@ export interface JobRecord extends Destination, Numbers {
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
   }
-  /** [EARLY-1] Set if files return while a task runs. `redirections` lists the job's appends. */
-  readonly earlyCopies?: { readonly redirections: string }
+  /** [EARLY-1] Set if files return while a task runs. */
+  readonly earlyNames?: 'provisional'
+  /** Set by version 0.5.0, which copies them under their final names. */
+  readonly earlyCopies?: object
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */

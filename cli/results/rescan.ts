@@ -137,9 +137,7 @@ async function rescanDirectory(
     if (share && !selection) problem = 'the directory now exceeds the limits on what is sent'
     if (selection) {
       withheld = credentialLines(selection.omitted.filter(({ path }) => !selection.files.has(path)))
-      // A job that is released from a hold has no time, and may have run before.
-      const isAtSubmission = rescans.every(({ epochMs }) => epochMs > 0)
-      const listing = await listShare(share, selection, context.terminal, { isAtSubmission })
+      const listing = await listShare(share, selection, context.terminal)
       const { manifest, chunks } = listing
       const snapshot = packSnapshot(
         { ...manifest, files: [...manifest.files, ...archives] },

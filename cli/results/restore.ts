@@ -20,7 +20,7 @@ import { writeSparse } from './download-results.ts'
 import { openRecords } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { isSame, localEntry, requireUnchanged } from './tree-entries.ts'
-import { displacedEarly, readUndoLog, type Displaced } from './undo-log.ts'
+import { readUndoLog, type Displaced } from './undo-log.ts'
 
 export interface RestoreOptions {
   /** Absolute paths of files or directories. Default: all. */
@@ -43,7 +43,7 @@ export function restorable(
   job: string,
   { paths = [] }: RestoreOptions,
 ): Displaced[] {
-  const log = [...readUndoLog(terminal, job), ...displacedEarly(terminal, job)].toReversed()
+  const log = readUndoLog(terminal, job).toReversed()
   const all = [...new Map(log.map((one) => [one.location, one])).values()]
   const unknown = paths.find((path) => !all.some(({ location }) => isInside(location, path)))
   if (unknown !== undefined) {

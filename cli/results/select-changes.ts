@@ -32,8 +32,6 @@ export async function selectChanges(merge: Merge): Promise<Change[]> {
   for (const [path, after] of entries) {
     const before = sent.get(path)
     if (parents.has(path)) continue
-    const received = merge.received.get(path)
-    if (received && received.digest === fileOf(after)?.digest) continue
     const isEqual = versionOf(before) === versionOf(after)
     if (isEqual && !(await isRewrittenOverChange(merge, { path, before, after }))) continue
     const isNewDirectory = after.kind === 'directory' && !before

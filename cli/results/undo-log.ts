@@ -7,7 +7,6 @@ import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
-import { examine, readEarlyStates } from '../submit/share/early-copies.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { TaskSource } from './download-results.ts'
 import { parentsOf, statusOf } from './result-paths.ts'
@@ -36,7 +35,11 @@ export interface UndoLog {
 
 const jobsMax = 20_000
 
-export function openUndoLog({ context, job, task }: TaskSource): UndoLog {
+/** @param created the paths that are the task's own, and so have no earlier version */
+export function openUndoLog(
+  { context, job, task }: Pick<TaskSource, 'context' | 'job' | 'task'>,
+  created: ReadonlySet<string> = new Set(),
+): UndoLog {
   const directory = undoDirectory(context.terminal, job)
   const file = join(directory, String(task))
   revalidate([file])
@@ -47,7 +50,7 @@ export function openUndoLog({ context, job, task }: TaskSource): UndoLog {
   }
   return {
     add(entries) {
-      const added = entries.filter(({ path }) => !all.has(path))
+      const added = entries.filter(({ path }) => !all.has(path) && !created.has(path))
       for (const one of added) all.set(one.path, one)
       if (added.length > 0) store()
     },
@@ -88,30 +91,6 @@ export function readUndoLog(terminal: Terminal, job: string): Displaced[] {
     .map((name) => ({ name, at: statusOf(join(directory, name))?.mtimeMs ?? 0 }))
     .toSorted((a, b) => a.at - b.at)
     .flatMap(({ name }) => readEntries(join(directory, name)))
-}
-
-/** Returns the files that the early copies of a job's running tasks have replaced [EARLY-3]. */
-export function displacedEarly(terminal: Terminal, job: string): Displaced[] {
-  const states = readEarlyStates(terminal).filter((one) => one.job === job)
-  return states.flatMap(({ task, files }) =>
-    files.flatMap((early) => {
-      const { path, location, before } = early
-      const status = before && statusOf(before.backup)
-      const { written } = examine(early).file
-      if (!status || !written) return []
-      const [mode, modifiedEpochUs] = [status.mode & 0o7777, epochUsOf(status.mtimeMs)]
-      const file = { path, executable: false, mode, modifiedEpochUs }
-      return {
-        task,
-        path,
-        location,
-        root: dirname(location),
-        gid: status.gid,
-        before: { kind: 'file', file: { ...file, ...before } },
-        after: { kind: 'file', file: { ...file, ...written } },
-      } as const
-    }),
-  )
 }
 
 export function undoDirectory(terminal: Terminal, job: string): string {

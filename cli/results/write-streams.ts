@@ -7,7 +7,7 @@
 // the tasks of a Slurm array share it.
 
 import { statSync } from 'node:fs'
-import { mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
+import { appendFile, mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
@@ -140,6 +140,20 @@ export async function writePieces(
     const receipt = await write(handle)
     await handle.close()
     writeReceipt(records, file, receipt)
+  })
+}
+
+/**
+ * Adds a line to the error file of a running task. The finished file has exactly the task's output
+ * again, so a file that is appended to gets no such line.
+ */
+export async function writeNotice(records: Records, one: BatchTask, text: string): Promise<void> {
+  const file = outputFilesOf(one).find(({ streams }) => streams.includes('stderr'))
+  if (!file || file.appends) return
+  await whileLocked(records, one.record, async () => {
+    const progress = progressOf(records, file, lockedReceipt)
+    if (!progress || progress.isFinal || !statusOf(file.target)?.isFile()) return
+    await appendFile(file.target, `gridnode: ${text}\n`)
   })
 }
 

@@ -19,7 +19,7 @@ import { homeByUniqueName } from '../../jobs/job-lookup.ts'
 import { selectRunningTask } from '../../jobs/select-task.ts'
 import { openSession, TooOld } from '../../jobs/session.ts'
 import { recordDelivery, runOf, type Delivery } from '../../results/delivered-files.ts'
-import { currentRow } from '../../results/early/retract.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords, type JobRecord } from '../../results/records.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { partPrefix } from '../../submit/share/select-files.ts'
@@ -72,7 +72,7 @@ async function runPut(context: Context): Promise<number> {
     // A stop file may end the task at once, and its merge must wait for the record.
     const release = await records.lockFiles(record.root)
     try {
-      const [sent, row] = [records.listing(home.job), await currentRow(context, home.job)]
+      const [sent, [row]] = [records.listing(home.job), await rowsOf(context, [home.job])]
       confirmed = await deliver(context, home, task, delivery)
       if (row && confirmed)
         await recordDelivery(terminal, { record, sent, run: runOf(row, task) }, delivery)

@@ -37,7 +37,7 @@ export async function readBatchInputs(
     readonly archives: readonly ManifestFile[]
   },
 ): Promise<BatchInputs> {
-  const listing = await listShare(share, draft.selection, terminal, { isAtSubmission: true })
+  const listing = await listShare(share, draft.selection, terminal)
   const { manifest, chunks } = listing
   const isListed = sentPaths(manifest)
   const below = relative(share.root, directory)

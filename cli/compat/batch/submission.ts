@@ -312,7 +312,7 @@ async function prepareOnce(
     ...(isPartial && { hasPartialResults: true }),
     ...(asOwner && { inPlace: 'at_home' }),
     ...check,
-    ...earlyCopiesOf(document, terminal),
+    ...earlyCopiesOf(terminal),
     brought: [],
     whole: false,
   }

@@ -30,7 +30,6 @@ import {
 } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Companion } from '../../results/copy-back-helper.ts'
-import { requireRetracted } from '../../results/early/retract.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
@@ -347,8 +346,6 @@ async function takeBack(
   }
   const back = subtractRanges(held.tasks, taskRanges(work?.away ?? ''))
   if (back.length === 0) return
-  // [EARLY-4]
-  await requireRetracted(context, job)
   // An output file that cannot be written must not keep the task held.
   await markDiscardedRuns(context, job, back).catch(() => undefined)
   const target = { ...held, tasks: held.array ? back : undefined }

@@ -3,22 +3,17 @@
 // Invariants: one task is visited at a time, and the pauses grow with what a visit has cost. A
 // failure here loses nothing, because the results return when the task ends.
 
+import { codeOf } from '../../../node/system/failure.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { jobLabel } from '../../../protocol/api/shown-state.ts'
 import { shownId } from '../../../protocol/base/decimal-id.ts'
-import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import {
-  listedRedirections,
-  redirectionsVariable,
-} from '../../../protocol/rules/jobs/redirections.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../base/command.ts'
 import { hasCode } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { requestFromTask } from '../../jobs/job-home.ts'
-import { resolveLinks } from '../../submit/local-paths.ts'
+import { attempt, resolveLinks } from '../../submit/local-paths.ts'
 import { examine, readEarlyState, type EarlyFile } from '../../submit/share/early-copies.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import { protectionOf } from '../../submit/share/share.ts'
@@ -27,9 +22,10 @@ import { openOutputNames } from '../output-names.ts'
 import type { JobRecord, Records } from '../records.ts'
 import { localPath } from '../result-paths.ts'
 import { sentEntries, type Entries } from '../tree-entries.ts'
-import { outputFilesOf } from '../write-streams.ts'
+import { outputFilesOf, writeNotice } from '../write-streams.ts'
+import { removeProvisional, watchedDirectory } from './provisional-files.ts'
 import { visitTask, type Survey, type Visit } from './task-files.ts'
-import { writeCopies } from './write-copies.ts'
+import { keyOf, writeCopies } from './write-copies.ts'
 
 interface Followed {
   readonly record: JobRecord
@@ -53,13 +49,8 @@ const [activeMsMax, idleMsMax] = [30_000, 120_000]
 const [msPerRequest, msPerListedEntry, bytesPerMs] = [250, 20, 100]
 
 /** Returns the part of a job's record that enables early copies, unless the user has turned them off. */
-export function earlyCopiesOf(
-  document: JobDocument,
-  { env }: Pick<Terminal, 'env'>,
-): Pick<JobRecord, 'earlyCopies'> {
-  if (env['GRIDNODE_BATCH_EARLY'] === 'off') return {}
-  const redirections = decodeVariables(document).named.get(redirectionsVariable) ?? ''
-  return { earlyCopies: { redirections } }
+export function earlyCopiesOf({ env }: Pick<Terminal, 'env'>): Pick<JobRecord, 'earlyNames'> {
+  return env['GRIDNODE_BATCH_EARLY'] === 'off' ? {} : { earlyNames: 'provisional' }
 }
 
 export function openFileFollower(context: Context, records: Records): Follower {
@@ -71,21 +62,22 @@ export function openFileFollower(context: Context, records: Records): Follower {
       const all = new Map<string, Followed>()
       const added = new Map<string, Followed>()
       for (const row of rows) {
-        const tasks = row.taskRows.filter(({ state, tranche }) => state === 'running' && tranche)
+        const tasks = row.taskRows.filter(
+          ({ state, tranche, inPlace }) => state === 'running' && tranche && !inPlace,
+        )
         const record = tasks.length > 0 ? records.get(row.job) : undefined
-        // [EARLY-4] The daemon could start the next run in these files before they are retracted.
-        if (!record?.earlyCopies || record.inPlace || record.whole) continue
+        if (!record?.earlyNames || record.whole) continue
         let entries: Entries | undefined
         const sent = () => (entries ??= sentEntries(records.listing(row.job), { links: [] }))
-        const keyOf = ({ task, tranche }: (typeof tasks)[number]) => `${tranche} ${task}`
-        const known = tasks.filter((one) => followed.has(keyOf(one)))
-        for (const one of known) all.set(keyOf(one), followed.get(keyOf(one))!)
-        const others = tasks.filter((one) => !followed.has(keyOf(one)))
+        const nameOf = ({ task, tranche }: (typeof tasks)[number]) => `${tranche} ${task}`
+        const known = tasks.filter((one) => followed.has(nameOf(one)))
+        for (const one of known) all.set(nameOf(one), followed.get(nameOf(one))!)
+        const others = tasks.filter((one) => !followed.has(nameOf(one)))
         for (const one of others.slice(0, tasksPerJobMax - known.length)) {
-          added.set(keyOf(one), {
+          added.set(nameOf(one), {
             record,
             row: { ...row, taskRows: [one] },
-            sent: known[0] ? followed.get(keyOf(known[0]))!.sent : sent,
+            sent: known[0] ? followed.get(nameOf(known[0]))!.sent : sent,
             survey: { files: new Map(), queue: [] },
             reported: new Set(),
             dueEpochMs: terminal.nowEpochMs() + pauseMsMin,
@@ -107,6 +99,7 @@ export function openFileFollower(context: Context, records: Records): Follower {
         if ((error as { code?: unknown }).code === undefined) throw error
         // What was read has not been written.
         for (const seen of task.survey.files.values()) delete seen.outcome
+        if (['ENOSPC', 'EDQUOT'].includes(codeOf(error))) return giveUp(terminal, records, task)
       }
       const now = terminal.nowEpochMs()
       const pauseMsMax = isActive || task.survey.queue.length > 0 ? activeMsMax : idleMsMax
@@ -115,6 +108,19 @@ export function openFileFollower(context: Context, records: Records): Follower {
       nextEpochMs = now + cost.requests * msPerRequest
     },
   }
+}
+
+/** Copy-back needs space in the same directory for its records. */
+function giveUp(terminal: Terminal, records: Records, followed: Followed): void {
+  const { record, row } = followed
+  followed.dueEpochMs = Infinity
+  const key = { job: record.job, task: row.taskRows[0]!.task, isProvisional: true }
+  const state = readEarlyState(terminal, key)
+  if (state) removeProvisional(terminal, state)
+  const text =
+    `gridnode: job ${shownId(row)}: its files are not copied before it ends, because the disk is ` +
+    `full; read them with 'gridnode job peek ${jobLabel(row)}'\n`
+  attempt(() => records.addNotes(record.job, text))
 }
 
 interface Source {
@@ -132,9 +138,9 @@ async function visit(
   const { terminal } = context
   const { record, row, survey, reported } = followed
   const { task, tranche = '', startedEpochMs = 0 } = row.taskRows[0]!
-  const run = { record, task, tranche, sent: followed.sent() }
+  const run = { record, row, task, tranche, sent: followed.sent() }
   const copies = (): readonly EarlyFile[] => {
-    const state = readEarlyState(terminal, { job: record.job, task })
+    const state = readEarlyState(terminal, keyOf(run))
     return state?.tranche === tranche ? state.files : []
   }
   const found = await visitTask({
@@ -165,7 +171,12 @@ async function visit(
     records.addNotes(record.job, text)
   }
   if (found.updates.length + found.deleted.length === 0) return false
+  const isFirst = copies().length === 0
   const isWritten = await writeCopies(context, records, run, found)
+  if (isFirst && copies().length > 0) {
+    const directory = printable(watchedDirectory(terminal, record, row.array ? task : undefined))
+    await writeNotice(records, run, `until this job ends, its changed files are in ${directory}`)
+  }
   const written = new Set(copies().flatMap((one) => (one.written ? one.path : [])))
   for (const { path } of found.updates) {
     if (!isWritten) delete survey.files.get(path)!.outcome
@@ -186,8 +197,6 @@ function exclusionsOf(
   const outputs = outputFilesOf({ record, row, task }).map(
     ({ target }) => resolveLinks(target).real,
   )
-  const redirectionOf = listedRedirections(record.earlyCopies!.redirections)
-  const namesTask = new RegExp(`(?<!\\d)0*${task}(?!\\d)`)
   return (path, kind) => {
     const location = localPath(record, path)
     if (rules.isIgnored(location, kind === 'directory') || rules.privacyOf(location)) return true
@@ -196,9 +205,6 @@ function exclusionsOf(
       return !isAbove && protectionOf(record, rules, location) === 'outside'
     }
     if (protectionOf(record, rules, location)) return true
-    if (outputs.includes(location) || isOutputPath(location, row, taskRow)) return true
-    // Tasks at the home would append to the copy, which could then not be retracted.
-    const isAppended = ['append', 'header'].includes(redirectionOf(path) ?? '')
-    return row.array && isAppended && !namesTask.test(path)
+    return outputs.includes(location) || isOutputPath(location, row, taskRow)
   }
 }

@@ -21,7 +21,7 @@ import {
 } from '../../submit/share/early-copies.ts'
 import { layoutOf } from '../../submit/share/share.ts'
 import { fileOf } from '../tree-entries.ts'
-import { filesMax, replaceable, type Run, type Update } from './write-copies.ts'
+import { filesMax, type Run, type Update } from './write-copies.ts'
 
 /** A file that differs from the one that was sent. */
 interface Seen {
@@ -92,7 +92,7 @@ export async function visitTask(visit: Visit): Promise<Found> {
   const reading: Reading = { updates: [], outgrown: [], readBytes: 0, readsLeft: readsMax }
   const copied = new Set(copies.flatMap(({ path, written }) => (written ? path : [])))
   const all = [...survey.files]
-  // The merge of another task may have retracted a copy.
+  // Another process may have removed a provisional file.
   for (const [path, seen] of all)
     if (seen.outcome === 'read' && !copied.has(path)) delete seen.outcome
   const changing = all.filter(([path, { isChanging }]) => isChanging || copied.has(path))
@@ -105,8 +105,6 @@ export async function visitTask(visit: Visit): Promise<Found> {
   for (const [path, seen] of written) {
     const isSettled = nowEpochMs - seen.sinceEpochMs >= unchangedMsMin
     if (isSettled && seen.readEpochMs < nowEpochMs) await consider(visit, reading, path, seen)
-    // A later file may state that this one is complete.
-    if (seen.outcome !== 'read' && seen.outcome !== 'same') break
   }
   return { ...listing, ...reading }
 }
@@ -118,9 +116,7 @@ async function consider(visit: Visit, reading: Reading, path: string, seen: Seen
   const copy = copies.find((one) => one.path === path && one.written)
   const known = copy && examine(copy)
   const count = copies.length + reading.updates.filter(({ follows }) => !follows).length
-  const isFree = known
-    ? known.state === 'intact' && !copy.isKept
-    : count < filesMax && (await replaceable(run, path)) !== false
+  const isFree = known ? known.state !== 'edited' : count < filesMax
   const content = isFree ? await read(visit, reading, { path, seen, start: known?.content }) : 'no'
   if (content === 'later') return
   if (content === 'no') {

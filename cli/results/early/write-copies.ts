@@ -1,25 +1,20 @@
-// [EARLY-2] Writes new versions of a running task's files to the user's directory.
+// [EARLY-2] Writes new versions of a running task's files.
 //
-// Invariants: only a path that is as it was sent, or has the task's unchanged copy, is written. A
-// file that grows is extended in place, so that `tail -f` works. Any other change is atomic.
+// Invariants: a copy that was changed locally is not written again. A file that grows is extended in
+// place, so that `tail -f` works. Any other change is atomic.
 
 import {
   closeSync,
   constants,
   openSync,
-  linkSync,
   mkdirSync,
   renameSync,
   rmSync,
   writeFileSync,
-  type Stats,
 } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { Context } from '../../base/command.ts'
-import { ownUmask, setGroup, setMode } from '../../base/file-modes.ts'
-import { revalidate } from '../../base/shared-files.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { isOwn } from '../../submit/local-paths.ts'
 import {
   earlyBytesMax,
   examine,
@@ -28,25 +23,21 @@ import {
   versionOfBytes,
   writeEarlyState,
   type EarlyFile,
+  type EarlyKey,
   type EarlyState,
 } from '../../submit/share/early-copies.ts'
 import { partPrefix } from '../../submit/share/select-files.ts'
-import { isLocked } from '../files-in-use.ts'
 import { tryPath } from '../merge-state.ts'
-import type { JobRecord, Records } from '../records.ts'
-import { localPath, safePath, statusOf, treeParentsOf } from '../result-paths.ts'
-import {
-  fileOf,
-  isSame,
-  localEntry,
-  requireUnchanged,
-  type Entries,
-  type LocalEntry,
-} from '../tree-entries.ts'
-import { currentRow, discard, isCurrent, partOf, retract } from './retract.ts'
+import { rowsOf } from '../open-jobs.ts'
+import type { Records } from '../records.ts'
+import { statusOf } from '../result-paths.ts'
+import { requireUnchanged, type Entries } from '../tree-entries.ts'
+import type { BatchTask } from '../write-streams.ts'
+import { isClosed, isCurrent } from './close-copies.ts'
+import { removeProvisional, taskDirectory } from './provisional-files.ts'
 
-export interface Run extends Pick<EarlyState, 'task' | 'tranche'> {
-  readonly record: JobRecord
+export interface Run extends BatchTask {
+  readonly tranche: string
   readonly sent: Entries
 }
 
@@ -59,8 +50,14 @@ export interface Update {
 
 export const filesMax = 64
 const bytesMax = 2 * earlyBytesMax
+/** For all of a user's tasks, because the home directory usually has a small quota. */
+const provisionalBytesMax = 256 * 2 ** 20
 /** The host does not list modes, and the file may be private. */
 const newFileMode = 0o600
+
+export function keyOf({ record, task }: Run): EarlyKey {
+  return { job: record.job, task, isProvisional: true }
+}
 
 /**
  * Returns false if nothing was written because the run has ended or the files are locked.
@@ -77,80 +74,61 @@ export async function writeCopies(
   }: { readonly updates: readonly Update[]; readonly deleted: readonly string[] },
 ): Promise<boolean> {
   const { terminal } = context
-  const { task, tranche } = run
-  const { job, root } = run.record
-  const release = await records.lockFiles(root)
+  const { record, row, task, tranche } = run
+  const release = await records.lockFiles(record.root)
   if (!release) return false
   using held = new DisposableStack()
   held.defer(release)
-  const record = records.get(job)
-  if (!record || record.whole || record.brought.includes(task) || !statusOf(root)) return false
-  // [EARLY-4] The state exists before the run is confirmed, so a process that learns of the run's
-  // end either finds the state or prevents the write.
-  const empty = { job, task, tranche, files: [], directories: [], notes: [] }
-  let state = readEarlyState(terminal, empty) ?? writeEarlyState(terminal, empty)
-  const row = await currentRow(context, job)
-  if (!isCurrent(empty, row)) return false
-  if (state.tranche !== tranche) {
-    state = writeEarlyState(terminal, { ...(await discard(terminal, state)), tranche })
+  const key = keyOf(run)
+  if (isClosed(records, key) || !isCurrent(run, (await rowsOf(context, [record.job]))[0]))
+    return false
+  let state = readEarlyState(terminal, key)
+  if (state?.tranche !== tranche) {
+    if (state) removeProvisional(terminal, state)
+    const location = taskDirectory(terminal, record.job, row.array ? task : undefined)
+    const directories = [{ path: '', location, mode: 0o700 }]
+    state = writeEarlyState(terminal, { ...key, tranche, files: [], directories, notes: [] })
   }
-  const gone = state.files.filter(
-    (one) => deleted.includes(one.path) || !(one.written ?? examine(one).file.written),
+  // A file may have become a directory, or the reverse.
+  const isReplaced = (path: string): boolean =>
+    updates.some((one) => one.path.startsWith(`${path}/`) || path.startsWith(`${one.path}/`))
+  const gone = state.files.filter(({ path }) => deleted.includes(path) || isReplaced(path))
+  for (const { location } of gone) rmSync(location, { force: true })
+  writeEarlyState(terminal, { ...state, files: state.files.filter((one) => !gone.includes(one)) })
+  const others = readEarlyStates(terminal, true).filter(
+    (one) => one.job !== key.job || one.task !== task,
   )
-  if (gone.length > 0) await retract(terminal, state, gone)
-  const others = readEarlyStates(terminal).filter((one) => one.job !== job || one.task !== task)
   for (const update of updates) {
-    const own = readEarlyState(terminal, empty)!
-    await tryPath(new Map(), update.path, () => write({ terminal, run, own, others }, update))
+    const own = readEarlyState(terminal, key)!
+    await tryPath(new Map(), update.path, () => write({ terminal, own, others }, update))
   }
   return true
 }
 
-/** Returns the local entry if a first copy may take its place: false if not, undefined if absent. */
-export async function replaceable(
-  { record, sent }: Pick<Run, 'record' | 'sent'>,
-  path: string,
-): Promise<LocalEntry | undefined | false> {
-  revalidate([localPath(record, path)])
-  const location = safePath(record, path)
-  if (location === undefined) return false
-  const [local, before] = [localEntry(location), sent.get(path)]
-  if (!local) {
-    const isRemoved = (one: string): boolean => sent.has(one) && !statusOf(localPath(record, one))
-    return before || treeParentsOf(record, path).some(isRemoved) ? false : undefined
-  }
-  const { status } = local
-  const isPlain = status.isFile() && isOwn(status) && (status.mode & 0o600) === 0o600
-  if (!isPlain || status.size > earlyBytesMax || !(await isSame(local, before))) return false
-  return !isLocked(local, status) && local
-}
-
 interface Writer {
   readonly terminal: Terminal
-  readonly run: Run
   readonly own: EarlyState
   readonly others: readonly EarlyState[]
 }
 
-async function write(writer: Writer, { path, content, follows }: Update): Promise<void> {
-  const { terminal, own } = writer
+function write({ terminal, own, others }: Writer, { path, content, follows }: Update): void {
   const rest = own.files.filter((one) => one.path !== path)
-  const usedBytes = rest.reduce((sum, { written }) => sum + (written?.sizeBytes ?? 0), 0)
-  if (rest.length >= filesMax || usedBytes + content.length > bytesMax) return
+  const usedBytes = bytesOf(rest) + content.length
+  if (rest.length >= filesMax || usedBytes > bytesMax) return
+  if (usedBytes + bytesOf(others.flatMap(({ files }) => files)) > provisionalBytesMax) return
   const known = own.files.find((one) => one.path === path)
   const version = versionOfBytes(content)
-  const examined = known && examine(known)
-  if (examined && (examined.state !== 'intact' || known.isKept)) return
-  if (examined?.file.written!.digest !== follows || version.digest === follows) return
-  const first = examined ? undefined : await planFirst(writer, path, version.digest)
-  const { file, status } = examined ?? first ?? {}
-  if (!file) return
-  const { location, before } = file
-  const directories = [...own.directories, ...(first?.directories ?? [])]
+  const examined = examine(
+    known ?? { path, location: join(own.directories[0]!.location, path), mode: newFileMode },
+  )
+  const { file, status, state } = examined
+  if (known && state === 'edited') return
+  if (state === 'intact' && (file.written!.digest !== follows || version.digest === follows)) return
+  const { location } = file
   const store = (one: EarlyFile): void =>
-    void writeEarlyState(terminal, { ...own, directories, files: [...rest, one] })
+    void writeEarlyState(terminal, { ...own, files: [...rest, one] })
 
-  if (examined?.content.equals(content.subarray(0, examined.content.length))) {
+  if (state === 'intact' && examined.content.equals(content.subarray(0, examined.content.length))) {
     const tail = content.subarray(examined.content.length)
     store({ ...file, pending: { tail: tail.toString('base64') } })
     requireUnchanged(location, status && { status })
@@ -162,52 +140,17 @@ async function write(writer: Writer, { path, content, follows }: Update): Promis
       closeSync(descriptor)
     }
   } else {
+    if (statusOf(location)?.isDirectory()) rmSync(location, { recursive: true })
     store({ ...file, pending: version })
-    for (const one of first?.directories ?? []) {
-      if (!statusOf(one.location)) mkdirSync(one.location, { mode: one.mode })
-    }
-    const part = partOf(own, location)
+    mkdirSync(dirname(location), { recursive: true, mode: 0o700 })
+    const part = join(dirname(location), `${partPrefix}${own.job}-${own.task}.early`)
     rmSync(part, { force: true })
     writeFileSync(part, content, { mode: newFileMode, flag: 'wx' })
-    if (status) setGroup(part, status.gid)
-    if (status) setMode(part, status.mode & 0o7777)
-    if (first && before) linkSync(location, before.backup)
-    requireUnchanged(location, status && { status })
     renameSync(part, location)
   }
   store({ ...file, written: version })
 }
 
-async function planFirst({ run, own, others }: Writer, path: string, digest: string) {
-  const { record, sent } = run
-  const location = localPath(record, path)
-  const given = fileOf(sent.get(path))
-  const isTaken = others.some(({ files }) => files.some((one) => one.location === location))
-  const local = !isTaken && given?.digest !== digest && (await replaceable(run, path))
-  if (local === false) return undefined
-  const status: Stats | undefined = local?.status
-  const name = `${partPrefix}${own.job}-${own.task}-sent-${basename(location)}`
-  const backup = join(dirname(location), name)
-  // This also fails if the name is too long.
-  if (status && statusOf(backup)) return undefined
-  const file: EarlyFile = {
-    path,
-    location,
-    mode: status ? status.mode & 0o7777 : newFileMode,
-    ...(status && { before: { sizeBytes: status.size, digest: given!.digest, backup } }),
-  }
-  const listed = (state: EarlyState, at: string) =>
-    state.directories.find((one) => one.location === at)
-  // The last task that leaves a common directory removes it.
-  const directories = treeParentsOf(record, path).flatMap((parent) => {
-    const at = localPath(record, parent)
-    if (listed(own, at)) return []
-    if (!statusOf(at)) return { path: parent, location: at, mode: directoryMode(record) }
-    return others.flatMap((state) => listed(state, at) ?? []).slice(0, 1)
-  })
-  return { file, status, directories }
-}
-
-function directoryMode({ umask = 0 }: JobRecord): number {
-  return 0o777 & ~umask & ~ownUmask()
+function bytesOf(files: readonly EarlyFile[]): number {
+  return files.reduce((sum, { written }) => sum + (written?.sizeBytes ?? 0), 0)
 }

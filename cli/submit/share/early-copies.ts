@@ -1,5 +1,5 @@
 // Stores which local files are early copies: versions from a task that is still running. The rules
-// are in cli/results/early/README.md. Snapshots read this state too.
+// are in cli/results/early/README.md.
 //
 // Invariants: a task's state lists a change before that change is made. Only the holder of the lock
 // on the user's files writes it.
@@ -13,7 +13,6 @@ import {
   readFileSync,
   readSync,
   rmSync,
-  type BigIntStats,
   type Stats,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -39,20 +38,23 @@ interface Located {
 }
 
 export interface EarlyFile extends Located {
-  /** The sent file that the copy has replaced. `backup` is another name of its inode. */
+  /** Only from version 0.5.0: the sent file that the copy has replaced, and its hidden name. */
   readonly before?: Version & { readonly backup: string }
   readonly mode: number
   /** Absent until the first write is known to be complete. */
   readonly written?: Version
   /** A write that may be incomplete: a new version, or bytes in base64 that are appended. */
   readonly pending?: Version | { readonly tail: string }
-  /** The copy was not retracted, and now counts as a local edit. */
-  readonly isKept?: true
 }
 
-export interface EarlyState {
+export interface EarlyKey {
   readonly job: string
   readonly task: number
+  /** The copies are in the job's provisional directory, and not under their final names. */
+  readonly isProvisional?: boolean
+}
+
+export interface EarlyState extends EarlyKey {
   /** Identifies the run of the task. */
   readonly tranche: string
   readonly files: readonly EarlyFile[]
@@ -65,8 +67,7 @@ export interface EarlyState {
 export interface Examined {
   /** The entry without its pending write. */
   readonly file: EarlyFile
-  /** `original`: the path has the content that was sent. */
-  readonly state: 'intact' | 'original' | 'missing' | 'edited'
+  readonly state: 'intact' | 'missing' | 'edited'
   readonly status?: Stats
   /** Of a long file, only the start. */
   readonly content: Buffer
@@ -83,7 +84,7 @@ export function versionOfBytes(bytes: Uint8Array): Version {
 }
 
 /** Reads up to `sizeBytes` of a file, and no more than an early copy can have. */
-export function readStart(path: string, sizeBytes: number): Buffer {
+function readStart(path: string, sizeBytes: number): Buffer {
   const bytes = Buffer.allocUnsafe(Math.min(sizeBytes, earlyBytesMax))
   const descriptor = openSync(path, 'r')
   try {
@@ -97,15 +98,15 @@ export function readStart(path: string, sizeBytes: number): Buffer {
   }
 }
 
-export function readEarlyStates(terminal: Environment): EarlyState[] {
-  const directory = directoryOf(terminal)
+export function readEarlyStates(terminal: Environment, isProvisional = false): EarlyState[] {
+  const directory = directoryOf(terminal, isProvisional)
   revalidate([directory])
   return (attempt(() => readdirSync(directory)) ?? [])
     .filter((name) => !name.endsWith('.part'))
     .flatMap((name) => readState(join(directory, name)) ?? [])
 }
 
-export function readEarlyState(terminal: Environment, key: Key): EarlyState | undefined {
+export function readEarlyState(terminal: Environment, key: EarlyKey): EarlyState | undefined {
   revalidate([pathOf(terminal, key)])
   return readState(pathOf(terminal, key))
 }
@@ -118,7 +119,7 @@ export function writeEarlyState(terminal: Environment, state: EarlyState): Early
   return state
 }
 
-export function removeEarlyState(terminal: Environment, key: Key): void {
+export function removeEarlyState(terminal: Environment, key: EarlyKey): void {
   rmSync(pathOf(terminal, key), { force: true })
 }
 
@@ -141,8 +142,7 @@ export function examine({ pending, ...known }: EarlyFile): Examined {
     }
   } else if (pending && !equals(written ?? known.before) && startsWith(pending)) written = pending
   const file = { ...known, ...(written && { written }) }
-  const state = equals(known.before) ? 'original' : equals(written) ? 'intact' : 'edited'
-  return { file, state, status, content }
+  return { file, state: equals(written) ? 'intact' : 'edited', status, content }
 }
 
 /** Returns the directories that exist only for early copies. */
@@ -151,52 +151,15 @@ export function earlyDirectories(terminal: Environment): ReadonlySet<string> {
   return new Set(all.map(({ location }) => location))
 }
 
-/** Returns selected paths as they would be without early copies, and where earlier files are read. */
-export function withoutEarlyCopies(terminal: Environment, selection: Selected) {
-  const [files, directories] = [new Map(selection.files), new Set(selection.directories)]
-  const sources = new Map<string, string>()
-  for (const state of readEarlyStates(terminal)) {
-    for (const file of state.files) {
-      const { location, before } = file
-      if (!files.has(location) || !isIntact(terminal, state, file)) continue
-      const status = before && attempt(() => lstatSync(before.backup, { bigint: true }))
-      if (status) {
-        files.set(location, status)
-        sources.set(location, before.backup)
-      } else if (!before) {
-        files.delete(location)
-        directories.add(dirname(location))
-      }
-    }
-  }
-  for (const one of [...earlyDirectories(terminal)].toSorted((a, b) => b.length - a.length)) {
-    if (directories.delete(one)) directories.add(dirname(one))
-  }
-  return { files, directories, sources }
-}
-
-/** Needs no lock: a copy that differs from a state that has changed meanwhile is being updated. */
-function isIntact(terminal: Environment, key: Key, file: EarlyFile): boolean {
-  if (file.isKept) return false
-  if (examine(file).state === 'intact') return true
-  const now = readEarlyState(terminal, key)?.files.find(({ path }) => path === file.path)
-  return now !== undefined && !now.isKept && JSON.stringify(now) !== JSON.stringify(file)
-}
-
-interface Selected {
-  readonly files: ReadonlyMap<string, BigIntStats>
-  readonly directories: ReadonlySet<string>
-}
-
 type Environment = Pick<Terminal, 'env'>
-type Key = Pick<EarlyState, 'job' | 'task'>
 
-function directoryOf(terminal: Environment): string {
-  return join(stateDirectory(terminal), 'early')
+/** Version 0.5.0 takes every state in `early` for one of copies under their final names. */
+function directoryOf(terminal: Environment, isProvisional: boolean): string {
+  return join(stateDirectory(terminal), isProvisional ? 'provisional' : 'early')
 }
 
-function pathOf(terminal: Environment, { job, task }: Key): string {
-  return join(directoryOf(terminal), `${job}-${task}`)
+function pathOf(terminal: Environment, { job, task, isProvisional = false }: EarlyKey): string {
+  return join(directoryOf(terminal, isProvisional), `${job}-${task}`)
 }
 
 function readState(path: string): EarlyState | undefined {

@@ -206,7 +206,6 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     share: {
       ...arranged.share,
       ...(declared.length > 0 && { declared }),
-      ...(options.dependencies && { omitsEarlyCopies: true }),
     },
     draft,
     isHomeChosen,

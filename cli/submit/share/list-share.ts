@@ -19,7 +19,6 @@ import { absolutePathOf, isInside, treePathOf } from '../../../protocol/rules/jo
 import type { Terminal } from '../../base/terminal.ts'
 import type { ChunkLocation } from '../inputs.ts'
 import { withDirectoriesAbove } from '../local-paths.ts'
-import { withoutEarlyCopies } from './early-copies.ts'
 import { hashOf, openHashes } from './file-hashes.ts'
 import { openPathRules } from './path-rules.ts'
 import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
@@ -47,18 +46,11 @@ export function selectAgain(share: Share, terminal: Terminal): Selection | undef
   return share.parts.every((part) => addPart(selector, part)) ? selector.selection : undefined
 }
 
-/** [EARLY-5] Unless `isAtSubmission`, the early copies may be from a run of the job itself. */
 export async function listShare(
   share: Share,
-  found: Selection,
+  selection: Selection,
   terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
-  { isAtSubmission = false } = {},
 ): Promise<Listing> {
-  const { sources, ...earlier } =
-    isAtSubmission && !share.omitsEarlyCopies
-      ? { sources: undefined }
-      : withoutEarlyCopies(terminal, found)
-  const selection = { ...found, ...earlier }
   const layout = layoutOf(share)
   const covered = new Set(share.covered)
   const nameOf = (path: string): string | undefined =>
@@ -70,8 +62,8 @@ export async function listShare(
   const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
-  await inParallel(listed, concurrentFiles, async ([selected, listedStats]) => {
-    const [name, path] = [nameOf(selected), sources?.get(selected) ?? selected]
+  await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
+    const name = nameOf(path)
     const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
     if (!hashed) return
     const { hashes, stats } = hashed

@@ -35,8 +35,6 @@ export interface Share extends Destination {
   readonly excluded: readonly string[]
   /** The paths that `#GRID --in` names, which a rescan keeps even if they look like credentials. */
   readonly declared?: readonly string[]
-  /** [EARLY-5] Set for a job with dependencies. */
-  readonly omitsEarlyCopies?: true
 }
 
 export function destinationOf({

@@ -166,9 +166,7 @@ export async function withShare(
 ): Promise<SharedJob> {
   const { share, draft } = planned
   const { roots, archives, options, unpackedBytes } = await sendLayers(context, planned, line)
-  const { manifest, chunks } = await listShare(share, draft.selection, context.terminal, {
-    isAtSubmission: true,
-  })
+  const { manifest, chunks } = await listShare(share, draft.selection, context.terminal)
   const seenAt = roots ? share.root : taskDirectory(options, context.terminal.cwd)
   const shared = { manifest, roots, seenAt, options: withRootOutputs(planned, options) }
   const own = given.manifest

@@ -19,7 +19,11 @@ async function submit(name: string, script: string): Promise<string> {
   ada.write('OUTCAR', 'earlier\n')
   ada.write('job.sh', `#!/bin/bash\n#$ -cwd -l h_rt=900 -r y -j y -o out\n${script}\n`)
   const job = await ada.run('qsub -terse job.sh')
-  await eventually(() => ada.read('OUTCAR').includes('step at slurm.example'))
+  const directory = await eventually(
+    async () => /^ +files now +(\S+)$/m.exec(await ada.run(`gridnode status ${job}`))?.[1],
+  )
+  assert.match(await ada.run(`cat ${directory}/OUTCAR`), /^earlier\nstep at slurm.example/)
+  assert.equal(ada.read('OUTCAR'), 'earlier\n')
   return job
 }
 

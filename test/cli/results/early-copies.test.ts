@@ -2,11 +2,10 @@
 // tier: gate
 
 import { spawnSync } from 'node:child_process'
-import { readFileSync, statSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { deliveredFiles, recordDelivery } from '../../../cli/results/delivered-files.ts'
-import { listingOf } from '../../../cli/results/rescan.ts'
-import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
+import { versionOfBytes, writeEarlyState } from '../../../cli/submit/share/early-copies.ts'
 import { readProgram } from '../../../node/system/program-file.ts'
 import { literalScript } from '../../differential/case.ts'
 import { interceptWrites, interrupt } from '../../differential/interrupt.ts'
@@ -16,7 +15,7 @@ import { assert, sampled, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { openEarlyRig } from './early-rig.ts'
-import { openMergeRig, sh, snapshot } from './merge-rig.ts'
+import { job, openMergeRig, sh, snapshot } from './merge-rig.ts'
 
 const t = suite('early copies')
 // This also gives the file its own process, which `interceptWrites` needs.
@@ -29,7 +28,7 @@ const listed = (work: string): string =>
 
 t('[EARLY-2] a growing file is extended in place, and only its tail is sent', async (ctx) => {
   const rig = await openEarlyRig(ctx.tmp(), 'echo old >OUTCAR')
-  const [local, remote] = [join(rig.work, 'OUTCAR'), join(rig.base, 'task0/OUTCAR')]
+  const [local, remote] = [join(rig.provisional, 'OUTCAR'), join(rig.base, 'task0/OUTCAR')]
   for (const script of ['seq 9 >OUTCAR', 'seq 200000 >>OUTCAR']) {
     await rig.run(script)
     await rig.visit()
@@ -43,7 +42,9 @@ t('[EARLY-2] a growing file is extended in place, and only its tail is sent', as
   const expected = await rig.run('seq 2 300000 >OUTCAR')
   await rig.visit()
   assert.ok(readFileSync(local).equals(readFileSync(remote)))
+  assert.equal(sh(rig.work, 'cat OUTCAR'), 'old\n')
   assert.equal([await rig.merge(), snapshot(rig.work)], [{ ...clean, replaced: 1 }, expected])
+  assert.ok(!existsSync(rig.provisional))
   await rig.restore()
   assert.equal(sh(rig.work, 'cat OUTCAR'), 'old\n')
 })
@@ -59,20 +60,20 @@ t('[EARLY-1] only text files that results may write are copied', async (ctx) => 
     await rig.visit(2)
   }
   assert.equal(
-    listed(rig.work),
-    '.gridnodeignore deep deep/er deep/er/good edited good linked through unsent',
+    listed(rig.provisional),
+    'deep deep/er deep/er/good edited good removed through through/f unsent',
   )
-  assert.equal(sh(rig.work, 'cat edited unsent linked; ls ../else'), 'mine\nmine\n1\n')
-  assert.equal(sh(rig.work, 'stat -c %a good'), '600\n')
+  assert.equal(listed(rig.work), '.gridnodeignore edited linked through unsent')
+  assert.equal(sh(rig.provisional, 'stat -c %a . good'), '700\n600\n')
 })
 
-t('[EARLY-1] a file that is written once waits for the files before it', async (ctx) => {
+t('[EARLY-1] a file that is written once is copied after a minute', async (ctx) => {
   const rig = await openEarlyRig(ctx.tmp(), ':')
   await rig.run(`echo 1 >url; touch -d '1 second ago' url; head -c 9 /dev/zero >model; echo 0 >rc`)
   await rig.visit()
-  assert.equal(listed(rig.work), '')
+  assert.ok(!existsSync(rig.provisional))
   await rig.visit(2)
-  assert.equal(listed(rig.work), 'url')
+  assert.equal([listed(rig.provisional), listed(rig.work)], ['rc url', ''])
 })
 
 t('[EARLY-1] a visit is bounded, and the owner learns of a file that is too large', async (ctx) => {
@@ -88,23 +89,36 @@ t('[EARLY-1] a visit is bounded, and the owner learns of a file that is too larg
     await rig.visit()
     assert.ok(rig.cost.requests - requests <= 48)
   }
-  assert.equal(sh(rig.work, 'find . -type f | wc -l; wc -l <big'), '64\n9\n')
+  assert.equal(sh(rig.provisional, 'find . -type f | wc -l; wc -l <big'), '64\n9\n')
   assert.match(rig.records.takeNotes(), /^gridnode: job 7: \S+big is too large to be updated.*\n$/)
 })
 
-t('[EARLY-4] a discarded run leaves the very files that were there', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), 'echo 1 >state; ln state ../twin; mkdir out')
-  const original = snapshot(rig.work)
-  await rig.run('echo 22 | tee state out/a out/link >gone; mkdir -p new/er; echo 2 >new/er/b')
+t('[EARLY-2] provisional files follow deletions and changes of type', async (ctx) => {
+  const rig = await openEarlyRig(ctx.tmp(), ':', { tasks: 2 })
+  await rig.run('mkdir d; echo 1 | tee gone f >d/f', 0)
+  await rig.run('echo 1 >f', 1)
   await rig.visit(2)
-  assert.equal(listed(rig.work), 'gone new new/er new/er/b out out/a out/link state')
-  await rig.run('rm gone; ln -sf a out/link')
-  await rig.visit()
-  await rig.retract()
-  assert.equal(listed(rig.work), 'new new/er new/er/b out out/a state')
+  assert.equal(listed(rig.provisional), '0 0/d 0/d/f 0/f 0/gone 1 1/f')
+  await rig.run('rm -r gone f d; mkdir f; echo 2 | tee d >f/g', 0)
+  await rig.visit(3)
+  assert.equal(listed(rig.provisional), '0 0/d 0/f 0/f/g 1 1/f')
+  await rig.merge(0)
+  assert.equal(listed(rig.provisional), '1 1/f')
+})
+
+t('[EARLY-4] a discarded run does not touch the equal results of a later one', async (ctx) => {
+  const rig = await openEarlyRig(ctx.tmp(), 'echo start >state')
+  const original = snapshot(rig.work)
+  const script = 'echo done >state; mkdir -p new/er; echo 2 | tee a >new/er/b'
+  const expected = await rig.run(script)
+  await rig.visit(2)
+  assert.equal(listed(rig.provisional), 'a new new/er new/er/b state')
+  assert.equal(snapshot(rig.work), original)
+  sh(rig.work, script)
   rig.endRun()
-  await rig.retract()
-  assert.equal([snapshot(rig.work), sh(rig.work, 'stat -c %h state')], [original, '2\n'])
+  await rig.closeOutdated()
+  assert.equal([await rig.discard(), snapshot(rig.work)], [[], expected])
+  assert.ok(!existsSync(rig.provisional))
 })
 
 t('[EARLY-4] nothing is written for a run that ends during a visit', async (ctx) => {
@@ -114,122 +128,86 @@ t('[EARLY-4] nothing is written for a run that ends during a visit', async (ctx)
   const visit = rig.visit()
   rig.endRun()
   await visit
-  assert.equal([rig.cost.bytes, listed(rig.work)], [2, ''])
+  assert.equal([rig.cost.bytes, existsSync(rig.provisional)], [2, false])
 })
 
-t('[EARLY-4] a job that the daemon may start in place gets no early copies', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), ':', { record: { inPlace: 'at_home' } })
-  await rig.run('echo 1 >f')
-  await rig.visit(3)
-  assert.equal(rig.cost.requests, 0)
+/** Leaves the copies and the state that version 0.5.0 leaves for a running task. */
+async function withReleasedCopies(base: string) {
+  const record = { earlyNames: undefined, earlyCopies: { redirections: '' } } as object
+  const rig = await openEarlyRig(base, 'echo start >state; echo 0 >old.log', { record })
+  const script = 'echo done >state; echo a >>old.log; mkdir d; echo 1 | tee temporary >d/new'
+  await rig.run(script)
+  const versionOf = (path: string) => versionOfBytes(readFileSync(join(rig.work, path)))
+  const before = new Map(
+    ['state', 'old.log'].map((path) => {
+      const backup = join(rig.work, `.gridnode-part-${job}-0-sent-${path}`)
+      copyFileSync(join(rig.work, path), backup)
+      return [path, { ...versionOf(path), backup }]
+    }),
+  )
+  sh(rig.work, `${script}; chmod 600 temporary d/new`)
+  const files = ['state', 'old.log', 'temporary', 'd/new'].map((path) => ({
+    path,
+    location: join(rig.work, path),
+    mode: before.has(path) ? 0o644 : 0o600,
+    ...(before.has(path) && { before: before.get(path)! }),
+    written: versionOf(path),
+  }))
+  const directories = [{ path: 'd', location: join(rig.work, 'd'), mode: 0o755 }]
+  const state = { job, task: 0, tranche: 'first', files, directories, notes: [] }
+  writeEarlyState(rig.context.terminal, state)
+  return rig
+}
+
+t('[EARLY-3] the results complete the copies that version 0.5.0 has left', async (ctx) => {
+  const rig = await withReleasedCopies(ctx.tmp())
+  await rig.run('echo b >>old.log; rm temporary')
+  sh(rig.work, 'echo local >>old.log')
+  const { notes, ...outcome } = await rig.merge()
+  assert.equal({ ...outcome, notes: [] }, { ...clean, replaced: 2 })
+  assert.match(notes.join('\n'), /state from before the run is in \S+state.gridnode-7\n.*old.log/)
+  assert.equal(
+    sh(rig.work, 'for f in $(find . -type f | sort); do echo $f $(stat -c %a $f; cat $f); done'),
+    './d/new 644 1\n./old.log 644 0 a local b\n./old.log.gridnode-7 644 0\n./state 644 done\n' +
+      './state.gridnode-7 644 start\n',
+  )
 })
 
-t('[EARLY-4] an edited copy stays, with the earlier file and a message', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), 'echo sent >f')
-  await rig.run('echo wrong >f')
-  await rig.visit(2)
-  sh(rig.work, 'echo mine >>f')
-  await rig.run('echo more >>f')
-  await rig.visit()
+t('[EARLY-4] the copies of version 0.5.0 stay if their run is discarded', async (ctx) => {
+  const rig = await withReleasedCopies(ctx.tmp())
   rig.endRun()
-  await rig.retract()
-  assert.equal(sh(rig.work, 'ls -A; cat f*'), 'f\nf.gridnode-7\nwrong\nmine\nsent\n')
-  assert.match(rig.notes().join('\n'), /sent is in \S+f.gridnode-7\n\S+ was changed here, and may/)
-})
-
-t('[EARLY-3] local edits of copies cause no doubled line and no false conflict', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), 'echo 0 >old.log')
-  await rig.run('echo a | tee -a old.log new.log once again >removed')
-  await rig.visit(2)
-  sh(rig.work, 'echo local | tee -a old.log new.log once again; rm removed')
-  await rig.run('echo b | tee -a old.log new.log again')
-  const { conflicts, notes } = await rig.merge()
-  assert.equal([conflicts.length, notes], [1, []])
-  assert.equal(
-    sh(rig.work, 'for f in $(ls -A); do echo $f $(cat $f); done'),
-    'again a local\nagain.gridnode-7 a b\nnew.log a local b\nold.log 0 a local b\n' +
-      'once a local\nremoved a\n',
-  )
-})
-
-t('[EARLY-3] the copies of one task are not in the way of another', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), 'echo 0 >both; mkdir tmp', { tasks: 2 })
-  const common = 'mkdir -m 750 out; echo $TASK | tee out/$TASK $TASK.log >>all.log'
-  await rig.run(`${common}; echo first >both; echo 0 >tmp/f`, 0)
-  await rig.run(`${common}; rmdir tmp`, 1)
-  await rig.visit(2)
-  assert.equal(listed(rig.work), '0.log 1.log both out out/0 out/1 tmp tmp/f')
-  await rig.run('echo second >both', 1)
-  assert.equal(await rig.merge(1), { ...clean, replaced: 1 })
-  await rig.run('echo 0 | tee -a both tmp/f', 0)
-  await rig.visit(2)
-  assert.equal(listed(rig.work), '0.log 1.log all.log both out out/0 out/1')
-  assert.equal(sh(rig.work, 'cat both; stat -c %a out'), 'second\n750\n')
-})
-
-t('[EARLY-3] restore undoes the copy of a running task, and it is not repeated', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), 'echo sent >f')
-  await rig.run('echo changed >f')
-  await rig.visit(2)
-  assert.equal(await rig.restore(), [{ path: join(rig.work, 'f'), outcome: 'restored' }])
-  const expected = await rig.run('echo again >>f')
-  await rig.visit(2)
-  assert.equal(sh(rig.work, 'cat f'), 'sent\n')
-  assert.equal([await rig.merge(), snapshot(rig.work)], [{ ...clean, replaced: 1 }, expected])
-})
-
-t('[EARLY-5] only a new job without dependencies is sent early copies', async (ctx) => {
-  const rig = await openEarlyRig(ctx.tmp(), 'echo sent >f; mkdir empty')
-  const original = listingOf(await rig.list(rig.work))
-  await rig.run('mkdir -p new/er; echo changed | tee f empty/g >new/er/h')
-  await rig.visit(2)
-  const { files } = listingOf(await rig.list(rig.work))
-  assert.equal(files.map(([path]) => path).toSorted(), ['empty/g', 'f', 'new/er/h'])
-  const dependent = await rig.list(rig.work, { omitsEarlyCopies: true })
-  assert.equal(listingOf(dependent), original)
-  assert.equal(listingOf(await rig.list(rig.work, {}, false)), original)
-  const rules = openPathRules(rig.work, rig.context.terminal)
-  assert.equal(
-    ['new/er', 'empty'].map((one) => rules.isEarlyDirectory(join(rig.work, one))),
-    [true, false],
-  )
-  const [chunk] = dependent.chunks.values()
-  assert.equal(chunk?.kind === 'file' && readFileSync(chunk.path, 'utf8'), 'sent\n')
+  await rig.closeOutdated()
+  const notes = await rig.discard()
+  assert.equal([await rig.discard(), notes.length], [notes, 6])
+  assert.match(notes.at(-1)!, /d\/new was written by a run whose results were not applied$/)
+  assert.equal(sh(rig.work, 'cat state old.log temporary d/new'), 'done\n0\na\n1\n1\n')
+  await rig.restore()
+  assert.equal(sh(rig.work, 'cat state old.log'), 'start\n0\n')
 })
 
 for (const kind of ['kill', 'full disk'] as const) {
-  for (const end of ['merge', 'discard'] as const) {
-    t(`[EARLY-2] a ${kind} at any write does not affect the ${end}`, async (ctx) => {
-      const points = Array.from({ length: 500 }, (_, at) => at + 1)
-      for (const write of sampled(points, 15)) {
-        const rig = await openEarlyRig(ctx.tmp(), 'echo 0 | tee old.log >f')
-        const original = snapshot(rig.work)
-        const script = 'mkdir -p d; seq 9 | tee -a old.log >>d/new.log; echo $((1 - $(cat f))) >g'
-        await rig.run(`${script}; echo 11 >f`)
+  t(`[EARLY-2] a ${kind} at any write does not affect the merge`, async (ctx) => {
+    const points = Array.from({ length: 500 }, (_, at) => at + 1)
+    for (const write of sampled(points, 15)) {
+      const rig = await openEarlyRig(ctx.tmp(), 'echo 0 | tee old.log >f')
+      const script = 'mkdir -p d; seq 9 | tee -a old.log >>d/new.log; echo $((1 - $(cat f))) >g'
+      await rig.run(`${script}; echo 11 >f`)
+      await rig.visit()
+      const wasInterrupted = await interrupt({ kind, write }, async () => {
         await rig.visit()
-        const wasInterrupted = await interrupt({ kind, write }, async () => {
-          await rig.visit()
-          sh(join(rig.base, 'task0'), 'seq 9 >>old.log; echo 222 >f; rm g')
-          await rig.visit()
-          if (end === 'discard') rig.endRun()
-          await rig.retract()
-        }).catch(() => true)
-        rig.restartFollower()
-        if (write % 2 === 0) await rig.visit(2)
-        if (end === 'discard') {
-          rig.endRun()
-          await rig.retract()
-          assert.equal([write, snapshot(rig.work), rig.notes()], [write, original, []])
-        } else {
-          const expected = await rig.run('echo last >>old.log')
-          assert.equal([write, await rig.merge()], [write, { ...clean, replaced: 2 }])
-          assert.equal([write, snapshot(rig.work)], [write, expected])
-        }
-        if (!wasInterrupted) return assert.ok(write > 30, `only ${write} writes`)
-      }
-      assert.ok(false, 'the visits never finished')
-    })
-  }
+        sh(join(rig.base, 'task0'), 'seq 9 >>old.log; echo 222 >f; rm g')
+        await rig.visit()
+      }).catch(() => true)
+      rig.restartFollower()
+      if (write % 2 === 0) await rig.visit(2)
+      const expected = await rig.run('echo last >>old.log')
+      assert.equal([write, await rig.merge()], [write, { ...clean, replaced: 2 }])
+      assert.equal([write, snapshot(rig.work)], [write, expected])
+      assert.equal([write, existsSync(rig.provisional)], [write, false])
+      if (!wasInterrupted) return assert.ok(write > 30, `only ${write} writes`)
+    }
+    assert.ok(false, 'the visits never finished')
+  })
 }
 
 t('[EARLY-3] generated tasks leave the same files with and without early copies', async (ctx) => {

@@ -5,11 +5,11 @@ import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Context } from '../../../cli/base/command.ts'
 import { failure } from '../../../cli/base/failure.ts'
+import { provisionalDirectory } from '../../../cli/base/state-directory.ts'
+import { closeCopies, closeOutdated } from '../../../cli/results/early/close-copies.ts'
 import { openFileFollower } from '../../../cli/results/early/follow-files.ts'
-import { requireRetracted } from '../../../cli/results/early/retract.ts'
 import { openRecords, type JobRecord } from '../../../cli/results/records.ts'
 import { listingOf } from '../../../cli/results/rescan.ts'
-import { readEarlyState } from '../../../cli/submit/share/early-copies.ts'
 import { inspectPath } from '../../../node/staging/inspect.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { AskBody } from '../../../protocol/api/requests.ts'
@@ -62,7 +62,7 @@ export async function openEarlyRig(base: string, setup: string, options: Options
     root: rig.work,
     directory: rig.work,
     streams: { out: 'output', error: 'output', join: true },
-    earlyCopies: { redirections: ': complete; >> "\uFDD0.log"' },
+    earlyNames: 'provisional',
     brought: [],
     whole: false,
     ...options.record,
@@ -84,9 +84,16 @@ export async function openEarlyRig(base: string, setup: string, options: Options
       }
     },
     restartFollower: () => void (follower = openFileFollower(context, records)),
-    /** The home gives the task to its own scheduler. Nothing is retracted yet. */
+    provisional: provisionalDirectory(terminal, job),
+    /** The home gives the task to its own scheduler. */
     endRun: () => void Object.assign(taskRows[0]!, { tranche: undefined, inPlace: true }),
-    retract: () => requireRetracted(context, job),
-    notes: () => readEarlyState(terminal, { job, task: 0 })?.notes ?? [],
+    closeOutdated: () => closeOutdated(context, records, [row]),
+    /** Returns the messages about the copies of a task whose results are not merged. */
+    discard: async () => (await closeCopies(context, { record, task: 0, sent }, undefined)) ?? [],
+    async merge(...args: Parameters<typeof rig.merge>) {
+      const notes = await closeCopies(context, { record, task: args[0] ?? 0, sent }, 'first')
+      const outcome = await rig.merge(...args)
+      return { ...outcome, notes: [...outcome.notes, ...(notes ?? [])] }
+    },
   }
 }

@@ -40,7 +40,7 @@ export function openMergeRig(base: string) {
       createReadStream(join(base, query.version ? 'sent' : `task${query.task}`, query.path)),
   }
   const context = { terminal, client: () => client } as unknown as Context
-  const list = async (root: string, more: Partial<Share> = {}, isAtSubmission = true) => {
+  const list = async (root: string, more: Partial<Share> = {}) => {
     const parts = [{ path: root, extent: 'whole' } as const]
     const share = {
       root,
@@ -51,7 +51,7 @@ export function openMergeRig(base: string) {
       excluded: [],
       ...more,
     }
-    return listShare(share, selectAgain(share, context.terminal)!, terminal, { isAtSubmission })
+    return listShare(share, selectAgain(share, context.terminal)!, terminal)
   }
   const pathsIn = (name: string) => sh(base, `find ${name} -printf '%P\\n'`).split('\n')
   const crowded = new Set<string>()
