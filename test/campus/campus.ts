@@ -10,13 +10,12 @@ import type { InviteResponse } from '../../protocol/api/site.ts'
 import { requireNamespaces, openStar, type Star } from '../e2e/namespaces.ts'
 import { eventually, type Context } from '../harness.ts'
 import { readableTree } from '../readable-tree.ts'
-import { slurmPrefix } from '../real/debian/slurm-installation.ts'
 import { gridEngineMissing } from '../real/grid-engine-cluster.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
 import { bootMachine, type Account } from './machine.ts'
 import { perimeterPrograms, tunnelUrl } from './remote/perimeter.ts'
 import { extraMachines, openTopology } from './remote/topology.ts'
-import { buildSite, type CampusSite, type SiteId, type SiteOptions } from './site.ts'
+import { buildSite, layouts, type CampusSite, type SiteId, type SiteOptions } from './site.ts'
 import { checkoutMount, modulePackages, packagesMount } from './software.ts'
 
 export type { CampusSite, Flavour, SiteId, SiteOptions, User, UserRunOptions } from './site.ts'
@@ -63,7 +62,6 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
     ...plan.mounts,
     [checkoutMount]: checkout,
     [packagesMount]: modulePackages,
-    ...(ids.includes('slurm') && slurmPrefix !== undefined && { [slurmPrefix]: slurmPrefix }),
   }
   const sites = await allOf(
     ids.map((id, index) =>
@@ -108,7 +106,7 @@ function requireCampus(ctx: Context, ids: readonly SiteId[]): void {
   if (process.getuid?.() !== 0) ctx.skip('the campus needs root, to create namespaces and accounts')
   requireNamespaces(ctx)
   const missing = [
-    ...(ids.includes('slurm') ? slurmMissing() : []),
+    ...(ids.some((id) => layouts[id].scheduler === 'slurm') ? slurmMissing() : []),
     ...(ids.includes('sge') ? gridEngineMissing() : []),
     ...[
       'bwrap',

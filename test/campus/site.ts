@@ -14,7 +14,16 @@ import { bootMachine, type Account, type MachinePlan, type RunOptions } from './
 import { checkoutMount, installModules, limitToRhel8, type ModuleSystem } from './software.ts'
 import type { SchedulerPlan } from './start-scheduler.ts'
 
-export type SiteId = 'slurm' | 'sge' | 'embedded' | 'hub' | 'firewalled' | 'proxied' | 'released'
+export type SiteId =
+  | 'slurm'
+  | 'sge'
+  | 'embedded'
+  | 'hub'
+  | 'firewalled'
+  | 'proxied'
+  | 'released'
+  | 'north'
+  | 'south'
 export type Flavour = (typeof flavours)[number]
 
 export interface SiteOptions {
@@ -33,7 +42,11 @@ export interface SiteOptions {
   /** Whether `env` and `bwrap` reject the options that RHEL 8 lacks. */
   readonly rhel8?: boolean
   readonly slurm?: SlurmClusterOptions
+  /** Another Slurm than that of the tests: `/usr`, or a directory of `install-slurm`. */
+  readonly slurmPrefix?: string
   readonly gridEngine?: GridEngineOptions
+  /** Runs before the scheduler starts, so that compute nodes see its mounts. */
+  readonly prepareSystem?: (site: CampusSite) => unknown
   /** Runs after the scheduler has started and before `gridnode init`. */
   readonly prepare?: (site: CampusSite) => unknown
 }
@@ -56,6 +69,8 @@ export interface CampusSite {
   readonly id: SiteId
   /** The name in the federation, such as `slurm.example`. */
   readonly name: string
+  /** Where the daemons of its Slurm are installed. */
+  readonly slurmPrefix: string
   /** `ada`, `bob`, the service account `gridnode`, or `root`. */
   user(name: string): User
   /** A user on the login node, which only the site `firewalled` has. */
@@ -101,17 +116,21 @@ function embeddedLayout(firstUid: number, modules: ModuleSystem = 'none'): Layou
   }
 }
 
-export const layouts: Readonly<Record<SiteId, Layout>> = {
-  slurm: {
+function slurmLayout(firstUid: number, software: string): Layout {
+  return {
     scheduler: 'slurm',
-    firstUid: 2_000,
+    firstUid,
     homes: '/home',
     scratch: '/scratch',
-    software: '/apps',
+    software,
     modules: 'lmod',
-    rhel8: true,
+    rhel8: false,
     set: cluster,
-  },
+  }
+}
+
+export const layouts: Readonly<Record<SiteId, Layout>> = {
+  slurm: { ...slurmLayout(2_000, '/apps'), rhel8: true },
   sge: {
     scheduler: 'grid-engine',
     firstUid: 3_000,
@@ -127,6 +146,8 @@ export const layouts: Readonly<Record<SiteId, Layout>> = {
   firewalled: embeddedLayout(6_000),
   proxied: embeddedLayout(7_000),
   released: embeddedLayout(8_000),
+  north: slurmLayout(9_000, '/apps'),
+  south: slurmLayout(10_000, '/spack'),
 }
 
 /** Prices, credit and budgets keep their defaults. The long timeouts tolerate a busy machine. */
@@ -149,8 +170,11 @@ export interface SitePlan extends SiteOptions, Pick<MachinePlan, 'network' | 'mo
 
 /** Returns the site after `gridnode init`, before its daemon starts. */
 export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSite> {
-  const { id, network, mounts, loginNode, users = ['ada', 'bob'] } = plan
+  const { id, network, loginNode, users = ['ada', 'bob'] } = plan
   const layout = layouts[id]
+  const prefix = plan.slurmPrefix ?? slurmPrefix ?? '/usr'
+  const hasPrefix = layout.scheduler === 'slurm' && prefix !== '/usr'
+  const mounts = { ...plan.mounts, ...(hasPrefix && { [prefix]: prefix }) }
   const mode = plan.accounts ?? (layout.scheduler === 'embedded' ? undefined : 'sudo')
   const accounts = ['gridnode', ...users].map((name, index) => ({
     name,
@@ -178,6 +202,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   const site: CampusSite = {
     id,
     name: `${id}.example`,
+    slurmPrefix: prefix,
     user: (name) => userOf(name === 'gridnode' ? service : machine.account(name), layout),
     onLoginNode(name) {
       if (!login) throw new Error(`${id} has no login node`)
@@ -195,7 +220,8 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
     await installSystem(login.account('root'), layout, users, Object.keys(loginNode.shared!)[0]!)
   }
   if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
-  await startScheduler(root, plan)
+  await plan.prepareSystem?.(site)
+  await startScheduler(site, plan)
   await installModules(root, plan.modules ?? layout.modules, layout.software)
   if (mode === 'root') await root.run(`chown root ${dataDirectory} ${jobsDirectory}`)
   // The init of 0.2.0 replaces the data directory with a private one.
@@ -263,22 +289,27 @@ async function installSystem(
     done`)
 }
 
-async function startScheduler(root: Account, { id, slurm, gridEngine }: SitePlan): Promise<void> {
+async function startScheduler(
+  site: CampusSite,
+  { id, slurm, gridEngine }: SitePlan,
+): Promise<void> {
   if (layouts[id].scheduler === 'embedded') return
   const nodes = [
     { name: 'n1', cpus: 4 },
     { name: 'n2', cpus: 4 },
   ]
   const plan: SchedulerPlan =
-    id === 'slurm'
+    layouts[id].scheduler === 'slurm'
       ? { kind: 'slurm', options: { nodes, ...slurm } }
       : { kind: 'grid-engine', options: { slots: 8, ...gridEngine } }
   // Without the login profile: the daemons must not pass it on to jobs.
-  await root.run(
-    `cd ${checkoutMount} && env -i PATH="$PATH" GRIDNODE_TEST_SLURM_PREFIX="$PREFIX" ` +
-      'node_modules/.bin/node test/campus/start-scheduler.ts "$PLAN"',
-    { env: { PLAN: JSON.stringify(plan), PREFIX: slurmPrefix ?? '/usr' } },
-  )
+  await site
+    .user('root')
+    .run(
+      `cd ${checkoutMount} && env -i PATH="$PATH" GRIDNODE_TEST_SLURM_PREFIX="$PREFIX" ` +
+        'node_modules/.bin/node test/campus/start-scheduler.ts "$PLAN"',
+      { env: { PLAN: JSON.stringify(plan), PREFIX: site.slurmPrefix } },
+    )
 }
 
 function userOf(account: Account, layout: Layout): User {

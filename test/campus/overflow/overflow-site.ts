@@ -33,8 +33,9 @@ export async function setUpOverflow(
   { args = [] }: { readonly args?: string | readonly string[] } = {},
 ): Promise<OverflowSite> {
   const root = site.user('root')
+  const withDaemons = `PATH=${site.slurmPrefix}/sbin:$PATH`
   const printed = await root.run(
-    `${withSlurmDaemons} gridnode overflow setup ${[args].flat().join(' ')}`,
+    `${withDaemons} gridnode overflow setup ${[args].flat().join(' ')}`,
   )
   const lines = printed.match(/^(NodeName|PartitionName)=.*\n/gm)!.join('')
   const partition = /^PartitionName=(\S+)/m.exec(lines)![1]
@@ -61,7 +62,7 @@ export async function setUpOverflow(
     },
     stop: (signal) => kill(pidFile, signal),
     async startController() {
-      await root.run(`env -i ${withSlurmDaemons} slurmctld -f ${slurmDirectory}/slurm.conf`)
+      await root.run(`env -i ${withDaemons} slurmctld -f ${slurmDirectory}/slurm.conf`)
       await eventually(() => root.run('sinfo'))
     },
     stopController: (signal) => kill(`${slurmDirectory}/run/slurmctld.pid`, signal),

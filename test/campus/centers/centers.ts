@@ -1,0 +1,262 @@
+// Opens a campus of two unlike Slurm centers, with overflow at the one where ada works, and keeps
+// native jobs waiting at both. README.md lists their differences.
+
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { eventually, type Context } from '../../harness.ts'
+import { slurmPrefix } from '../../real/debian/slurm-installation.ts'
+import { slurmMissing, type SlurmClusterOptions } from '../../real/slurm-cluster.ts'
+import { openCampus, type Campus, type CampusSite, type SiteOptions } from '../campus.ts'
+import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
+import {
+  installCenterModules,
+  installOwnPrograms,
+  isUnpacked,
+  softwareMount,
+  softwarePrefix,
+  versionsOf,
+  type CenterId,
+  type Program,
+} from './software.ts'
+
+export const variants = ['normal', 'unfiltered', 'exchanged', 'refusing'] as const
+export type Variant = (typeof variants)[number]
+
+export interface CentersPlan {
+  /**
+   * `unfiltered` omits north's submit filter, which hides other faults. With `refusing`, the host
+   * also bids but starts no guest job. `exchanged` makes south the home.
+   */
+  readonly variant: Variant
+  /** The programs to install as modules, at the centers that have them. */
+  readonly modules: readonly Program[]
+  /** The programs to install in ada's home directory. */
+  readonly own: readonly Program[]
+  /** The Slurm of south, as a directory of `install-slurm`. Default: the machine's own. */
+  readonly southSlurm?: string | undefined
+}
+
+export interface Centers {
+  readonly campus: Campus
+  readonly variant: Variant
+  readonly home: CampusSite
+  readonly host: CampusSite
+  /** Occupies the home's remaining cores, and returns the function that frees them. */
+  fillHome(): Promise<() => Promise<void>>
+  /** Starts or cancels the host's running job, and the jobs that wait for it. */
+  setHostBusy(isBusy: boolean): Promise<void>
+  /** The number of guest jobs that a refusing host has rejected. */
+  refusals(): number
+}
+
+/** All jobs fit at once, so that no outcome depends on which of them gets a core first. */
+const nodes = ['n1', 'n2'].map((name) => ({ name, cpus: 32, memoryMib: 65_536 }))
+const refusalLog = '/var/log/refusals'
+
+export function homeOf(variant: Variant): CenterId {
+  return variant === 'exchanged' ? 'south' : 'north'
+}
+
+export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Centers> {
+  const { variant, own, southSlurm = '/usr' } = plan
+  const modules = plan.modules.flatMap(versionsOf)
+  const missing = [
+    ...slurmMissing({ accounting: true }),
+    ...(slurmPrefix === undefined ? ['test/real/install-slurm'] : []),
+    ...(existsSync(`${southSlurm}/sbin/slurmd`) ? [] : [`Slurm in ${southSlurm}`]),
+    ...['system' as const, ...modules, ...own]
+      .filter((program) => !isUnpacked(program))
+      .map((program) => `${program} of test/campus/centers/install-software`),
+  ]
+  if (missing.length > 0) ctx.skip(`the centers need ${missing.join(', ')}; see .ci/run`)
+  const homeId = homeOf(variant)
+  const hostId = homeId === 'north' ? 'south' : 'north'
+  const hasFilter = variant === 'normal' || variant === 'exchanged'
+  const center = (id: CenterId, prefix: string, options: SiteOptions): SiteOptions => ({
+    ...options,
+    slurmPrefix: prefix,
+    slurm: withCommonSettings(options.slurm!, id === hostId && hasRateLimit(prefix)),
+    async prepareSystem(site) {
+      await options.prepareSystem?.(site)
+      await installCenterModules(site, modules)
+    },
+  })
+  const campus = await openCampus(ctx, {
+    sites: {
+      north: center(
+        'north',
+        slurmPrefix!,
+        hasFilter ? north : { ...north, slurm: { ...north.slurm, submitFilter: '' } },
+      ),
+      south: center('south', southSlurm, south),
+    },
+    mounts: { [softwareMount]: softwarePrefix },
+    inPlace: true,
+  })
+  const [home, host] = [campus.site(homeId), campus.site(hostId)]
+  if (variant === 'refusing') await refuseGuests(host)
+  await installOwnPrograms(home, own)
+  await setUpOverflow(home)
+  await Promise.all([home, host].map(queueBlockedJobs))
+  await setBusy(home, true)
+  return {
+    campus,
+    variant,
+    home,
+    host,
+    async fillHome() {
+      await startNative(home, 'filler', '-N 2 --ntasks-per-node 28 -t 5:00:00')
+      return async () => void (await home.user('bob').run('scancel -n filler'))
+    },
+    setHostBusy: (isBusy) => setBusy(host, isBusy),
+    refusals: () => (variant === 'refusing' ? host.user('root').read(refusalLog).length : 0),
+  }
+}
+
+const north: SiteOptions = {
+  slurm: {
+    clusterName: 'north',
+    accounting: true,
+    configuration: [
+      'AccountingStorageEnforce=associations,limits,qos',
+      'PriorityType=priority/multifactor',
+      'PriorityWeightAge=1000',
+      'PriorityWeightFairshare=10000',
+      'PriorityWeightJobSize=500',
+      'PriorityWeightQOS=2000',
+      'MpiDefault=pmi2',
+      'TaskProlog=/etc/task-prolog',
+    ],
+    submitFilter: `function slurm_job_submit(job, partitions, uid) return slurm.SUCCESS end
+function slurm_job_modify(change, job, partitions, uid)
+  if uid == 0 then return slurm.SUCCESS end
+  slurm.log_user("jobs cannot be modified; cancel the job and submit it again")
+  return slurm.ESLURM_ACCESS_DENIED or slurm.ERROR
+end
+`,
+  },
+  async prepareSystem(site) {
+    const root = site.user('root')
+    root.write(
+      '/etc/task-prolog',
+      `#!/bin/sh
+scratch=/tmp/job.$SLURM_JOB_ID
+/bin/mkdir -p "$scratch"
+echo "export SCRATCH_DIR=$scratch"
+echo "export SLURM_TMPDIR=$scratch"
+echo "export OMP_NUM_THREADS=\${SLURM_CPUS_PER_TASK:-1}"
+`,
+    )
+    root.write('/etc/profile.d/locale.sh', 'export LANG=en_US.UTF-8\n')
+    // A size limit replaces the quota, which few kernels of test machines support.
+    await root.run(`set -e
+      cp -a ${softwareMount}/system/. /usr/
+      ln -sf /usr/share/zoneinfo/America/Chicago /etc/localtime
+      mount -t tmpfs -o size=2g,mode=700,uid=ada,gid=ada home /home/ada`)
+  },
+  prepare: (site) =>
+    site.user('root').run(`set -e
+      sacctmgr -i add account chem,guests
+      sacctmgr -i add user ada,bob account=chem
+      sacctmgr -i add user gridnode,gridjob1,gridjob2,gridjob3,gridjob4 account=guests
+      sacctmgr -i modify qos normal set MaxWall=1-0 MaxJobsPerUser=100 MaxSubmitJobsPerUser=500 \\
+        MaxTRESPerUser=cpu=128`),
+}
+
+const south: SiteOptions = {
+  set: { 'scheduler.routes': '[{ account = "guests" }]' },
+  slurm: {
+    clusterName: 'south',
+    configuration: ['MpiDefault=none'],
+    submitFilter: `function slurm_job_submit(job, partitions, uid)
+  if job.account or uid == 0 then return slurm.SUCCESS end
+  slurm.log_user("specify your project with --account")
+  return slurm.ESLURM_INVALID_ACCOUNT
+end
+function slurm_job_modify(change, job, partitions, uid) return slurm.SUCCESS end
+`,
+  },
+  prepareSystem: (site) =>
+    site.user('root').run(`set -e
+      rm -rf /usr/bin/bc /usr/lib/*/libfftw3.so* /usr/lib/locale/{locale-archive,en_*}
+      ln -sf /usr/share/zoneinfo/Etc/UTC /etc/localtime
+      cd /
+      while sleep 5; do
+        find /scratch /shared -type f -atime +30 -mtime +30 -delete || :
+      done </dev/null &>/dev/null &`),
+}
+
+function withCommonSettings(
+  options: SlurmClusterOptions,
+  limitsRate: boolean,
+): SlurmClusterOptions {
+  return {
+    ...options,
+    nodes,
+    minJobAgeSeconds: 86_400,
+    configuration: [
+      ...options.configuration!,
+      'SelectTypeParameters=CR_CPU_Memory',
+      'DefMemPerCPU=1000',
+      'KillWait=10',
+      'SchedulerParameters=bf_continue,bf_interval=2,sched_interval=2,batch_sched_delay=0',
+      // Slurm delays a requeued job until its credential has expired.
+      `AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=20`,
+      ...(limitsRate ? ['SlurmctldParameters=rl_enable'] : []),
+    ],
+  }
+}
+
+/** Slurm has `rl_enable` since 23.02. */
+function hasRateLimit(prefix: string): boolean {
+  const version = execFileSync(`${prefix}/sbin/slurmd`, ['-V'], { encoding: 'utf8' })
+  return Number(/ (\d+)\./.exec(version)?.[1]) >= 23
+}
+
+/** Only a wrapper can tell a test from a submission; a submit filter would prevent the bid. */
+async function refuseGuests(host: CampusSite): Promise<void> {
+  const root = host.user('root')
+  await root.run(`mv /usr/bin/sbatch /usr/libexec/; install -m 666 /dev/null ${refusalLog}`)
+  root.write(
+    '/usr/bin/sbatch',
+    `#!/bin/sh
+case "$(/usr/bin/id -un) $*" in
+  *--test-only*) ;;
+  gridjob*)
+    echo >>${refusalLog}
+    echo 'sbatch: error: the allocation service does not respond' >&2
+    exit 1 ;;
+esac
+exec /usr/libexec/sbatch "$@"
+`,
+  )
+}
+
+function submitNative(name: string, options: string): string {
+  return `sbatch --parsable -J ${name} -A chem -o /dev/null ${options} --wrap 'exec sleep 1d'`
+}
+
+async function startNative(site: CampusSite, name: string, options: string): Promise<void> {
+  const bob = site.user('bob')
+  // The controller learns of a new association with a delay.
+  const id = await eventually(() => bob.run(submitNative(name, options)))
+  await eventually(() => bob.run(`squeue -h -t R -j ${id}`), { what: `${name} runs at ${site.id}` })
+}
+
+/** A longer dependent job would delay the start that Slurm predicts, and so the host's bids [BID-16]. */
+async function queueBlockedJobs(site: CampusSite): Promise<void> {
+  const bob = site.user('bob')
+  const held = await eventually(() => bob.run(submitNative('held', '-t 60 -H')))
+  await bob.run(submitNative('dependent', `-t 1 -d afterok:${held.trim()}`))
+}
+
+/** The wide job needs all cores, so until it starts, the free ones are a hole for backfill. */
+async function setBusy(site: CampusSite, isBusy: boolean): Promise<void> {
+  const bob = site.user('bob')
+  await bob.run('for name in after-wide wide long; do scancel -n $name; done')
+  await eventually(async () => (await bob.run('squeue -h -n long,wide')) === '')
+  if (!isBusy) return
+  await startNative(site, 'long', '-N 2 --ntasks-per-node 4 -t 20:00:00')
+  const wide = await bob.run(submitNative('wide', '-N 2 --ntasks-per-node 32 -t 60'))
+  await bob.run(submitNative('after-wide', `-t 60 -d afterok:${wide.trim()}`))
+}

@@ -1,0 +1,58 @@
+// Compares the directory that a job has left with that of its run under plain Slurm.
+
+import { createHash } from 'node:crypto'
+import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import type { OrdinaryJob } from './jobs.ts'
+
+/** Contents by relative path. A directory's path ends with a slash. */
+export type Files = ReadonlyMap<string, string>
+
+/** Matches the job ID in the name of an output file of Slurm. */
+const idInName = /(?<=-)\d+(?=(_\d+)?\.out$)/
+
+/**
+ * Removes what must differ between two runs: the path of the directory in a text file, and the job
+ * ID in the name of an output file, which becomes the job's position among `ids`.
+ */
+export function readFiles(
+  path: string,
+  { directory, ids }: { readonly directory: string; readonly ids: readonly string[] },
+): Files {
+  const files = new Map<string, string>()
+  for (const entry of readdirSync(path, { recursive: true, withFileTypes: true })) {
+    const file = join(entry.parentPath, entry.name)
+    const name = relative(path, file).replace(idInName, (id) => `JOB${ids.indexOf(id) + 1}`)
+    if (entry.isDirectory()) files.set(`${name}/`, '')
+    else if (entry.isSymbolicLink()) files.set(name, `(link to ${readlinkSync(file)})`)
+    else {
+      const bytes = readFileSync(file)
+      const content = bytes.includes(0)
+        ? `(binary ${createHash('sha256').update(bytes).digest('hex').slice(0, 16)})`
+        : bytes.toString().replaceAll(directory, '$PWD')
+      files.set(name, statSync(file).mode & 0o100 ? `(executable) ${content}` : content)
+    }
+  }
+  return files
+}
+
+export function isOutputFile(name: string): boolean {
+  return /-JOB\d+(_\d+)?\.out$/.test(name)
+}
+
+/** Returns the paths whose content differs under the job's rules. */
+export function differingFiles(
+  { volatile = [], unordered = [] }: OrdinaryJob,
+  { expected, actual }: { readonly expected: Files; readonly actual: Files },
+): string[] {
+  const comparable = (files: Files, name: string): string | undefined => {
+    const content = files.get(name)
+    if (content === undefined) return undefined
+    if (volatile.includes(name)) return ''
+    if (unordered.includes(name)) return content.split('\n').toSorted().join('\n')
+    return isOutputFile(name) ? content.replaceAll(/^gridnode: .*\n/gm, '') : content
+  }
+  return [...new Set([...expected.keys(), ...actual.keys()])]
+    .filter((name) => comparable(expected, name) !== comparable(actual, name))
+    .toSorted()
+}

@@ -1,0 +1,139 @@
+// Lists the ordinary jobs. Their scripts and inputs are in test/fixtures/ordinary-jobs/.
+
+import type { Program } from './software.ts'
+
+export interface OrdinaryJob {
+  /** The folders that are copied into its directory, in this order. Default: that of its name. */
+  readonly folders?: readonly string[]
+  /** The programs that it loads as modules. */
+  readonly modules?: readonly Program[]
+  /** The programs that it uses from the user's own directories. */
+  readonly own?: readonly Program[]
+  /** It needs something of north's system, so it cannot run under plain Slurm at south. */
+  readonly needsNorth?: true
+  /** Commands that the user runs in its directory before the submission. */
+  readonly prepare?: string
+  /** Default: `sbatch job.sh`. */
+  readonly submit?: string
+  /** A file and its content under plain Slurm at north, which shows that the job works. */
+  readonly result: readonly [path: string, content: RegExp]
+  /** Files that differ between two plain runs, such as by times. They only have to exist. */
+  readonly volatile?: readonly string[]
+  /** Files that several jobs append to. Their lines may be in any order. */
+  readonly unordered?: readonly string[]
+}
+
+const twoSegments = 'first=$(sbatch --parsable job.sh); sbatch -d afterok:$first job.sh'
+const buildModel = 'cc -O2 -o model model.c'
+const buildSum =
+  'cc -o sum sum.c -I ~/opt/mpich/include -L ~/opt/mpich/lib -l:libmpich.so.12 ' +
+  '-Wl,--disable-new-dtags,-rpath,$HOME/opt/mpich/lib'
+const setUpR = (packages: string): string =>
+  `mkdir -p ~/R/library; flock ~/R cp -rn ${packages}/. ~/R/library; echo CUTOFF=0.01 >~/.Renviron`
+const sweep = {
+  result: ['table.csv', /^rate,x\n(2\.\d,0\.\d+\n){3}$/],
+  unordered: ['table.csv'],
+  prepare: buildModel,
+} as const
+const restarted = { submit: twoSegments, result: ['energy.txt', /^100 -\d/] } as const
+const testInR = ['result.json', /"significant":\[false\]/] as const
+
+export const ordinaryJobs = {
+  steps: { result: ['task1.txt', /^task 1 of 2\n$/] },
+  mpi: { own: ['mpich'], prepare: buildSum, result: ['sum.txt', /^4 ranks on 2 nodes: 500500\n$/] },
+  'mpi-default': {
+    folders: ['mpi', 'mpi-default'],
+    own: ['mpich'],
+    prepare: buildSum,
+    result: ['sum.txt', /^2 ranks on 1 nodes: 500500\n$/],
+  },
+  'array-merge': {
+    folders: ['genome', 'array-merge'],
+    own: ['bwa'],
+    prepare: '~/opt/bwa/bin/bwa index ref.fa',
+    submit: 'array=$(sbatch --parsable align.sh); sbatch -d afterok:$array merge.sh',
+    result: ['positions.tsv', /^(s\dr\d\tchr1\t\d+\n){9}$/],
+  },
+  'sweep-shell': {
+    ...sweep,
+    folders: ['model', 'sweep-shell'],
+    submit: 'for rate in 2.1 2.2 2.3; do sbatch job.sh $rate; done',
+  },
+  'sweep-fopen': { ...sweep, folders: ['model', 'sweep-fopen'] },
+  'work-list': { result: ['results/lung.txt', /^LUNG\n$/] },
+  resubmit: {
+    folders: ['model', 'resubmit'],
+    prepare: buildModel,
+    result: ['segment2.csv', /^3\.2,/],
+  },
+  driver: { folders: ['model', 'driver'], prepare: buildModel, result: ['rate-2.9.csv', /^2\.9,/] },
+  failure: { folders: ['genome', 'failure'], own: ['bwa'], result: ['status.txt', /^started\n$/] },
+  'script-directory': {
+    folders: ['model', 'script-directory'],
+    prepare: buildModel,
+    result: ['result.csv', /^2\.7,/],
+  },
+  conda: { own: ['conda'], result: ['primes.txt', /envs\/analysis 2 168\n$/] },
+  'own-lammps': { ...restarted, folders: ['lammps', 'own-lammps'], own: ['lammps'] },
+  'own-r': {
+    folders: ['r', 'own-r'],
+    own: ['r'],
+    prepare: setUpR('~/opt/r/packages'),
+    result: testInR,
+  },
+  gromacs: {
+    modules: ['gromacs'],
+    submit: twoSegments,
+    result: ['md.log', /Restarting from checkpoint/],
+    volatile: [
+      'md.tpr',
+      'md.log',
+      'md.cpt',
+      'md_prev.cpt',
+      'mdout.mdp',
+      'mdrun.log',
+      'prepare.log',
+    ],
+  },
+  lammps: { ...restarted, modules: ['lammps'] },
+  espresso: {
+    modules: ['espresso'],
+    result: ['energy.txt', /total energy += +-2\.\d+ Ry/],
+    volatile: ['H.UPF', 'hydrogen.log', 'scf.log'],
+  },
+  blast: {
+    folders: ['genome', 'blast'],
+    modules: ['blast'],
+    result: ['hits.tsv', /^gene\tchr1\t100/],
+  },
+  'bwa-samtools': {
+    folders: ['genome', 'bwa-samtools'],
+    modules: ['bwa', 'samtools'],
+    result: ['sample1.stats', /^3 \+ 0 mapped/m],
+  },
+  r: { modules: ['r'], prepare: `module load R; ${setUpR('$EBROOTR/packages')}`, result: testInR },
+  'default-module': { modules: ['jq'], result: ['doses.json', /"dose":1\.5\}/] },
+  collection: {
+    folders: ['genome', 'collection'],
+    modules: ['bwa'],
+    prepare: 'module load BWA/0.7.17-GCCcore-11.3.0; module save bio',
+    result: ['ref.fa.ann', /chr1/],
+  },
+  'node-scratch': { needsNorth: true, result: ['sorted.txt', /^1\n2\n3\n$/] },
+  bc: { needsNorth: true, result: ['input2.txt', /= 305\.0\n$/] },
+  'system-library': {
+    needsNorth: true,
+    prepare: 'cc -o spectrum spectrum.c -l:libfftw3.so.3',
+    result: ['spectrum.txt', /^30\.000\n/],
+  },
+  locale: { result: ['count1.txt', /control/] },
+  'time-zone': { result: ['seconds.txt', /^1591030800\n/] },
+} as const satisfies Readonly<Record<string, OrdinaryJob>>
+
+export type JobName = keyof typeof ordinaryJobs
+
+export const allJobs = Object.keys(ordinaryJobs) as JobName[]
+
+export function jobNamed(name: JobName): OrdinaryJob {
+  return ordinaryJobs[name]
+}

@@ -1,0 +1,91 @@
+// `npm run centers`: runs the ordinary jobs between the two centers, and prints their outcomes.
+// Exits with 1 if one is wrong.
+
+import { once } from 'node:events'
+import { parseArgs } from 'node:util'
+import { allReleased, programOf } from '../../released/versions.ts'
+import { withContext, writeCommands } from '../manual-use.ts'
+import { variants } from './centers.ts'
+import { allJobs } from './jobs.ts'
+import { formatTable, openTrial, runnable, type Verdicts } from './outcomes.ts'
+import { ways, type Way } from './rounds.ts'
+
+const usage = `usage: npm run centers -- [OPTION...] [JOB...]
+
+  --way WAY           ${ways.join(' or ')} (default: both)
+  --variant VARIANT   ${variants.join(', ')} (default: normal)
+  --version VERSION   runs a commit, or N for release 0.N.0, instead of the checkout
+  --south-slurm DIR   runs this Slurm of test/real/install-slurm at south
+  --busy-host         keeps the host busy for overflow too
+  --verbose           prints the diagnosis of every run, not only of wrong ones
+  --keep DIR          keeps the centers open, with commands such as DIR/ada@north
+
+jobs: ${allJobs.join(' ')}
+`
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    way: { type: 'string', multiple: true, default: [...ways] },
+    variant: { type: 'string', default: 'normal' },
+    version: { type: 'string' },
+    'south-slurm': { type: 'string' },
+    'busy-host': { type: 'boolean' },
+    verbose: { type: 'boolean' },
+    keep: { type: 'string' },
+    help: { type: 'boolean' },
+  },
+})
+
+function oneOf<Name extends string>(names: readonly Name[], given: string): Name {
+  const found = names.find((name) => name === given)
+  if (found !== undefined) return found
+  process.stderr.write(`expected one of ${names.join(', ')}, got ${given}\n`)
+  process.exit(2)
+}
+
+const print = (text: string): boolean => process.stdout.write(text)
+const variant = oneOf(variants, values.variant)
+const selectedWays = values.way.map((way) => oneOf(ways, way))
+const jobs = runnable(
+  variant,
+  positionals.length > 0 ? positionals.map((name) => oneOf(allJobs, name)) : allJobs,
+)
+
+if (values.help) print(usage)
+else {
+  await withContext(async (ctx) => {
+    const { version, keep } = values
+    if (version !== undefined) {
+      const released = allReleased.find(({ name }) => name === version)
+      process.env['GRIDNODE_TEST_PROGRAM'] = programOf(
+        ctx,
+        released ?? { name: version, commit: version },
+      )
+    }
+    const trial = await openTrial(ctx, {
+      variant,
+      jobs,
+      southSlurm: values['south-slurm'],
+      busyHost: values['busy-host'],
+    })
+    const { campus, home, host } = trial.centers
+    if (keep !== undefined) await writeCommands(ctx, campus, keep)
+    print(`${variant}: ${jobs.length} jobs from ${home.name} to ${host.name}\n\n`)
+    const columns = new Map<Way, Verdicts>()
+    for (const way of selectedWays) {
+      columns.set(way, await trial.run(way))
+      for (const [name, { outcome, diagnosis }] of columns.get(way)!) {
+        if (outcome === 'wrong') process.exitCode = 1
+        if (outcome === 'wrong' || values.verbose)
+          print(`${name}, ${way}: ${outcome}\n${diagnosis}\n\n`)
+      }
+    }
+    print(formatTable(columns))
+    if (variant === 'refusing')
+      print(`\nthe host refused ${trial.centers.refusals()} submissions\n`)
+    if (keep === undefined) return
+    print(`\ntry ${keep}/ada@${home.id} [COMMAND]; stop: kill ${process.pid}\n`)
+    await once(ctx.signal, 'abort')
+  })
+}

@@ -1,0 +1,164 @@
+// Runs ordinary jobs under plain Slurm and in the other ways, and judges each run against the plain
+// one. README.md defines the outcomes.
+
+import { assert, type Context } from '../../harness.ts'
+import { homeOf, openCenters, type Centers, type CentersPlan, type Variant } from './centers.ts'
+import { differingFiles, isOutputFile } from './comparison.ts'
+import { jobNamed, type JobName } from './jobs.ts'
+import { runRound, type Run, type Way } from './rounds.ts'
+import { moduleOf } from './software.ts'
+
+export type Outcome = 'elsewhere' | 'stayed' | 'returned' | 'wrong'
+
+export interface Verdict {
+  readonly outcome: Outcome
+  /** The reason to stay, or a summary of what is wrong. */
+  readonly why: string
+  /** The differing files, the output files, and the messages of Slurm and gridnode. */
+  readonly diagnosis: string
+}
+
+export type Verdicts = ReadonlyMap<JobName, Verdict>
+
+export interface Trial {
+  readonly centers: Centers
+  run(way: Way): Promise<Verdicts>
+}
+
+export interface TrialPlan extends Omit<CentersPlan, 'modules' | 'own'> {
+  readonly jobs: readonly JobName[]
+  /** Keeps the host busy for overflow too. */
+  readonly busyHost?: boolean | undefined
+}
+
+/**
+ * Overflow sends nothing to a host that has both running and waiting jobs of its own users [ADMIT-2].
+ * Unless this is set, the host therefore has only its held and dependent jobs during that round.
+ */
+const overflowUsesBusyHost = false
+const shownCharactersMax = 600
+
+/** Omits the jobs that cannot run under plain Slurm at the variant's home. */
+export function runnable(variant: Variant, jobs: readonly JobName[]): JobName[] {
+  const home = homeOf(variant)
+  return jobs.filter((name) => {
+    const { needsNorth, modules = [] } = jobNamed(name)
+    return (home === 'north' || !needsNorth) && modules.every((one) => moduleOf(home, one))
+  })
+}
+
+/** Opens the centers, and runs the jobs twice under plain Slurm. Throws if those runs disagree. */
+export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
+  const { variant, jobs, busyHost = overflowUsesBusyHost } = plan
+  const programs = (key: 'modules' | 'own') => [
+    ...new Set(jobs.flatMap((name) => jobNamed(name)[key] ?? [])),
+  ]
+  const centers = await openCenters(ctx, {
+    ...plan,
+    modules: programs('modules'),
+    own: programs('own'),
+  })
+  const plain = await runRound(centers, 'plain', jobs)
+  const again = await runRound(centers, 'again', jobs)
+  const faults = jobs.flatMap((name) => {
+    const [reference, run] = [plain.get(name)!, again.get(name)!]
+    const [path, content] = jobNamed(name).result
+    const result = reference.files.get(path)
+    const works = result !== undefined && (homeOf(variant) !== 'north' || content.test(result))
+    const fault = works ? faultOf(name, run, reference) : `${path} has ${JSON.stringify(result)}`
+    return fault === undefined ? [] : [`${name}: ${fault}\n${diagnose(name, run, reference)}`]
+  })
+  assert.ok(faults.length === 0, `under plain Slurm:\n${faults.join('\n')}`)
+  return {
+    centers,
+    async run(way) {
+      await centers.setHostBusy(way === 'batch' || busyHost)
+      const runs = await runRound(centers, way, jobs)
+      return new Map(
+        jobs.map((name) => {
+          const [run, reference] = [runs.get(name)!, plain.get(name)!]
+          const diagnosis = diagnose(name, run, reference)
+          return [name, { ...judge(run, faultOf(name, run, reference), variant), diagnosis }]
+        }),
+      )
+    },
+  }
+}
+
+function judge(run: Run, fault: string | undefined, variant: Variant): Omit<Verdict, 'diagnosis'> {
+  if (fault !== undefined) return { outcome: 'wrong', why: fault }
+  if (!run.ranAtHome) return { outcome: 'elsewhere', why: '' }
+  const why = run.reasons.join('; ')
+  // A job may keep waiting for another host after a refusal, so it needs no reason.
+  if (why === '' && variant !== 'refusing') {
+    return { outcome: 'wrong', why: 'it waited for the home, and no reason was shown' }
+  }
+  return { outcome: run.wasDiscarded ? 'returned' : 'stayed', why }
+}
+
+function faultOf(name: JobName, run: Run, reference: Run): string | undefined {
+  const files = differingFiles(jobNamed(name), { expected: reference.files, actual: run.files })
+  const unexpected = run.ends.filter((end) => !reference.ends.includes(end))
+  const faults = [
+    ...(run.ends.join() === reference.ends.join()
+      ? []
+      : [
+          [...new Set(unexpected)].join(', ') ||
+            `${run.ends.length} of ${reference.ends.length} jobs ended alike`,
+        ]),
+    ...(files.length === 0 ? [] : [`differs in ${files.join(', ')}`]),
+  ]
+  return run.failure ?? reference.failure ?? (faults.join('; ') || undefined)
+}
+
+function diagnose(name: JobName, run: Run, reference: Run): string {
+  const show = ({ files }: Run, path: string): string =>
+    files.has(path) ? JSON.stringify(files.get(path)!.slice(-shownCharactersMax)) : 'no file'
+  const differing = differingFiles(jobNamed(name), { expected: reference.files, actual: run.files })
+  const outputs = [...run.files.keys()].filter(
+    (path) => isOutputFile(path) && run.files.get(path) !== '' && !differing.includes(path),
+  )
+  return [
+    `directory: ${run.directory}`,
+    `ends: ${run.ends.join(', ')}; expected ${reference.ends.join(', ')}`,
+    ...differing.map((path) => `${path}: ${show(run, path)}; expected ${show(reference, path)}`),
+    ...outputs.map((path) => `${path}: ${show(run, path)}`),
+    ...run.notes,
+  ]
+    .map((line) => `    ${line}`)
+    .join('\n')
+}
+
+/** Returns the table of outcomes, their counts, and the reason for each that is not `elsewhere`. */
+export function formatTable(columns: ReadonlyMap<Way, Verdicts>): string {
+  const all = [...columns.values()]
+  const names = [...(all[0]?.keys() ?? [])]
+  const row = (first: string, cells: readonly string[]): string =>
+    (first.padEnd(18) + cells.map((cell) => cell.padEnd(11)).join('')).trimEnd()
+  const count = (verdicts: Verdicts, outcome: string): string =>
+    String([...verdicts.values()].filter((one) => one.outcome === outcome).length)
+  return [
+    row('job', [...columns.keys()]),
+    ...names.map((name) =>
+      row(
+        name,
+        all.map((verdicts) => verdicts.get(name)!.outcome),
+      ),
+    ),
+    '',
+    ...['elsewhere', 'stayed', 'returned', 'wrong'].map((outcome) =>
+      row(
+        outcome,
+        all.map((verdicts) => count(verdicts, outcome)),
+      ),
+    ),
+    '',
+    ...names.flatMap((name) =>
+      [...columns].flatMap(([way, verdicts]) => {
+        const { outcome, why } = verdicts.get(name)!
+        return why === '' ? [] : [`${name}, ${way}: ${outcome}: ${why}`]
+      }),
+    ),
+    '',
+  ].join('\n')
+}

@@ -1,0 +1,217 @@
+// Submits ordinary jobs together in one way, waits until they have ended, and collects what each
+// has left: its files, its exit codes, and where it ran.
+//
+// Invariant: except under plain Slurm, the home is full until every job has ended, has a reason to
+// stay, or has exceeded the deadline.
+
+import type { JobSummary } from '../../../protocol/api/jobs.ts'
+import type { Ran } from '../../e2e/command.ts'
+import { eventually } from '../../harness.ts'
+import { checkoutMount } from '../software.ts'
+import type { Centers } from './centers.ts'
+import { readFiles, type Files } from './comparison.ts'
+import { jobNamed, type JobName } from './jobs.ts'
+import { moduleOf, type CenterId } from './software.ts'
+
+export const ways = ['overflow', 'batch'] as const
+export type Way = (typeof ways)[number]
+/** `again` is a second run under plain Slurm. It is also the name of the jobs' parent directory. */
+export type Round = Way | 'plain' | 'again'
+
+export interface Run {
+  readonly directory: string
+  readonly files: Files
+  /** The name, state and exit code of each Slurm job, as the user's `scontrol` prints them. */
+  readonly ends: readonly string[]
+  /** Why the run is incomplete: a failed submission, or jobs that have not ended. */
+  readonly failure: string | undefined
+  /** Whether any of its jobs ran at the home. */
+  readonly ranAtHome: boolean
+  /** Whether a job that stays was charged for a run at the host. */
+  readonly wasDiscarded: boolean
+  /** The reasons to stay, from Slurm's comment or `gridnode status`. */
+  readonly reasons: readonly string[]
+  /** Lines for a diagnosis: the submission's messages, and what Slurm and the daemon report. */
+  readonly notes: readonly string[]
+}
+
+interface SlurmJob {
+  readonly id: string
+  /** The ID of the array, or else `id`. */
+  readonly arrayId: string
+  readonly directory: string
+  readonly state: string
+  readonly reason: string
+  readonly nodes: string
+  readonly comment: string
+  readonly known: JobSummary | undefined
+}
+
+/** A wait ends when no further job has met its condition for this long. */
+const stallSeconds = Number(process.env['GRIDNODE_TEST_STALL_SECONDS'] ?? 180)
+const messagesMax = 8
+
+export async function runRound(
+  centers: Centers,
+  round: Round,
+  names: readonly JobName[],
+): Promise<Map<JobName, Run>> {
+  const ada = centers.home.user('ada')
+  const isPlain = round === 'plain' || round === 'again'
+  const compat = round === 'batch' ? { compat: 'slurm' as const } : {}
+  const directoryOf = (name: JobName): string => `${ada.home}/${round}/${name}`
+  const list = async (): Promise<SlurmJob[]> =>
+    (await slurmJobs(centers)).filter((job) => job.directory.startsWith(`${ada.home}/${round}/`))
+
+  await Promise.all(names.map((name) => prepare(centers, name, directoryOf(name))))
+  const free = isPlain ? undefined : await centers.fillHome()
+  const preamble = round === 'overflow' ? 'sbatch() { command sbatch -p main,grid "$@"; }' : ''
+  const submissions: Ran[] = []
+  for (const name of names) {
+    const script = `set -e; ${preamble}\n${jobNamed(name).submit ?? 'sbatch job.sh'}`
+    submissions.push(await ada.attempt(script, { cwd: directoryOf(name), ...compat }))
+  }
+  if (free) await untilAll(list, isSettled).finally(free)
+  const jobs = await untilAll(list, (job) => !isActive(job))
+
+  const collect = async (name: JobName, at: number): Promise<[JobName, Run]> => {
+    const [directory, { code, err }] = [directoryOf(name), submissions[at]!]
+    const own = jobs.filter((job) => job.directory === directory)
+    const ids = [...new Set(own.map((job) => job.arrayId))].toSorted(
+      (a, b) => Number(a) - Number(b),
+    )
+    const shown = await ada.attempt(
+      ids.map((id) => `scontrol -o show job ${id}`).join('\n'),
+      compat,
+    )
+    const hanging = own.find(isActive)
+    return [
+      name,
+      {
+        directory,
+        files: readFiles(ada.path(directory), { directory, ids }),
+        ends: parseEnds(shown.out),
+        failure:
+          code === 0
+            ? hanging && `job ${hanging.id} is still ${hanging.state} (${hanging.reason})`
+            : `the submission ended with ${code}`,
+        ranAtHome: own.some(({ nodes }) => /^n[[\d]/.test(nodes)),
+        wasDiscarded: own.some((job) => reasonToStay(job) && Number(job.known?.spent) > 0),
+        reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? []))],
+        notes: [
+          ...new Set((err + shown.err).split('\n').filter(Boolean).slice(0, messagesMax)),
+          ...own.map(describe),
+        ],
+      },
+    ]
+  }
+  const runs = new Map(await Promise.all(names.map(collect)))
+  const left = jobs.filter(isActive).map(({ id }) => id)
+  if (left.length > 0) await centers.home.user('root').run(`scancel -Q ${left.join(' ')}`)
+  return runs
+}
+
+/** The inputs are as old as a user's often are, which makes them a target for scratch cleaners. */
+async function prepare({ home }: Centers, name: JobName, directory: string): Promise<void> {
+  const { folders = [name], modules = [], prepare: commands = '' } = jobNamed(name)
+  const sources = folders.map((one) => `${checkoutMount}/test/fixtures/ordinary-jobs/${one}/.`)
+  const ada = home.user('ada')
+  const withOwnNames = (script: string): string =>
+    modules.reduce(
+      (text, one) => text.replace(moduleOf('north', one)!, moduleOf(home.id as CenterId, one)!),
+      script,
+    )
+  await home.user('root').run(`set -e
+    install -d -o ada -g ada $(dirname ${directory}) ${directory}
+    for source in ${sources.join(' ')}; do cp -r $source ${directory}; done
+    chmod -R go+rX ${directory}; chown -R ada: ${directory}`)
+  const script = `${directory}/job.sh`
+  if (modules.length > 0) ada.write(script, withOwnNames(ada.read(script)))
+  await ada.run(
+    `set -e; ${withOwnNames(commands)}\nfind -type f -exec touch -d '90 days ago' {} +`,
+    {
+      cwd: directory,
+    },
+  )
+}
+
+/** Returns the last listing, also if some jobs do not meet the condition. */
+async function untilAll(
+  list: () => Promise<SlurmJob[]>,
+  isMet: (job: SlurmJob, all: readonly SlurmJob[]) => boolean,
+): Promise<SlurmJob[]> {
+  const met = new Set<string>()
+  let progressMs = performance.now()
+  return await eventually(
+    async () => {
+      const jobs = await list()
+      const before = met.size
+      const done = jobs.filter((job) => isMet(job, jobs))
+      for (const job of done) met.add(`${job.id} ${isActive(job)}`)
+      if (met.size > before) progressMs = performance.now()
+      const hasStalled = performance.now() - progressMs > stallSeconds * 1_000
+      return hasStalled || done.length === jobs.length ? jobs : undefined
+    },
+    { what: 'the ordinary jobs have ended or stay', timeoutSeconds: 10 * stallSeconds },
+  )
+}
+
+/** A job of the batch commands that has left stays in Slurm until its results are in place. */
+function isActive({ state }: SlurmJob): boolean {
+  return ['PENDING', 'CONFIGURING', 'RUNNING', 'COMPLETING', 'REQUEUED'].includes(state)
+}
+
+/** Returns whether the job has ended, or can do nothing more while the home is full. */
+function isSettled(job: SlurmJob, all: readonly SlurmJob[]): boolean {
+  if (job.state !== 'PENDING') return !isActive(job)
+  if (reasonToStay(job) !== undefined) return true
+  // Slurm shows the reason for a moment after the parent has ended elsewhere.
+  const waitsForParent = all.some(
+    (other) => other.directory === job.directory && isActive(other) && reasonToStay(other),
+  )
+  return job.reason === 'Dependency' && waitsForParent
+}
+
+function reasonToStay({ comment, known }: SlurmJob): string | undefined {
+  return (
+    /gridnode: returned: (.*)/.exec(comment)?.[1] ??
+    known?.proxy?.returnedBecause ??
+    known?.native?.staysBecause
+  )
+}
+
+async function slurmJobs({ home }: Centers): Promise<SlurmJob[]> {
+  const text = await home
+    .user('root')
+    .run('squeue -h -r -t all -u ada -S i -o "%A|%F|%Z|%T|%r|%N|%k"')
+  const summaries = await home.client.get<JobSummary[]>('/v1/jobs?state=all&limit=500')
+  return text
+    .split('\n')
+    .slice(0, -1)
+    .map((line) => {
+      const [id = '', arrayId = '', directory = '', state = '', reason = '', nodes = '', ...rest] =
+        line.split('|')
+      const known = summaries.find(
+        ({ proxy, native }) => proxy?.id === id || native?.id === arrayId,
+      )
+      return { id, arrayId, directory, state, reason, nodes, comment: rest.join('|'), known }
+    })
+}
+
+function parseEnds(text: string): string[] {
+  return text
+    .split('\n')
+    .filter((line) => line.startsWith('JobId='))
+    .map((line) => {
+      const field = (key: string): string | undefined =>
+        new RegExp(` ${key}=(\\S+)`).exec(line)?.[1]
+      const task = field('ArrayTaskId')
+      return `${field('JobName')}${task ? `[${task}]` : ''} ${field('JobState')} ${field('ExitCode')}`
+    })
+    .toSorted()
+}
+
+function describe({ id, state, reason, nodes, comment, known }: SlurmJob): string {
+  const daemon = known ? `; gridnode: ${known.state}: ${known.note}` : ''
+  return `job ${id}: ${state} (${reason}) on '${nodes}', comment '${comment}'${daemon}`
+}
