@@ -12,7 +12,7 @@ export type SchedulerPlan =
 
 const directory = '/var/spool/scheduler'
 
-/** A compute node has its own name and /tmp, and neither gridnode nor its data directory. */
+/** A compute node has its own name, /tmp and shared memory, and neither gridnode nor its data directory. */
 const bootNode = `set -e
   hostname "$0"
   mkdir -p "/local/$0" && chmod 1777 "/local/$0" && mount --bind "/local/$0" /tmp
@@ -25,7 +25,7 @@ async function startSlurm(options: SlurmClusterOptions): Promise<void> {
     ...node,
     host: {
       address: `127.0.1.${index + 1}`,
-      within: ['unshare', '--mount', '--uts', 'sh', '-c', bootNode, node.name],
+      within: ['unshare', '--mount', '--uts', '--ipc', 'sh', '-c', bootNode, node.name],
     },
   }))
   for (const { name, host } of nodes) appendFileSync('/etc/hosts', `${host.address} ${name}\n`)
