@@ -28,8 +28,9 @@ const buildModel = 'cc -O2 -o model model.c'
 const buildSum =
   'cc -o sum sum.c -I ~/opt/mpich/include -L ~/opt/mpich/lib -l:libmpich.so.12 ' +
   '-Wl,--disable-new-dtags,-rpath,$HOME/opt/mpich/lib'
-const setUpR = (packages: string): string =>
-  `mkdir -p ~/R/library; flock ~/R cp -rn ${packages}/. ~/R/library; echo CUTOFF=0.01 >~/.Renviron`
+const setUpR = (root: string): string =>
+  `library=$(${root}/bin/R --no-echo -e 'cat(path.expand(Sys.getenv("R_LIBS_USER")))')
+  mkdir -p $library; flock ~/R cp -rn ${root}/packages/. $library; echo CUTOFF=0.01 >~/.Renviron`
 const sweep = {
   result: ['table.csv', /^rate,x\n(2\.\d,0\.\d+\n){3}$/],
   unordered: ['table.csv'],
@@ -78,7 +79,7 @@ export const ordinaryJobs = {
   'own-r': {
     folders: ['r', 'own-r'],
     own: ['r'],
-    prepare: setUpR('~/opt/r/packages'),
+    prepare: setUpR('~/opt/r'),
     result: testInR,
   },
   gromacs: {
@@ -111,7 +112,7 @@ export const ordinaryJobs = {
     modules: ['bwa', 'samtools'],
     result: ['sample1.stats', /^3 \+ 0 mapped/m],
   },
-  r: { modules: ['r'], prepare: `module load R; ${setUpR('$EBROOTR/packages')}`, result: testInR },
+  r: { modules: ['r'], prepare: `module load R; ${setUpR('$EBROOTR')}`, result: testInR },
   'default-module': { modules: ['jq'], result: ['doses.json', /"dose":1\.5\}/] },
   collection: {
     folders: ['genome', 'collection'],

@@ -71,7 +71,10 @@ export async function runRound(
     const script = `set -e; ${preamble}\n${jobNamed(name).submit ?? 'sbatch job.sh'}`
     submissions.push(await ada.attempt(script, { cwd: directoryOf(name), ...compat }))
   }
-  if (free) await untilAll(list, isSettled).finally(free)
+  if (free) {
+    await untilAll(list, isSettled)
+    await free()
+  }
   const jobs = await untilAll(list, (job) => !isActive(job))
 
   const collect = async (name: JobName, at: number): Promise<[JobName, Run]> => {
