@@ -25,9 +25,7 @@ export interface OrdinaryJob {
 
 const twoSegments = 'first=$(sbatch --parsable job.sh); sbatch -d afterok:$first job.sh'
 const buildModel = 'cc -O2 -o model model.c'
-const buildSum =
-  'cc -o sum sum.c -I ~/opt/mpich/include -L ~/opt/mpich/lib -l:libmpich.so.12 ' +
-  '-Wl,--disable-new-dtags,-rpath,$HOME/opt/mpich/lib'
+const buildSum = 'MPICH_CC=cc ~/opt/mpich/bin/mpicc -o sum sum.c'
 const setUpR = (root: string): string =>
   `library=$(${root}/bin/R --no-echo -e 'cat(path.expand(Sys.getenv("R_LIBS_USER")))')
   mkdir -p $library; flock ~/R cp -rn ${root}/packages/. $library; echo CUTOFF=0.01 >~/.Renviron`
