@@ -94,6 +94,7 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
     inPlace: true,
   })
   const [home, host] = [campus.site(homeId), campus.site(hostId)]
+  await associateJobAccounts(campus.site('north'))
   if (variant === 'refusing') await refuseGuests(host)
   await installOwnPrograms(home, own)
   await setUpOverflow(home)
@@ -158,7 +159,6 @@ echo "export OMP_NUM_THREADS=\${SLURM_CPUS_PER_TASK:-1}"
     site.user('root').run(`set -e
       sacctmgr -i add account chem,guests
       sacctmgr -i add user ada,bob account=chem
-      sacctmgr -i add user gridnode,gridjob1,gridjob2,gridjob3,gridjob4 account=guests
       sacctmgr -i modify qos normal set MaxWall=1-0 MaxJobsPerUser=100 MaxSubmitJobsPerUser=500 \\
         MaxTRESPerUser=cpu=128`),
 }
@@ -211,6 +211,13 @@ function withCommonSettings(
 function hasRateLimit(prefix: string): boolean {
   const version = execFileSync(`${prefix}/sbin/slurmd`, ['-V'], { encoding: 'utf8' })
   return Number(/ (\d+)\./.exec(version)?.[1]) >= 23
+}
+
+/** The controller looks up a user's ID when the association is added, so the account must exist. */
+async function associateJobAccounts(site: CampusSite): Promise<void> {
+  const root = site.user('root')
+  await root.run('sacctmgr -i add user gridjob1,gridjob2,gridjob3,gridjob4 account=guests')
+  await eventually(() => root.run('sudo -u gridjob4 sbatch --test-only -t 1 --wrap true 2>&1'))
 }
 
 /** Only a wrapper can tell a test from a submission; a submit filter would prevent the bid. */
