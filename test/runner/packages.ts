@@ -4,7 +4,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
-/** Debian 12 packages, except for `htcondor` and `data-tools`, which have scripts in test/real/. */
+/** Debian 12 packages, except for the last four, for which .ci/run runs scripts. */
 const mentions: Readonly<Record<string, RegExp>> = {
   'slurmdbd mariadb-server': /accounting: true/,
   'user-mode-linux': /linux\.uml/,
@@ -17,6 +17,8 @@ const mentions: Readonly<Record<string, RegExp>> = {
   rpm: /rpmbuild|'rpm'/,
   htcondor: /GRIDNODE_TEST_HTCONDOR_PREFIX/,
   'data-tools': /GRIDNODE_TEST_DATA_TOOLS_PREFIX/,
+  'center-basics': /GRIDNODE_TEST_CENTERS_PREFIX/,
+  'center-applications': /outcomeSuite\(.*allJobs\)/,
 }
 /** These directories mention programs without running them. */
 const ignored = /^test\/(runner|fakes|fuzz|protocol|cli\/compat\/slurm)\//

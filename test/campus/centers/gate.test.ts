@@ -1,0 +1,6 @@
+// Sends three cheap ordinary jobs from one Slurm center to the other.
+// tier: gate
+
+import { outcomeSuite } from './outcome-suite.ts'
+
+outcomeSuite('centers: three ordinary jobs', 'normal', ['mpi', 'array-merge', 'sweep-shell'])
