@@ -1,20 +1,29 @@
 // Recognizes a result to which the task has only appended, and appends the same bytes to the local
-// file. Tasks and jobs that append to one file therefore lose no line.
+// file. Tasks and jobs that append to one file therefore lose no line, even if they hold it open.
 //
 // Invariant: the decision does not depend on what an interrupted attempt has already appended, so a
 // retry reaches the receipt of append-output.ts.
 
-import { createReadStream, utimesSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  createReadStream,
+  openSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+  type Stats,
+} from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { isAppend } from '../../protocol/rules/jobs/redirections.ts'
 import { setMode } from '../base/file-modes.ts'
+import { attempt } from '../submit/local-paths.ts'
 import { digestOf, readHashes } from '../submit/share/file-hashes.ts'
-import { appendOutput } from './append-output.ts'
+import { appendOutput, readReceipt, writeReceipt } from './append-output.ts'
 import type { ResultFile } from './download-results.ts'
 import type { Merge } from './merge-state.ts'
-import { openRecords } from './records.ts'
 import { statusOf } from './result-paths.ts'
-import type { SentFile } from './tree-entries.ts'
+import { requireUnchanged, type SentFile } from './tree-entries.ts'
 
 /** Appends once, and leaves the file with this mode. */
 export type AppendResult = (mode: number) => Promise<void>
@@ -27,29 +36,64 @@ interface Candidate {
   readonly target: string
 }
 
+const holeBytesMax = 64 * 1024 * 1024
 const headBytes = 64 * 1024
 const searchedBytesMax = 64 * 1024 * 1024
 
 /** Returns the function that appends, or undefined if the task did not append to the file. */
 export async function planAppend(
-  { context, record, task, outputFiles }: Merge,
+  merge: Merge,
   candidate: Candidate,
 ): Promise<AppendResult | undefined> {
   const { file, before, part, target } = candidate
   // A step may write to the job's output file by its name, as submitit's `srun --output` does.
-  const isJoined = outputFiles.includes(target) && (statusOf(target)?.isFile() ?? false)
+  const isJoined = merge.outputFiles.includes(target) && (statusOf(target)?.isFile() ?? false)
   if (isJoined && (await repeatsOutput(candidate))) return async () => undefined
-  if (!isJoined && !(await isAppended(candidate))) return undefined
+  if (!isJoined && !(await isAppended(merge, candidate))) return undefined
   const isReplaced = isJoined && !(before && (await startsWith(part, before)))
+  return appender(merge, candidate, { kept: isReplaced ? 0 : before?.sizeBytes })
+}
+
+/**
+ * Returns the function that extends a local file that is as it was sent, if the result starts with it.
+ * The file keeps its inode, because a program on another node may have it open.
+ */
+export async function planExtension(
+  merge: Merge,
+  candidate: Candidate,
+): Promise<AppendResult | undefined> {
+  const { file, before, part, target } = candidate
+  const local = merge.local(file.path)
+  // The task may have replaced the file, which would not change its other hard links.
+  if (!before || !local?.status.isFile() || local.status.nlink > 1) return undefined
+  if (!(await isExtension(candidate)) || isSparse(statSync(part))) return undefined
+  // A running program cannot be opened for writing.
+  if (!attempt(() => (closeSync(openSync(target, 'r+')), true))) return undefined
+  const append = appender(merge, candidate, { kept: before.sizeBytes, isOnlyChange: true })
+  return (mode) => {
+    requireUnchanged(target, local)
+    return append(mode)
+  }
+}
+
+/** @param kept the length of the start of the result that the local file already has */
+function appender(
+  merge: Merge,
+  candidate: Candidate,
+  { kept, isOnlyChange }: { readonly kept: number | undefined; readonly isOnlyChange?: true },
+): AppendResult {
+  const { records, record, task } = merge
+  const { file, part, target } = candidate
   return async (mode) => {
     const local = statusOf(target)
-    const kept = isReplaced ? 0 : before?.sizeBytes
-    const start = kept || (local?.size ? await repeatedHeaderBytes(candidate) : 0)
+    const start =
+      kept || (local?.size && file.redirection === 'header' ? await headerBytes(candidate) : 0)
+    if (!isStated(file)) writeReceipt(records, decisionKey(merge, file), '')
     if (!local) writeFileSync(target, '', { flag: 'a', mode: mode | 0o200 })
     // The task may have made the file read-only after it wrote to it.
     setMode(target, mode | 0o200)
     const append = { record, task, key: JSON.stringify([file.path, file.digest]), target }
-    await appendOutput(openRecords(context.terminal), append, async (handle) => {
+    await appendOutput(records, append, async (handle) => {
       for await (const block of createReadStream(part, { start })) {
         await handle.writeFile(block as Buffer)
       }
@@ -57,9 +101,24 @@ export async function planAppend(
     setMode(target, mode)
     // The file must not become newer than the results that the task derived from it.
     if (file.modifiedEpochUs === undefined || (local && local.uid !== process.getuid?.())) return
-    const time = utimeOf(Math.max(file.modifiedEpochUs, Math.round((local?.mtimeMs ?? 0) * 1_000)))
+    const localEpochUs = isOnlyChange ? 0 : Math.round((local?.mtimeMs ?? 0) * 1_000)
+    const time = utimeOf(Math.max(file.modifiedEpochUs, localEpochUs))
     utimesSync(target, time, time)
   }
+}
+
+/** Marks an append that was decided from the content of the local file, which it changes. */
+function decisionKey({ record, task }: Merge, { path, digest }: ResultFile) {
+  return { record, task, key: JSON.stringify(['appends', path, digest]) }
+}
+
+function isStated({ redirection }: ResultFile): boolean {
+  return redirection === 'append' || redirection === 'header'
+}
+
+/** Appending would fill the holes. */
+function isSparse({ size, blocks }: Stats): boolean {
+  return size - 512 * blocks > holeBytesMax
 }
 
 /** `tee FILE` writes the same bytes to the file and to the stream, and they overwrite each other. */
@@ -71,12 +130,20 @@ async function repeatsOutput({ file, part, target }: Candidate): Promise<boolean
 }
 
 /** Content is no evidence: a file that a task has rewritten may also start with its old version. */
-async function isAppended({ file, before, part, target }: Candidate): Promise<boolean> {
-  if (file.redirection !== 'append' && file.redirection !== 'header') return false
+async function isAppended(merge: Merge, candidate: Candidate): Promise<boolean> {
+  const { file, before, target } = candidate
   const local = statusOf(target)
   if (local ? !local.isFile() : before) return false
-  if (!before) return true
-  return file.sizeBytes > (before.sizeBytes ?? Infinity) && startsWith(part, before)
+  const isBegun = (): boolean => readReceipt(merge.records, decisionKey(merge, file)) !== undefined
+  if (!isAppend(file.redirection) && !(local && isBegun())) return false
+  if (before && !(await isExtension(candidate))) return false
+  if (isStated(file) || !local?.size || before?.sizeBytes || isBegun()) return true
+  // The record does not show whether a repeated first line is a header or a result.
+  return [0, file.sizeBytes].includes(await headerBytes(candidate))
+}
+
+async function isExtension({ file, before, part }: Candidate): Promise<boolean> {
+  return file.sizeBytes > (before?.sizeBytes ?? Infinity) && startsWith(part, before!)
 }
 
 async function startsWith(
@@ -88,8 +155,7 @@ async function startsWith(
 }
 
 /** Every task found the file missing and wrote its header, which only the first one would have. */
-async function repeatedHeaderBytes({ file, part, target }: Candidate): Promise<number> {
-  if (file.redirection !== 'header') return 0
+async function headerBytes({ part, target }: Candidate): Promise<number> {
   const [own, local] = [await readHead(part), await readHead(target)]
   const length = own.indexOf(0x0a) + 1
   return own.subarray(0, length).equals(local.subarray(0, length)) ? length : 0

@@ -1,7 +1,7 @@
 // Applies the planned steps of a merge to the local directory.
 //
-// Invariants: an entry is in the undo log before it is replaced. An entry appears atomically.
-// Files appear last, in the order in which the task wrote them.
+// Invariants: an entry is in the undo log before it is replaced. An entry appears atomically,
+// unless it only grows. Files appear last, in the order in which the task wrote them.
 
 import {
   constants,

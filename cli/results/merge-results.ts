@@ -14,6 +14,7 @@ import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
 import { reasonLines, type Merge, type MergeTask } from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
+import { openRecords } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
 import {
@@ -60,6 +61,7 @@ export async function mergeResults(
     ),
     sent: given,
     returned: versions.returned,
+    records: openRecords(task.context.terminal),
     local: openLocalTree(task.share),
     undo: openUndoLog(task, created),
     wholeDirectories: new Map(),
@@ -117,7 +119,8 @@ async function besideKeptJournals(
   const steps: Step[] = []
   for (const one of planned) {
     const step =
-      one.action === 'write' && hasRemovedJournal(merge, one.path)
+      (one.action === 'write' || (one.action === 'append' && one.isExtension)) &&
+      hasRemovedJournal(merge, one.path)
         ? await planConflictCopy(merge, one, 'has a journal that was not deleted')
         : one
     if (step) steps.push(step)

@@ -5,7 +5,7 @@ import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { protectionOf } from '../submit/share/share.ts'
 import type { ResultFile, TaskSource } from './download-results.ts'
-import type { JobRecord } from './records.ts'
+import type { JobRecord, Records } from './records.ts'
 import { localPath } from './result-paths.ts'
 import type { Entries, LocalTree } from './tree-entries.ts'
 import type { UndoLog } from './undo-log.ts'
@@ -26,6 +26,7 @@ export interface Merge extends MergeTask {
   readonly tree: ResultTree
   readonly sent: Entries
   readonly returned: Entries<ResultFile>
+  readonly records: Records
   readonly local: LocalTree
   readonly undo: UndoLog
   /** For the directories that new links lead to: whether all of their files were sent. */

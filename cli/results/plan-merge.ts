@@ -9,7 +9,7 @@ import { basename, dirname } from 'node:path'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { linesDigestOf } from '../../protocol/rules/jobs/redirections.ts'
 import { readableEntries } from '../submit/share/select-files.ts'
-import { planAppend, type AppendResult } from './append-results.ts'
+import { planAppend, planExtension, type AppendResult } from './append-results.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
@@ -22,7 +22,7 @@ import { fileOf, isAsSent, isSame, type Change, type LocalEntry } from './tree-e
  */
 export type Step = Change & { readonly origin?: string } & (
     | { readonly action: 'keep' | 'write' | 'defer' }
-    | { readonly action: 'append'; readonly append: AppendResult }
+    | { readonly action: 'append'; readonly append: AppendResult; readonly isExtension?: true }
   )
 
 type Verdict = Step | (Change & { readonly action: 'conflict'; readonly problem: string })
@@ -56,11 +56,16 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
   const { path, before, after } = change
   const local = merge.local(path)
   const target = safePath(merge.share, path)
-  if (after.kind === 'file' && target !== undefined && (!before || before.kind === 'file')) {
-    const part = await downloads.partOf(after.file)
-    const append = await planAppend(merge, { ...after, before: fileOf(before), part, target })
-    if (append) return { ...change, action: 'append', append }
+  const isFile =
+    after.kind === 'file' && target !== undefined && (!before || before.kind === 'file')
+  const candidate = isFile && {
+    ...after,
+    before: fileOf(before),
+    part: await downloads.partOf(after.file),
+    target,
   }
+  const append = candidate && (await planAppend(merge, candidate))
+  if (append) return { ...change, action: 'append', append }
   if (await isSame(local, after)) return { ...change, action: 'keep' }
   const conflict = (problem: string): Verdict => ({ ...change, action: 'conflict', problem })
   if (!local && before?.kind === 'file' && after.kind === 'file') {
@@ -75,6 +80,9 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
     )
   }
   if (await isInUse(merge, path)) return conflict('is in use by another program')
+  const extend =
+    candidate && (await isSame(local, before)) && (await planExtension(merge, candidate))
+  if (extend) return { ...change, action: 'append', append: extend, isExtension: true }
   return { ...change, action: local?.status.isDirectory() ? 'defer' : 'write' }
 }
 

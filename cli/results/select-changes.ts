@@ -8,6 +8,7 @@ import {
   linkDestination,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
+import { isAppend } from '../../protocol/rules/jobs/redirections.ts'
 import { isInside, isRootPath, treePathOf } from '../../protocol/rules/jobs/roots.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
@@ -61,7 +62,7 @@ function existsLocally({ share, sent }: Merge, directory: string): boolean {
 async function isRewrittenOverChange(merge: Merge, { path, before, after }: Change) {
   const file = fileOf(after)
   if (!file || !merge.tree.changes || !isNewer(file, fileOf(before))) return false
-  if (file.redirection === 'append' || file.redirection === 'header') return false
+  if (isAppend(file.redirection)) return false
   if (protectionAt(merge, path)) return false
   return tryPath(merge.unapplied, path, async () => {
     const local = merge.local(path)

@@ -6,7 +6,11 @@
 
 import type { JoinedFile, TaskFiles } from '../../protocol/rules/jobs/inherit.ts'
 import { chunksOf, type Manifest, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import type { Redirection, Redirections } from '../../protocol/rules/jobs/redirections.ts'
+import {
+  isAppend,
+  type AppendEvidence,
+  type Redirections,
+} from '../../protocol/rules/jobs/redirections.ts'
 import { hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile } from '../staging/generated-file.ts'
@@ -29,7 +33,7 @@ interface Versions {
   readonly sent: ManifestFile | undefined
   readonly given: ManifestFile | undefined
   readonly left: ManifestFile
-  readonly redirection: Redirection | undefined
+  readonly redirection: AppendEvidence | undefined
 }
 
 /** Files are joined in memory. */
@@ -109,15 +113,14 @@ async function isStored(store: ChunkStore, files: readonly ManifestFile[]): Prom
   return (await store.missing(chunksOf({ files, directories: [] }))).size === 0
 }
 
-/** Returns undefined unless the scripts show that every change to the file is an append. */
+/** Returns undefined unless the scripts or records show that every change to the file is an append. */
 async function joinedText(
   store: ChunkStore,
   own: ManifestFile | undefined,
   all: readonly Versions[],
 ): Promise<string | undefined> {
   const changed = all.filter(({ given, left }) => !isSame(given, left))
-  const isStated = ({ redirection }: Versions): boolean =>
-    redirection === 'append' || redirection === 'header'
+  const isStated = ({ redirection }: Versions): boolean => isAppend(redirection)
   const mayAppend = (one: Versions): boolean =>
     isStated(one) && (!one.given || one.left.sizeBytes > one.given.sizeBytes)
   // A version that a task only passes on needs no evidence if another task has appended to it.
@@ -150,8 +153,12 @@ async function joinedText(
       const left = await textOf(store, one.left)
       if (!left.startsWith(given)) return undefined
       let start = given.length
-      const header = one.redirection === 'header' ? left.slice(0, left.indexOf('\n') + 1) : ''
-      if (given === '' && headers.has(header)) start = header.length
+      const header = one.redirection === 'append' ? '' : left.slice(0, left.indexOf('\n') + 1)
+      if (given === '' && header !== '' && headers.has(header)) {
+        if (one.redirection === 'header') start = header.length
+        // The record does not show whether the repeated line is a header or a result.
+        else if (left !== header) return undefined
+      }
       if (given === '') headers.add(header)
       // A slice would keep the entire version in memory.
       pieces.push(Buffer.from(left.slice(start), 'latin1').toString('latin1'))

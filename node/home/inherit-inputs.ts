@@ -14,6 +14,7 @@ import {
 } from '../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
+import { taskKey } from '../../protocol/machine/model/tables.ts'
 import {
   decodeDataList,
   encodeDataList,
@@ -25,6 +26,7 @@ import {
   withoutDataDirectory,
   withPlaceholders,
 } from '../../protocol/rules/jobs/data/inherited-sources.ts'
+import { asksForLookups, type Lookup } from '../../protocol/rules/jobs/data/lookups.ts'
 import { withoutPaths } from '../../protocol/rules/jobs/data/replaceable-inputs.ts'
 import { inheritedListPath, type SourceEntry } from '../../protocol/rules/jobs/data/uploads.ts'
 import { openInheritance, type Past, type TaskFiles } from '../../protocol/rules/jobs/inherit.ts'
@@ -45,7 +47,7 @@ import {
   parseOutputPatterns,
   type OutputPattern,
 } from '../../protocol/rules/jobs/output-patterns.ts'
-import type { Redirections } from '../../protocol/rules/jobs/redirections.ts'
+import { withRecordedAppends, type Redirections } from '../../protocol/rules/jobs/redirections.ts'
 import { rebased } from '../../protocol/rules/jobs/roots.ts'
 import { createdDirectories } from '../../protocol/scripts/shell/created-directories.ts'
 import { get, viewOf } from '../loop/tables.ts'
@@ -66,6 +68,7 @@ import {
 import { inheritedSources, uploadsOf } from './inherited-sources.ts'
 import { loadPieces } from './job-pieces.ts'
 import { withoutReplacedInputs } from './replace-inputs.ts'
+import { storedLookups } from './stored-results.ts'
 
 type MergeInputs = Extract<Effect, { kind: 'mergeInputs' }>
 
@@ -91,7 +94,7 @@ export async function mergeInputs(
     const sent = await trees.of(parseHash(document.inputs) ?? '')
     const [inheritance, appends] = [openInheritance(), openAppends(store)]
     const scripts = new Map<string, readonly [Redirections | undefined, Redirections]>()
-    const add = (taskFiles: TaskFiles): void => {
+    const add = (taskFiles: TaskFiles, lookups: readonly Lookup[] = []): void => {
       if (!scripts.has(taskFiles.job)) {
         const parent = get(loop.tables, 'jobNotes', taskFiles.job)?.document
         scripts.set(taskFiles.job, [
@@ -100,7 +103,8 @@ export async function mergeInputs(
         ])
       }
       inheritance.add(taskFiles)
-      appends.add(taskFiles, ...scripts.get(taskFiles.job)!)
+      const [stated, earlier] = scripts.get(taskFiles.job)!
+      appends.add(taskFiles, withRecordedAppends(stated, lookups, document.seen_at ?? ''), earlier)
     }
     if (previous !== undefined) {
       const previousInputs = await trees.merged(previous)
@@ -132,18 +136,24 @@ export async function mergeInputs(
       )
       // [INHERIT-10]
       const omits = created.size > 0 && parent && returnsUnrequestedFiles(parent)
-      add({
-        job: one.job,
-        number: get(loop.tables, 'jobs', one.job)?.number,
-        ...inheritedFrom(loop.tables, one),
-        sent: moved(await trees.of(one.sent)),
-        given: moved(
-          await (one.given === one.sent || !isMerged(loop.tables, one)
-            ? trees.of(one.given)
-            : trees.merged(one.given)),
-        ),
-        left: omits ? withoutPaths(results, created) : results,
-      })
+      const task = get(loop.tables, 'homeTasks', taskKey(one.job, one.task))
+      const isRecorded = task && parent && asksForLookups(parent) && sharesPaths(parent, document)
+      const lookups = isRecorded ? await storedLookups(store, task) : undefined
+      add(
+        {
+          job: one.job,
+          number: get(loop.tables, 'jobs', one.job)?.number,
+          ...inheritedFrom(loop.tables, one),
+          sent: moved(await trees.of(one.sent)),
+          given: moved(
+            await (one.given === one.sent || !isMerged(loop.tables, one)
+              ? trees.of(one.given)
+              : trees.merged(one.given)),
+          ),
+          left: omits ? withoutPaths(results, created) : results,
+        },
+        lookups?.entries,
+      )
     }
     const { kept, past: replaced } = withoutReplacedInputs(document, sent, inheritance)
     const merged = inheritance.over(kept, await appends.over(kept))

@@ -3,7 +3,7 @@
 import type { Lookup } from '../rules/jobs/data/lookups.ts'
 import type { Uploads } from '../rules/jobs/data/upload-text.ts'
 import type { DirectoryMode, ManifestLink } from '../rules/jobs/file-attributes.ts'
-import type { Redirection } from '../rules/jobs/redirections.ts'
+import type { AppendEvidence } from '../rules/jobs/redirections.ts'
 import type { Unreturned } from '../rules/jobs/unreturned.ts'
 import type { Wait } from '../rules/jobs/wait-reason.ts'
 import type { JobSummary, Scheduling, TaskRow } from './jobs.ts'
@@ -89,8 +89,8 @@ export interface ResultTree {
     readonly changedEpochUs?: number
     readonly mode?: number
     readonly isReadDenied?: true
-    /** How the job script writes to the file, if it names it. */
-    readonly redirection?: Redirection
+    /** How the task writes to the file, if its script or its record shows that. */
+    readonly redirection?: AppendEvidence
     /** For a changed file that the task inherited: `linesDigestOf` the version in `given`. */
     readonly givenLines?: string
   }[]

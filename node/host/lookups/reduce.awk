@@ -69,10 +69,30 @@ function watch(path,  name) {
   if (index(watched, ",/" name ",")) note("read", path)
 }
 
+# A file of this name is changed otherwise than by appending [INHERIT-7].
+function rewrite(name) {
+  sub(/.*\//, "", name)
+  if (name in appended) note("rewritten", "/" name)
+  else if (writes < 20000 && !(name in written)) { written[name] = 1; writes++ }
+}
+
+# What is appended to a file that the task has read may depend on its content.
+function append(path,  name) {
+  name = path
+  sub(/.*\//, "", name)
+  if ((path in read) || (name in written) || reads >= 20000 || writes >= 20000) return rewrite(name)
+  if (count["appended"] >= 1024) return
+  appended[name] = 1
+  note("appended", path)
+}
+
 # Tasks that read a file and then rewrite it would see each other's changes on a shared file system.
 function use(flags,  path) {
   if (index(watched, "/") && flags !~ /O_(WRONLY|TRUNC|DIRECTORY)/) watch(opened())
-  if (flags ~ /O_(APPEND|DIRECTORY|PATH|EXCL)/ || (path = opened()) == "" || path ~ unshared) return
+  if (flags ~ /O_(DIRECTORY|PATH)/ || (path = opened()) == "" || path ~ unshared) return
+  if (flags ~ /O_APPEND/ && flags !~ /O_(RDONLY|RDWR|TRUNC|EXCL)/) return append(path)
+  if (flags !~ /O_RDONLY/) rewrite(path)
+  if (flags ~ /O_(APPEND|EXCL)/) return
   if (flags ~ /O_RDONLY/) { if (reads < 20000 && !(path in read)) { read[path] = 1; reads++ } }
   else if ((path in read) || (flags ~ /O_RDWR/ && flags !~ /O_TRUNC/)) note("updated", path)
 }
@@ -108,6 +128,10 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
     times[$1] = isImport ? -1 : 0
   }
   if (error == "" && call ~ /^open/ && match(rest, /", O_[A-Z_|]*/)) use(substr(rest, RSTART, RLENGTH))
+  if (call ~ /^(creat|rename|truncate|unlink)/ && match(rest, /^"[^"]+"/)) {
+    rewrite(substr(rest, 2, RLENGTH - 2))
+    if (match(rest, /[^"]+"[^"]*$/)) rewrite(substr(rest, RSTART, index(substr(rest, RSTART), "\"") - 1))
+  }
   if (error == "" && call == "execve") start(rest)
   if (error == "" && call == "execve" && rest ~ /^"[^"]*\/mkdir", / && rest !~ /, "(-[a-z]*p[a-z]*|--parents)"/) claimer = $1
   if (error == "EXDEV" && call ~ /^rename/) moved("failed", rest)

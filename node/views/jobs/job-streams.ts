@@ -13,6 +13,7 @@ import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { OutputRelay } from '../../home/native/output-relay.ts'
+import { resultFile } from '../../home/stored-results.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
@@ -264,15 +265,6 @@ async function* fromResults(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const file = await resultFile(store, task, stream)
   if (file) yield* fileBytes(store, file, offset)
-}
-
-export async function resultFile(
-  store: ChunkStore,
-  task: HomeTask,
-  name: string,
-): Promise<ManifestFile | undefined> {
-  const tree = parseHash(task.report?.tree ?? '')
-  return tree && (await loadTree(store, tree)).manifest.files.find(({ path }) => path === name)
 }
 
 /**

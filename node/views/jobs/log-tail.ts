@@ -3,15 +3,9 @@
 // and then binary search, without transferring all earlier output.
 
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { resultFile } from '../../home/stored-results.ts'
 import { get } from '../../loop/tables.ts'
-import {
-  fileBytes,
-  hasResultsAtHome,
-  peek,
-  resultFile,
-  type LogParts,
-  type LogQuery,
-} from './job-streams.ts'
+import { fileBytes, hasResultsAtHome, peek, type LogParts, type LogQuery } from './job-streams.ts'
 
 /** Precision of the search. */
 const stepBytes = 256 * 1024

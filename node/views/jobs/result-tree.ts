@@ -18,14 +18,15 @@ import {
   linesBytesMax,
   linesDigestOf,
   redirectionsOf,
+  withRecordedAppends,
 } from '../../../protocol/rules/jobs/redirections.ts'
 import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import { storedLookups } from '../../home/stored-results.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { emptyManifest, loadTree } from '../../staging/stored-tree.ts'
-import { storedLookups } from './failures/task-lookups.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
 
@@ -53,8 +54,12 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
   const lines = await linesOfChanged(parts.chunks, given, files)
   const { document } = get(parts.tables, 'jobNotes', job)!
   const { data } = document
-  const redirections = redirectionsOf(document)
   const lookups = asksForLookups(document) && (await storedLookups(parts.chunks, task))
+  const redirections = withRecordedAppends(
+    redirectionsOf(document),
+    lookups ? lookups.entries : [],
+    document.seen_at ?? '',
+  )
   return ok({
     ...(given && { given: listingOf(given) }),
     ...(directoryModes && { directoryModes }),

@@ -6,13 +6,20 @@
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
+import { appendedPaths, type Lookup } from './data/lookups.ts'
 import { decodeVariables } from './job-variables.ts'
 import type { JobDocument } from './job.ts'
+import { absolutePathOf } from './roots.ts'
 
 /** `header`: the script writes one line if the file is missing, and then appends to it. */
 export type Redirection = 'append' | 'header' | 'overwrite'
 
-export type Redirections = (path: string) => Redirection | undefined
+/** `recorded`: the script states nothing, but the host has seen the task only append [MISS-1]. */
+export type AppendEvidence = Redirection | 'recorded'
+
+export type Redirections = (path: string) => AppendEvidence | undefined
+
+type Stated = (path: string) => Redirection | undefined
 
 export interface StatedRedirection {
   readonly mode: Redirection
@@ -51,11 +58,26 @@ export const redirectionsVariable = 'GRIDNODE_REDIRECTIONS'
 
 type Source = Pick<JobDocument, 'script' | 'args' | 'environment'>
 
-export function redirectionsOf(document: Source): Redirections {
+export function redirectionsOf(document: Source): Stated {
   const value = decodeVariables(document).named.get(redirectionsVariable) ?? ''
   return value.startsWith(completeMark)
     ? listedRedirections(value)
     : releasedRedirections({ ...document, script: `${document.script}\n${value}` })
+}
+
+/** Adds the record of one task, whose tree has its root at `seenAt`, to what its script states. */
+export function withRecordedAppends(
+  stated: Redirections | undefined,
+  lookups: readonly Lookup[],
+  seenAt: string,
+): Redirections {
+  const appended = appendedPaths(lookups)
+  return (path) =>
+    stated?.(path) ?? (appended.has(absolutePathOf(seenAt, path)) ? 'recorded' : undefined)
+}
+
+export function isAppend(evidence: AppendEvidence | undefined): boolean {
+  return evidence !== undefined && evidence !== 'overwrite'
 }
 
 /**
@@ -86,7 +108,7 @@ function statementOf({ mode, pattern }: StatedRedirection): string {
 }
 
 /** Reads a complete value of `redirectionsVariable`. */
-export function listedRedirections(value: string): Redirections {
+function listedRedirections(value: string): Stated {
   const statements = value.slice(0, encodedBytesMax).split('; ', targetsMax)
   const listed = statements.map((statement) => {
     const [operator = '', name = ''] = statement.split('"')
@@ -133,7 +155,7 @@ function matchesNames(pattern: ReturnType<typeof compiled>, names: readonly stri
   })
 }
 
-function releasedRedirections(document: Source): Redirections {
+function releasedRedirections(document: Source): Stated {
   const targets = targetsOf(document)
   return (path) => {
     const matching = targets.filter((target) => matches(target, path))

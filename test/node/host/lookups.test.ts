@@ -16,7 +16,7 @@ import {
   recorderPrefix,
   recorderProgram,
 } from '../../../node/host/lookups/recorder.ts'
-import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { appendedPaths, parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('the recorder of lookups')
@@ -68,6 +68,22 @@ t(
     ])
   },
 )
+
+t('[INHERIT-7] the record shows the files to which a task has only appended', async (ctx) => {
+  const { code, path, cwd } = start(
+    ctx,
+    `add() { for f; do echo 1 >>$f; done; }
+    mkdir d; add only only d/only2 counted; wc -l counted
+    : >emptied; add emptied cut; : >cut; add checked; cat checked; add checked
+    rm -f removed; add removed moved; mv moved elsewhere; echo >t; mv t d/renamed; add d/renamed
+    python3 -c 'open("both", "a+")'`,
+  )
+  assert.equal(await code, 0)
+  assert.equal(
+    [...appendedPaths(parseLookups(readFileSync(path, 'latin1')))],
+    ['only', 'd/only2', 'counted'].map((name) => `${cwd}/${name}`),
+  )
+})
 
 t('[NATIVE-14] only the reading of files with watched names is recorded', async (ctx) => {
   const script = 'touch run12.log run3.log run.log; cat run12.log run.log; echo >>run3.log'

@@ -4,14 +4,9 @@ import type { TaskLookups } from '../../../../protocol/api/batch.ts'
 import { uncheckedIn } from '../../../../protocol/machine/home/failures/file-check.ts'
 import { isOver } from '../../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../../protocol/machine/model/home-records.ts'
-import {
-  lookupsBytesMax,
-  lookupsPath,
-  parseLookups,
-} from '../../../../protocol/rules/jobs/data/lookups.ts'
-import type { ChunkStore } from '../../../staging/chunk-store.ts'
-import { storedContent } from '../../../staging/stored-tree.ts'
-import { peekAtHost, resultFile, type LogParts } from '../job-streams.ts'
+import { parseLookups } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { storedLookups } from '../../../home/stored-results.ts'
+import { peekAtHost, type LogParts } from '../job-streams.ts'
 
 /** A host returns up to 256 KiB at a time. */
 const piecesMax = 8
@@ -35,17 +30,4 @@ export async function taskLookups(
     text += Buffer.from(bytes).toString('latin1')
   }
   return { entries: parseLookups(text), exitCode: 0 }
-}
-
-/** @throws CHUNK_MISSING, TREE_REFUSED */
-export async function storedLookups(
-  store: ChunkStore,
-  task: HomeTask,
-): Promise<TaskLookups | undefined> {
-  const file = await resultFile(store, task, lookupsPath)
-  if (!file || file.sizeBytes > lookupsBytesMax) return undefined
-  const entries = parseLookups((await storedContent(store, file.chunks)).toString('latin1'))
-  const { how, exit_code: code } = task.report!
-  // A cancellation says nothing about the files.
-  return { entries, exitCode: how === 'exited' ? code : how === 'cancelled' ? 0 : -1 }
 }

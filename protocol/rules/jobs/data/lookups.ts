@@ -23,6 +23,8 @@ const pathLengthMax = 4_096
  * `home`: the task's HOME. `updated`: a file was read, and then rewritten. `claimed`: a directory was
  * created by a command that fails if it exists. `globbed`: a directory was read, probably by a shell.
  * `read`: a file with a watched name was opened for reading. `denied`: a write failed because of a mode.
+ * `appended`: a file that the task has not read was opened for appending. `rewritten`: `/NAME`, if a
+ * file with the name of such a file was also changed in another way.
  */
 export const lookupKinds = [
   'missing',
@@ -38,6 +40,8 @@ export const lookupKinds = [
   'globbed',
   'read',
   'denied',
+  'appended',
+  'rewritten',
 ] as const
 
 export interface Lookup {
@@ -102,6 +106,17 @@ export function withWatchedNames<
 
 export function asksForLookups(job: JobDocument): boolean {
   return checkOf(job) !== undefined
+}
+
+/** [INHERIT-7] Returns the absolute paths of the files to which the task has only appended. */
+export function appendedPaths(entries: readonly Lookup[]): ReadonlySet<string> {
+  const pathsOf = (wanted: Lookup['kind']): string[] =>
+    entries.flatMap(({ kind, path }) => (kind === wanted ? path : []))
+  if (pathsOf('incomplete').length > 0) return new Set()
+  const rewritten = new Set(pathsOf('rewritten'))
+  return new Set(
+    pathsOf('appended').filter((path) => !rewritten.has(path.slice(path.lastIndexOf('/')))),
+  )
 }
 
 /** Parses lines of a kind and a path with C escapes. Ignores other lines, and an unfinished one. */

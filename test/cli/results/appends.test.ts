@@ -1,0 +1,89 @@
+// Tests that copy-back appends in place, beside local programs that hold the file open.
+
+import { closeSync, openSync, statSync, writeSync } from 'node:fs'
+import { join } from 'node:path'
+import type { ResultTree } from '../../../protocol/api/batch.ts'
+import { interceptWrites, interrupt } from '../../differential/interrupt.ts'
+import { assert, sampled, suite } from '../../harness.ts'
+import { openMergeRig, sh, snapshot } from './merge-rig.ts'
+
+const t = suite('appending in place')
+// This also gives the file its own process, which `interceptWrites` needs.
+process.umask(0o022)
+t.before(interceptWrites)
+
+function recorded(tree: ResultTree): ResultTree {
+  return { ...tree, files: tree.files.map((file) => ({ ...file, redirection: 'recorded' })) }
+}
+
+for (const start of ['', 'p,e\n']) {
+  t(`a file of ${start.length} bytes that only grew keeps a local writer's lines`, async (ctx) => {
+    const rig = openMergeRig(ctx.tmp())
+    rig.send(`printf '${start}' >table`)
+    const descriptor = openSync(join(rig.work, 'table'), 'a')
+    await rig.run('echo remote >>table; touch -d 2020-01-01 table')
+    const { conflicts, replaced } = await rig.merge()
+    assert.equal(sh(rig.work, 'date -r table +%F'), '2020-01-01\n')
+    writeSync(descriptor, 'local\n')
+    closeSync(descriptor)
+    assert.equal([conflicts, replaced], [[], 1])
+    assert.equal(sh(rig.work, 'cat table'), `${start}remote\nlocal\n`)
+  })
+}
+
+t('a file with other hard links, or with holes, is replaced', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send('echo 1 | tee linked >sparse; ln linked ../twin')
+  await rig.run('echo 2 >>linked; truncate -s 100M sparse')
+  await rig.merge()
+  assert.equal(sh(rig.work, 'cat linked ../twin'), '1\n2\n1\n')
+  assert.ok(statSync(join(rig.work, 'sparse')).blocks < 20_000)
+})
+
+t('an extension without evidence of an append conflicts with a local change', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send('echo 0 >table')
+  await rig.run('echo remote >>table')
+  sh(rig.work, 'echo local >>table')
+  assert.equal((await rig.merge()).conflicts.length, 1)
+  assert.equal(sh(rig.work, 'cat table table.gridnode-7'), '0\nlocal\n0\nremote\n')
+})
+
+t('[INHERIT-7] recorded appends are joined, unless they may repeat a header', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send('echo id >old')
+  const conflicts: string[] = []
+  for (const task of [0, 1]) {
+    await rig.run(
+      'echo $TASK | tee -a old >>new; echo ok >>same; printf "id\\n$TASK\\n" >>headed',
+      task,
+    )
+    conflicts.push(...(await rig.merge(task, recorded)).conflicts)
+  }
+  assert.match(conflicts.join('\n'), /^\S+headed was also changed.*headed.gridnode-7$/)
+  assert.equal(
+    sh(rig.work, 'for f in *; do echo $f $(cat $f); done'),
+    'headed id 0\nheaded.gridnode-7 id 1\nnew 0 1\nold id 0 1\nsame ok ok\n',
+  )
+})
+
+for (const kind of ['kill', 'full disk'] as const) {
+  t(`after a ${kind} at any write, each byte is appended once`, async (ctx) => {
+    const points = Array.from({ length: 200 }, (_, at) => at + 1)
+    for (const write of sampled(points, 3)) {
+      const rig = openMergeRig(ctx.tmp())
+      rig.send('echo 0 >grown')
+      const expected = await rig.run('seq 9 | tee -a grown >>new')
+      const edit = (tree: ResultTree): ResultTree => ({
+        ...tree,
+        files: tree.files.map((one, at) => (one.path === 'new' ? recorded(tree).files[at]! : one)),
+      })
+      const merge = async () => void (await rig.merge(0, edit))
+      const wasInterrupted = await interrupt({ kind, write }, merge).catch(() => true)
+      const { conflicts } = await rig.merge(0, edit)
+      assert.equal([write, conflicts, snapshot(rig.work)], [write, [], expected])
+      if (!wasInterrupted) return assert.ok(write > 10, `only ${write} writes`)
+    }
+    assert.ok(false, 'the merge never finished')
+  })
+}
