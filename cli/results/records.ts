@@ -98,7 +98,7 @@ export interface JobRecord extends Destination, Numbers {
     readonly hasHome?: true
   }
   /** [EARLY-1] Set if files return while a task runs. */
-  readonly earlyNames?: 'provisional'
+  readonly earlyNames?: 'provisional' | 'final'
   /** Set by version 0.5.0, which copies them under their final names. */
   readonly earlyCopies?: object
   /** The tasks that have been copied back. */
@@ -362,6 +362,11 @@ export function openRecords(terminal: Terminal): Records {
     },
     helperRuns: (node) => isLocked(helperPath(node)),
   }
+}
+
+/** [EARLY-5] Returns whether the job's files appear under their final names while it runs. */
+export function hasFinalNames(record: JobRecord | undefined): boolean {
+  return record?.earlyNames === 'final' || record?.earlyCopies !== undefined
 }
 
 /** Returns the working directory for jobs that request `/`, as programs that need none do. */

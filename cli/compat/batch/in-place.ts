@@ -22,7 +22,7 @@ import { CommandFailure, failure, hasCode } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { beginCopyBack, helperMayRun } from '../../results/copy-back-helper.ts'
-import { openRecords, type JobRecord } from '../../results/records.ts'
+import { hasFinalNames, openRecords, type JobRecord } from '../../results/records.ts'
 import { afterJobsDelayMs } from '../../results/rescan.ts'
 import { asOwnerAt, warnOfCopy } from '../../submit/as-owner.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
@@ -90,7 +90,10 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
   const { batch, inputs, send } = request
   const { options } = inputs
   const policy = await sharePolicy(context, options)
-  const after = policy.inPlace ? await request.findParents() : []
+  const mayWait =
+    policy.inPlace ||
+    (options.dependencies && openRecords(context.terminal).open().some(hasFinalNames))
+  const after = mayWait ? await request.findParents() : []
   const parents = await unfinishedParents(context, after, options.name ?? batch.fallbackName)
   if (parents.all.length > 0 && !helperMayRun(context.terminal)) {
     const text = 'without the helper, a dependent job may not start until you next query your jobs'

@@ -4,7 +4,7 @@ import type { ResolvedDependencies } from '../../../protocol/scripts/job-documen
 import type { Context } from '../../base/command.ts'
 import { userName } from '../../base/user-key.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
-import { openRecords } from '../../results/records.ts'
+import { hasFinalNames, openRecords } from '../../results/records.ts'
 import { ownJobs } from '../../submit/start-conditions.ts'
 
 interface Parents {
@@ -12,7 +12,7 @@ interface Parents {
   readonly all: readonly string[]
   /** Those that may have tasks in a copy. */
   readonly away: readonly string[]
-  /** Whether one of `all` may have tasks in place. */
+  /** Whether one of `all` may change the directory while it runs. */
   readonly someInPlace: boolean
   /** A job of `gridnode submit` passes its files only to a copy. */
   readonly needsOwnDirectory: boolean
@@ -41,7 +41,9 @@ export async function unfinishedParents(
   return {
     all: open.map(({ row }) => row.job),
     away: open.filter(({ record }) => record?.inPlace !== 'always').map(({ row }) => row.job),
-    someInPlace: open.some(({ row, record }) => record?.inPlace ?? row.native),
+    someInPlace: open.some(
+      ({ row, record }) => record?.inPlace ?? (hasFinalNames(record) || row.native),
+    ),
     needsOwnDirectory: own.some(
       ({ row, record }) => !row.native && (record?.returnsOnlyRoots ?? !record),
     ),

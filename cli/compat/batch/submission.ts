@@ -258,6 +258,8 @@ async function prepareOnce(
       checkpoint: checkpoint.map((one) => join(relative(share.root, directory), one)),
     }),
     ...streamOptions(batch.streams, relative(share.root, directory)),
+    // [EARLY-5]
+    ...(earlyCopiesOf(terminal).earlyNames === 'final' && { rerun: false }),
   })
   const after = await parentsOf(context, batch, options)
   const now = terminal.nowEpochMs()

@@ -164,6 +164,12 @@ async function check(
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
   }
+  // [EARLY-5] The task fails when it has ended, and the copy-back reports the miss.
+  if (job.record.earlyNames === 'final') {
+    const miss = asDetail(missText(misses, job))
+    if (isFinished) await updateNative(context, row.job, { checked: { task, miss } })
+    return 'refused'
+  }
   const inputs = await sendMissed(context, job.record, {
     misses,
     missesWith: (given) => findMisses({ ...lookups, given }, { ...job, ...start }),

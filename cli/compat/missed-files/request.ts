@@ -11,6 +11,7 @@ import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.t
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { helperMayRun } from '../../results/copy-back-helper.ts'
+import { earlyCopiesOf } from '../../results/early/follow-files.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
@@ -75,7 +76,8 @@ export function withCheck(
   const home =
     !!policy && (isPartial || policy.homeAccess === 'sandbox' || !!context.client().remote)
   const waits = helperMayRun(context.terminal)
-  const request = checkVariable({ home, waits, required: isPartial && hasHome })
+  const fails = earlyCopiesOf(context.terminal).earlyNames === 'final'
+  const request = checkVariable({ home, waits, required: isPartial && hasHome, fails })
   const entries = Object.entries(env)
     .filter(([name]) => searchPathNames.test(name))
     .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))

@@ -50,7 +50,8 @@ const [msPerRequest, msPerListedEntry, bytesPerMs] = [250, 20, 100]
 
 /** Returns the part of a job's record that enables early copies, unless the user has turned them off. */
 export function earlyCopiesOf({ env }: Pick<Terminal, 'env'>): Pick<JobRecord, 'earlyNames'> {
-  return env['GRIDNODE_BATCH_EARLY'] === 'off' ? {} : { earlyNames: 'provisional' }
+  const value = env['GRIDNODE_BATCH_EARLY']
+  return value === 'off' ? {} : { earlyNames: value === 'final' ? value : 'provisional' }
 }
 
 export function openFileFollower(context: Context, records: Records): Follower {
@@ -173,7 +174,7 @@ async function visit(
   if (found.updates.length + found.deleted.length === 0) return false
   const isFirst = copies().length === 0
   const isWritten = await writeCopies(context, records, run, found)
-  if (isFirst && copies().length > 0) {
+  if (isFirst && copies().length > 0 && keyOf(run).isProvisional) {
     const directory = printable(watchedDirectory(terminal, record, row.array ? task : undefined))
     await writeNotice(records, run, `until this job ends, its changed files are in ${directory}`)
   }

@@ -21,7 +21,8 @@ import {
 } from '../../submit/share/early-copies.ts'
 import { layoutOf } from '../../submit/share/share.ts'
 import { fileOf } from '../tree-entries.ts'
-import { filesMax, type Run, type Update } from './write-copies.ts'
+import { replaceable } from './final-names.ts'
+import { filesMax, keyOf, type Changes, type Run, type Update } from './write-copies.ts'
 
 /** A file that differs from the one that was sent. */
 interface Seen {
@@ -57,9 +58,7 @@ export interface Visit {
   peek(path: string, offset: number): Promise<PeekResponse | undefined>
 }
 
-export interface Found {
-  readonly updates: readonly Update[]
-  readonly deleted: readonly string[]
+export interface Found extends Changes {
   /** The copies whose files have exceeded the size limit. */
   readonly outgrown: readonly string[]
   readonly listedEntries: number
@@ -105,6 +104,8 @@ export async function visitTask(visit: Visit): Promise<Found> {
   for (const [path, seen] of written) {
     const isSettled = nowEpochMs - seen.sinceEpochMs >= unchangedMsMin
     if (isSettled && seen.readEpochMs < nowEpochMs) await consider(visit, reading, path, seen)
+    // A later file may state that this one is complete.
+    if (!keyOf(visit.run).isProvisional && seen.outcome !== 'read' && seen.outcome !== 'same') break
   }
   return { ...listing, ...reading }
 }
@@ -116,7 +117,10 @@ async function consider(visit: Visit, reading: Reading, path: string, seen: Seen
   const copy = copies.find((one) => one.path === path && one.written)
   const known = copy && examine(copy)
   const count = copies.length + reading.updates.filter(({ follows }) => !follows).length
-  const isFree = known ? known.state !== 'edited' : count < filesMax
+  const { isProvisional } = keyOf(run)
+  const isFree = known
+    ? known.state === 'intact' || (known.state === 'missing' && isProvisional)
+    : count < filesMax && (isProvisional || (await replaceable(run, path)) !== false)
   const content = isFree ? await read(visit, reading, { path, seen, start: known?.content }) : 'no'
   if (content === 'later') return
   if (content === 'no') {

@@ -45,6 +45,8 @@ export interface EarlyFile extends Located {
   readonly written?: Version
   /** A write that may be incomplete: a new version, or bytes in base64 that are appended. */
   readonly pending?: Version | { readonly tail: string }
+  /** Keeps a process of version 0.5.0 from removing the file. */
+  readonly isKept?: true
 }
 
 export interface EarlyKey {

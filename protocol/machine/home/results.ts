@@ -18,6 +18,7 @@ import { acceptIfDue, hasAllResults } from './claims.ts'
 import {
   awaitCheck,
   endCheck,
+  failureForMiss,
   needsCheck,
   noteOwnerAbsent,
   repeatsForMiss,
@@ -60,6 +61,8 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, ta
 }
 
 function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'again' }>): void {
+  const failure = verdict.kind === 'done' && failureForMiss(turn, task)
+  if (failure) return conclude(turn, task, failure)
   if (repeatsForMiss(turn, task)) return
   const isOpen =
     verdict.kind === 'failed' &&

@@ -18,7 +18,7 @@ export const taskReasons = [
   'results_not_stored',
   /** Hosts lost or rejected it too often. */
   'attempts_exhausted',
-  /** A host lost it after it had started, and the job does not allow reruns. */
+  /** A host lost it after it had started, or it lacked a file, and the job does not allow reruns. */
   'not_rerunnable',
   /** The home was restored from a backup while the task was placed. */
   'home_restored',

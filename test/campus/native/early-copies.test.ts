@@ -58,6 +58,27 @@ t(
   },
 )
 
+t('[EARLY-5] a job with final names fails instead of running again', async () => {
+  const bob = campus.site('sge').user('bob')
+  await bob.run('qsub -t 1-8 -o /dev/null -j y -b y sleep 900')
+  await eventually(async () => (await bob.run('qstat -s r | grep -c bob || :')).trim() === '8')
+  await campus.site('sge').user('ada').run('mkdir other; echo 7 >other/x.csv')
+  await ada.enter('final')
+  const computed = `"$(echo ${Buffer.from('../other/x.csv').toString('base64')} | base64 -d)"`
+  ada.write(
+    'job.sh',
+    `#!/bin/bash\n#$ -cwd -l h_rt=900 -j y -o out\n${loop}; cat ${computed} || :\n`,
+  )
+  const job = await ada.run('GRIDNODE_BATCH_EARLY=final qsub -terse job.sh')
+  await eventually(() => ada.read('OUTCAR').includes('step at slurm.example'))
+  await ada.run(`gridnode job put ${job} job.sh STOPCAR`)
+  assert.equal((await ada.until(job, hasEnded)).state, 'failed')
+  assert.equal((await ada.attempt(`gridnode wait ${job}`)).code, 1)
+  assert.match(await ada.run(`gridnode status ${job}`), /x\.csv/)
+  assert.match(ada.read('OUTCAR'), /^(step at slurm.example\n)+$/)
+  await bob.run('qdel -u bob')
+})
+
 t('[EARLY-6] a task at Grid Engine receives 1 MiB, and may end at once', async () => {
   const user = campus.site('slurm').user('ada')
   const script = 'echo >ready; until [ -e data ]; do :; done; exec cksum <data'

@@ -2,7 +2,15 @@
 // tier: gate
 
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, existsSync, readFileSync, statSync } from 'node:fs'
+import {
+  closeSync,
+  copyFileSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  statSync,
+  writeSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { deliveredFiles, recordDelivery } from '../../../cli/results/delivered-files.ts'
 import { versionOfBytes, writeEarlyState } from '../../../cli/submit/share/early-copies.ts'
@@ -131,6 +139,56 @@ t('[EARLY-4] nothing is written for a run that ends during a visit', async (ctx)
   assert.equal([rig.cost.bytes, existsSync(rig.provisional)], [2, false])
 })
 
+const finalNames = { record: { earlyNames: 'final' } } as const
+
+t('[EARLY-5] final names take only paths that are as they were sent', async (ctx) => {
+  const rig = await openEarlyRig(ctx.tmp(), 'echo 1 | tee edited removed same >all.log', finalNames)
+  sh(rig.work, 'echo mine | tee edited >unsent; rm removed; ln -s .. through')
+  const descriptor = openSync(join(rig.work, 'all.log'), 'a')
+  for (const round of [1, 2]) {
+    await rig.run(`mkdir -p d through; echo ${round} >>all.log
+      seq ${round}0 | tee d/new same edited removed unsent >through/f`)
+    await rig.visit()
+  }
+  assert.equal(listed(rig.work), 'all.log d d/new edited same through unsent')
+  assert.equal(
+    sh(rig.work, 'cat edited unsent; wc -l <same; stat -c %a d/new'),
+    'mine\nmine\n20\n600\n',
+  )
+  writeSync(descriptor, 'local\n')
+  await rig.run('echo 3 >>all.log')
+  await rig.visit()
+  await rig.merge()
+  writeSync(descriptor, 'later\n')
+  closeSync(descriptor)
+  assert.equal(sh(rig.work, 'xargs <all.log; stat -c %a d/new'), '1 1 2 local 3 later\n644\n')
+})
+
+t(
+  '[EARLY-5] under final names, a file that is written once waits for those before it',
+  async (ctx) => {
+    const rig = await openEarlyRig(ctx.tmp(), ':', finalNames)
+    await rig.run(
+      `echo 1 >url; touch -d '1 second ago' url; head -c 9 /dev/zero >model; echo 0 >rc`,
+    )
+    await rig.visit(3)
+    assert.equal(listed(rig.work), 'url')
+  },
+)
+
+t('[EARLY-4] files under final names stay if their run is lost', async (ctx) => {
+  const rig = await openEarlyRig(ctx.tmp(), 'echo start >state', finalNames)
+  await rig.run('echo done | tee state >gone')
+  await rig.visit(2)
+  await rig.run('rm gone')
+  await rig.visit()
+  rig.endRun()
+  await rig.closeOutdated()
+  assert.equal([(await rig.discard()).length, sh(rig.work, 'cat gone state')], [2, 'done\ndone\n'])
+  await rig.restore()
+  assert.equal(sh(rig.work, 'cat state'), 'start\n')
+})
+
 /** Leaves the copies and the state that version 0.5.0 leaves for a running task. */
 async function withReleasedCopies(base: string) {
   const record = { earlyNames: undefined, earlyCopies: { redirections: '' } } as object
@@ -185,29 +243,38 @@ t('[EARLY-4] the copies of version 0.5.0 stay if their run is discarded', async 
   assert.equal(sh(rig.work, 'cat state old.log'), 'start\n0\n')
 })
 
-for (const kind of ['kill', 'full disk'] as const) {
-  t(`[EARLY-2] a ${kind} at any write does not affect the merge`, async (ctx) => {
-    const points = Array.from({ length: 500 }, (_, at) => at + 1)
-    for (const write of sampled(points, 15)) {
-      const rig = await openEarlyRig(ctx.tmp(), 'echo 0 | tee old.log >f')
-      const script = 'mkdir -p d; seq 9 | tee -a old.log >>d/new.log; echo $((1 - $(cat f))) >g'
-      await rig.run(`${script}; echo 11 >f`)
-      await rig.visit()
-      const wasInterrupted = await interrupt({ kind, write }, async () => {
+for (const [kind, earlyNames] of [
+  ['kill', 'final'],
+  ['full disk', 'final'],
+  ['full disk', 'provisional'],
+] as const) {
+  t(
+    `[EARLY-2] a ${kind} at any write of ${earlyNames} names does not affect the merge`,
+    async (ctx) => {
+      const points = Array.from({ length: 500 }, (_, at) => at + 1)
+      for (const write of sampled(points, 15)) {
+        const rig = await openEarlyRig(ctx.tmp(), 'echo 0 | tee old.log >f', {
+          record: { earlyNames },
+        })
+        const script = 'mkdir -p d; seq 9 | tee -a old.log >>d/new.log; echo $((1 - $(cat f))) >g'
+        await rig.run(`${script}; echo 11 >f`)
         await rig.visit()
-        sh(join(rig.base, 'task0'), 'seq 9 >>old.log; echo 222 >f; rm g')
-        await rig.visit()
-      }).catch(() => true)
-      rig.restartFollower()
-      if (write % 2 === 0) await rig.visit(2)
-      const expected = await rig.run('echo last >>old.log')
-      assert.equal([write, await rig.merge()], [write, { ...clean, replaced: 2 }])
-      assert.equal([write, snapshot(rig.work)], [write, expected])
-      assert.equal([write, existsSync(rig.provisional)], [write, false])
-      if (!wasInterrupted) return assert.ok(write > 30, `only ${write} writes`)
-    }
-    assert.ok(false, 'the visits never finished')
-  })
+        const wasInterrupted = await interrupt({ kind, write }, async () => {
+          await rig.visit()
+          sh(join(rig.base, 'task0'), 'seq 9 >>old.log; echo 222 >f; rm g')
+          await rig.visit()
+        }).catch(() => true)
+        rig.restartFollower()
+        if (write % 2 === 0) await rig.visit(2)
+        const expected = await rig.run('echo last >>old.log')
+        assert.equal([write, await rig.merge()], [write, { ...clean, replaced: 2 }])
+        assert.equal([write, snapshot(rig.work)], [write, expected])
+        assert.equal([write, existsSync(rig.provisional)], [write, false])
+        if (!wasInterrupted) return assert.ok(write > 30, `only ${write} writes`)
+      }
+      assert.ok(false, 'the visits never finished')
+    },
+  )
 }
 
 t('[EARLY-3] generated tasks leave the same files with and without early copies', async (ctx) => {
@@ -221,7 +288,7 @@ t('[EARLY-3] generated tasks leave the same files with and without early copies'
     const home = ctx.tmp()
     writeTree(home, new Map(zone.entries))
     const setup = `cp -a ${jobDirectory(home)}/. .`
-    const [rig, plain] = [await openEarlyRig(ctx.tmp(), setup), openMergeRig(ctx.tmp())]
+    const [rig, plain] = [await openEarlyRig(ctx.tmp(), setup, finalNames), openMergeRig(ctx.tmp())]
     plain.send(setup)
     const steps = [1, 2, 3].map(() => {
       const operations = [1, 2, 3, 4].map((id) => ({ id, command: zoneCommand(zone) }))

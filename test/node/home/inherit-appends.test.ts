@@ -137,3 +137,21 @@ t(
     assert.equal(await joinedOver(), undefined)
   },
 )
+
+t('[INHERIT-7] recorded appends are joined, unless they may repeat a header', async (ctx) => {
+  const store = await openSpool(ctx, { bytesMax: 2 ** 30 })
+  const none = { files: [], directories: [] }
+  const joinedOf = async (...texts: string[]) => {
+    const appends = openAppends(store)
+    for (const text of texts) {
+      const left = { ...none, files: [await storeGeneratedFile(store, 'log', Buffer.from(text))] }
+      const job = '1'.repeat(12) as JobId
+      appends.add({ job, outputs: [], past: [], sent: none, given: none, left }, () => 'recorded')
+    }
+    const [joined] = await appends.over(none)
+    return joined && Buffer.from((await store.read(joined.file.chunks[0]!))!).toString()
+  }
+  assert.equal(await joinedOf('1\n2\n', '3\n4\n'), '1\n2\n3\n4\n')
+  assert.equal(await joinedOf('ok\n', 'ok\n'), 'ok\nok\n')
+  assert.equal(await joinedOf('id\n1\n', 'id\n2\n'), undefined)
+})

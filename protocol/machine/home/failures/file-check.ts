@@ -32,7 +32,20 @@ export function needsCheck(turn: Turn, task: HomeTask): boolean {
   const { native, proxy, isOwnerAbsent } = turn.view.get('jobs', task.job) ?? {}
   const waits =
     (native ?? proxy) !== undefined || checkOf(documentOf(turn, task.job))?.waits === true
-  return waits && !isOwnerAbsent && mayRunAgain(turn, task)
+  return waits && !isOwnerAbsent && (mayRunAgain(turn, task) || failsOnMiss(turn, task))
+}
+
+/** [EARLY-5] */
+function failsOnMiss(turn: Turn, { job, inPlace }: HomeTask): boolean {
+  const isOpen = turn.view.get('jobs', job)?.state.kind === 'open'
+  return isOpen && !inPlace && checkOf(documentOf(turn, job))?.fails === true
+}
+
+/** Returns the failure of a task that has lacked a file and must not run again. */
+export function failureForMiss(turn: Turn, task: HomeTask) {
+  if (task.miss === undefined || !failsOnMiss(turn, task)) return undefined
+  const detail = missText(task.host, task.miss)
+  return { kind: 'failed', reason: 'not_rerunnable', detail } as const
 }
 
 export function awaitCheck(turn: Turn, task: HomeTask): void {
@@ -58,10 +71,11 @@ function mayRunAnywhere({ attempts }: HomeTask, { is_sent }: Checked): boolean {
   return is_sent === 1 && attempts < limits.taskAttempts
 }
 
-/** Returns whether the task will run again if its owner reports this. */
+/** Returns whether the task will run again, or fail, if its owner reports this. */
 export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
   const task = turn.view.get('homeTasks', taskKey(job, checked.task))
   if (!task || task.isNative || task.miss || checked.miss === undefined) return false
+  if (failsOnMiss(turn, task)) return uncheckedIn(task) !== undefined
   if (!mayRunAgain(turn, task) || !(mayRunAnywhere(task, checked) || hasHome(turn, job)))
     return false
   return uncheckedIn(task) !== undefined || runningAt(turn, task) !== undefined

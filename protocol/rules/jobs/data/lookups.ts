@@ -61,9 +61,11 @@ export interface Check {
   readonly waits: boolean
   /** [MISS-6] The job uses only sites that record, and those that it names. */
   readonly required: boolean
+  /** [EARLY-5] A task that has missed a file fails, because it must not run again. */
+  readonly fails: boolean
 }
 
-const checkOptions = ['home', 'waits', 'required'] as const
+const checkOptions = ['home', 'waits', 'required', 'fails'] as const
 
 /** [MISS-2] The report of an owner who has checked the lookups of a task. */
 export const checkedShape = record({
@@ -80,10 +82,10 @@ export type Checked = Shaped<typeof checkedShape>
 export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Check | undefined {
   const words = job.environment.find(({ name }) => name === lookupsVariable)?.value.split(',')
   if (!words || job.seen_at === undefined) return undefined
-  const [home = false, waits = false, required = false] = checkOptions.map((one) =>
+  const [home = false, waits = false, required = false, fails = false] = checkOptions.map((one) =>
     words.includes(one),
   )
-  return { home, waits, required }
+  return { home, waits, required, fails }
 }
 
 export function checkVariable(check: Check): { readonly name: string; readonly value: string } {

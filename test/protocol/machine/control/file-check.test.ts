@@ -11,7 +11,7 @@ import { ask, remoteJob, request } from './requests.ts'
 
 const t = suite('the check for missed files')
 
-function scene() {
+function scene(fails = false) {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
   const counts = { nodesTotal: 1, gpusTotal: 0, gpusFree: 0 }
   const more = {
@@ -23,8 +23,14 @@ function scene() {
   } as const
   pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more }) })
   pair.pass(world, 60_000)
-  const environment = [checkVariable({ home: false, waits: true, required: false })]
-  const job = remoteJob({ tasks: '1-2', inherits: 1, seen_at: '/work', environment })
+  const environment = [checkVariable({ home: false, waits: true, required: false, fails })]
+  const job = remoteJob({
+    tasks: '1-2',
+    inherits: 1,
+    seen_at: '/work',
+    environment,
+    ...(fails && { rerun: 0 }),
+  })
   pair.submitJob(world, home, job)
   return {
     world,
@@ -65,6 +71,14 @@ t('[MISS-2] all finished tasks wait for as long as their owner announces a delay
   assert.equal([task(1).state, task(2).state], ['returning', 'returning'])
   pair.pass(world, 15_000)
   assert.equal([task(1).state, task(2).state], ['done', 'done'])
+})
+
+t('[EARLY-5] a task that must not run again fails if it has missed a file', () => {
+  const { task, run, report } = scene(true)
+  run()
+  assert.equal([report({ task: 1, miss: 'needed x' }), report({ task: 2 })], ['done', 'done'])
+  assert.equal([task(1).state, task(1).reason, task(2).state], ['failed', 'not_rerunnable', 'done'])
+  assert.match(task(1).detail, /, it needed x$/)
 })
 
 t('[MISS-5] the results of the last attempt stand', () => {
