@@ -291,6 +291,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       const { mail, mailDomains } = current.config.notify
       return mail === '' ? [] : mailDomains
     },
+    mpiDefault: () => driver.mpiDefault?.(),
     exportRules() {
       const { noExport, exportedSoftware } = current.config.data
       const { shareBytesMax } = current.config.staging

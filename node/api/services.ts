@@ -94,6 +94,8 @@ export interface Services {
     readonly spoolBytesMax: number
     readonly shareBytesMax: number
   }
+  /** See `Driver`. */
+  mpiDefault(): string | undefined
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>
   info(): Omit<DaemonInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>

@@ -17,7 +17,7 @@ interface Job extends Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'> 
 }
 
 export function sharePolicy(
-  site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info'>,
+  site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info' | 'mpiDefault'>,
   { sites, place, user, project = '', software }: Job,
 ): SharePolicy {
   const { self, tables } = site
@@ -49,6 +49,7 @@ export function sharePolicy(
       isAllowed(name as SiteName) &&
       mayExport(self.accounts, owner, name as SiteName),
   )
+  const mpiDefault = site.mpiDefault()
   return {
     site: self.site,
     scheduler,
@@ -61,6 +62,7 @@ export function sharePolicy(
     ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
     ...(!mayLeave && { isAlone: true }),
+    ...(mpiDefault !== undefined && { mpiDefault }),
     ...site.exportRules(),
   }
 }

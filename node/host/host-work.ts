@@ -42,6 +42,7 @@ import { stageInputs, type StagedInputs } from './data/stage-inputs.ts'
 import { SourcesFailed, type Staging } from './data/staging.ts'
 import { openTransferTotals } from './data/transfer-totals.ts'
 import { processesOf, type ProcessFields } from './foreign-scripts/processes.ts'
+import { isSetByPreface, requiredMpiPlugin } from './foreign-scripts/scheduler-variables.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts'
@@ -274,6 +275,7 @@ export async function submitTranche(
       project: document.project ?? '',
     })
     const assignedEpochMs = account && (await parts.pool.assignedEpochMs(account))
+    const mpiPlugin = requiredMpiPlugin(document)
     const submission: Submission = {
       tag: id,
       ...(chargeAccount !== undefined && { chargeAccount }),
@@ -293,6 +295,7 @@ export async function submitTranche(
         ...nodesToExclude(parts, work),
       },
       ...(loadsModules(document) && { loadsModules: true }),
+      ...(mpiPlugin !== undefined && { mpiPlugin }),
       ...(contract.queue !== undefined && { queue: contract.queue }),
       ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
       ...(parts.driver.abilities.apptainer && { apptainer: parts.driver.abilities.apptainer }),
@@ -386,8 +389,9 @@ function variablesOf(
   environment: TaskEnvironment,
   site: string,
 ) {
+  const isEarly = (name: string): boolean => !hasPreface(document) || !isSetByPreface(name)
   return {
-    ...Object.fromEntries(environment.variables),
+    ...Object.fromEntries([...environment.variables].filter(([name]) => isEarly(name))),
     // The task's wrappers use this path to find the scheduler's commands and bubblewrap.
     ...((hasPreface(document) || document.data?.image) && {
       GRIDNODE_HOST_PATH: environment.hostPath,

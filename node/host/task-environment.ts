@@ -8,6 +8,7 @@ import { posix } from 'node:path'
 import {
   decodeVariables,
   isPlainName,
+  isSlurmLauncherSetting,
   searchPathNames,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -172,6 +173,7 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
     isInLayer(job, inherited.get(name) ?? ''),
   )
   for (const [name, value] of inherited) {
+    if (isSlurmLauncherSetting(name, value)) continue
     if (searchPathNames.test(name)) {
       const entries = value.split(':').filter((entry) => entry !== '')
       const own = entries.filter((entry) => !entry.startsWith('/') || isInJob(job, entry))

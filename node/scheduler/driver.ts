@@ -100,6 +100,8 @@ export interface Submission {
   readonly pathSetup?: string
   /** [FAIL-10] The task needs the directory in its variable MODULESHOME. */
   readonly loadsModules?: true
+  /** [VAR-11] The task cannot start under a Slurm that lacks this MPI plugin. */
+  readonly mpiPlugin?: string
   readonly resources: Resources
   readonly queue?: string
   /** Scheduler account to charge. Overrides an account in the configured arguments. */
@@ -432,6 +434,8 @@ export interface Driver {
   calendar?(signal: AbortSignal): Promise<readonly QueueCalendar[]>
   /** Reports the driver's own health checks. Never rejects, and returns within a few seconds. */
   findings?(site: SiteFacts): Promise<DriverFindings>
+  /** [VAR-11] The MPI plugin that srun uses by default, as of the last capacity query. */
+  mpiDefault?(): string | undefined
   /** [SPARE-5] Checks the scheduler's settings. Absent if the driver cannot read them. */
   checkPreemption?(terms: PreemptionTerms, signal: AbortSignal): Promise<DriverFinding | undefined>
   /** [BID-15] Submits nothing. Absent if the scheduler has no such test. */

@@ -62,6 +62,7 @@ export function measuredDriver(
     ...(checkPreemption && { checkPreemption: checkPreemption.bind(driver) }),
     ...(enter && { enter: enter.bind(driver) }),
     ...(findings && { findings: findings.bind(driver) }),
+    mpiDefault: () => driver.mpiDefault?.(),
     ...(metrics && { metrics: metrics.bind(driver) }),
     ...(driver.openGate && { openGate: driver.openGate.bind(driver) }),
     ...(test && { test: test.bind(driver) }),

@@ -149,6 +149,8 @@ export interface SharePolicy {
   /** The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
   readonly spoolBytesMax?: number
   readonly shareBytesMax?: number
+  /** [VAR-11] The `MpiDefault` of the home's Slurm, unless it is `none`. Absent up to version 0.5.0. */
+  readonly mpiDefault?: string
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

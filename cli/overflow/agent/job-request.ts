@@ -1,7 +1,10 @@
 // [FORWARD-2] Restates Slurm's record of a job as arguments of sbatch. The record includes the command
 // line, submit filters and later updates, which the script's directives do not.
 
-import { pbsIdVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  isSlurmLauncherSetting,
+  pbsIdVariable,
+} from '../../../protocol/rules/jobs/job-variables.ts'
 import type { EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
 import type { Field, SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
@@ -29,7 +32,11 @@ const gpuOptions: readonly (readonly [Field, string])[] = [
 const defaultMemory = '1M'
 
 const identityNames =
-  /^SLURM_(JOB_?ID|JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME|OPEN_MODE)$/
+  /^SLURM_(JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME|OPEN_MODE)$/
+/** The owner's defaults for srun that mean the same on every cluster. */
+const stepNames =
+  /^SLURM_(LABELIO|STD(IN|OUT|ERR)MODE|UNBUFFEREDIO|KILL_BAD_EXIT|OVERLAP|OVERCOMMIT|EXACT|WAIT)$/
+const homeIdVariable = 'GRIDNODE_SLURM_JOB_ID'
 /** Slurm's pbs plugin, or the owner, sets these for the scripts of other schedulers. */
 const borrowedNames = /^(PBS_(O_\w+|JOBNAME|JOBDIR|ARRAY\w+|ACCOUNT|QUEUE)|SGE_O_\w+|LS_SUBCWD)$/
 /** These describe the proxy node, or would select another key and other records than the agent's. */
@@ -100,18 +107,34 @@ function gpusIn(text: string): string {
 function exportedNames(env: Variables): string | undefined {
   const names = env['SLURM_EXPORT_ENV']?.split(',').map((one) => one.split('=', 1)[0]!)
   if (!names) return undefined
-  const own = names.filter((name) => Object.hasOwn(env, name))
+  const own = names.filter((name) => Object.hasOwn(env, name) && !/^SLURM_JOB_?ID$/.test(name))
   const isWhole = names.some((name) => /^all$/i.test(name)) || !('SLURM_GET_USER_ENV' in env)
   return [...(isWhole ? ['ALL'] : []), ...own].join(',') || 'NONE'
 }
 
-/** The task sees the IDs and the name that the job has at its home. */
+/**
+ * The task sees the IDs and the name that the job has at its home. The host derives SLURM_JOB_ID from
+ * the job's number: up to version 0.5.0, its srun would take a value that is sent for a job of its own.
+ */
 export function identityVariables({ fields }: SlurmJob, env: Variables): EnvironmentOption[] {
+  const isSent = (name: string): boolean =>
+    name === 'PBS_JOBID' || [identityNames, stepNames, borrowedNames].some((one) => one.test(name))
   return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
-    .filter(
-      ([name]) => identityNames.test(name) || borrowedNames.test(name) || name === 'PBS_JOBID',
-    )
+    .filter(([name]) => isSent(name))
     .map(([name, value]) => ({ name: name === 'PBS_JOBID' ? pbsIdVariable : name, value }))
+    .concat({ name: homeIdVariable, value: fields.JobID })
+}
+
+/**
+ * Hosts up to version 0.4.0 do not know a job's number, so a shell script that uses its ID sets it
+ * before its first command. No line is added, so that line numbers in error messages stay correct.
+ */
+export function withHomeId(script: string): string {
+  const isShell = /^#!.*\b(ba|da|k|z)?sh\b/.test(script)
+  const mayCopyItself = /\$\{?(0|BASH_SOURCE)/.test(script)
+  if (!isShell || mayCopyItself || !/SLURM_JOB_?ID/.test(script)) return script
+  const assignments = `export SLURM_JOB_ID=$${homeIdVariable} SLURM_JOBID=$${homeIdVariable}; `
+  return script.replace(/^(?=[ \t]*[^\s#])/m, () => assignments)
 }
 
 /** Returns a variable of another scheduler that the script uses, and that not every host can set. */
@@ -121,5 +144,9 @@ export function unsendableVariable(script: string, env: Variables): string | und
 }
 
 export function submittersVariables(env: Variables): Variables {
-  return Object.fromEntries(Object.entries(env).filter(([name]) => !foreignNames.test(name)))
+  return Object.fromEntries(
+    Object.entries(env).filter(
+      ([name, value]) => !foreignNames.test(name) && !isSlurmLauncherSetting(name, value),
+    ),
+  )
 }

@@ -8,6 +8,7 @@ import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
   decodeVariables,
   type JobVariables,
+  mpiTypeVariable,
   pbsIdVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -18,6 +19,7 @@ import { joined, manyNames, nodeFile, nodesSetup, slotsSetup } from './node-list
 import { ownId, ownJobCommands } from './own-job.ts'
 import { processSetup } from './process-setup.ts'
 import { tasksPerNode } from './processes.ts'
+import { isSetByPreface, selectsJob } from './scheduler-variables.ts'
 
 interface TaskFacts extends NumberedJob {
   readonly document: JobDocument
@@ -45,18 +47,22 @@ const pidSetup = 'echo "$$ $(readlink /proc/self/ns/pid 2>/dev/null)" >.gridnode
 export function dialectPreface(facts: TaskFacts): string | undefined {
   const { dialect } = facts.document
   if (!hasPreface(facts.document)) return undefined
+  const { named, inherited } = variablesIn(facts.document)
+  const brought = [...inherited, ...named]
+    .filter(([name]) => isSetByPreface(name))
+    .map(([name, value]) => `export ${name}=${singleQuoted(value)}`)
   if (dialect === undefined) {
-    const launchers = launcherSetup(dialect, [], new Set())
+    const launchers = launcherSetup(facts.document, [])
     return [
       '#!/bin/sh',
       nodesSetup,
       ownJobCommands(facts),
       ...launchers,
+      ...brought,
       stepSetup,
       runScript,
     ].join('\n')
   }
-  const { named, inherited } = variablesIn(facts.document)
   const given = new Set([...named.keys(), ...inherited.keys()])
   const own = variablesOf(facts, dialect).filter(([name]) => !named.has(name))
   const preserved = preservedPbsVariables(facts.document, dialect)
@@ -71,12 +77,12 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     nodesSetup,
     ownJobCommands(facts),
     ...launcherSetup(
-      dialect,
+      facts.document,
       own.map(([name]) => name),
-      given,
     ),
     unsetHostVariables(dialect, given),
     slotsSetup(facts.document),
+    ...brought,
     ...lines,
     stepSetup,
     ...(dialect === 'slurm' ? [pidSetup] : [slurmNodesSetup()]),
@@ -178,25 +184,36 @@ const conflictingVariables = [
   'SLURM_NTASKS_PER_NODE',
 ]
 
+/** [VAR-11] A single process needs no particular plugin. The code is escaped for double quotes. */
+const anyMpiPlugin = String.raw`\"\$gn_program\" --mpi=list 2>&1 | grep -qwF -- \"\$${mpiTypeVariable}\" ||
+  unset ${mpiTypeVariable}`
+
 /**
  * Adds the launchers to PATH: wrappers for those of the host, and an emulation if the dialect's
  * launcher is not among them. The real srun gets none of the variables meant only for the script.
  */
-function launcherSetup(
-  dialect: Dialect | undefined,
-  exported: readonly string[],
-  given: ReadonlySet<string>,
-): string[] {
+function launcherSetup(document: JobDocument, exported: readonly string[]): string[] {
+  const { dialect, cores } = document
+  const { named } = variablesIn(document)
   const unset = (names: readonly string[]): string =>
     names.length === 0 ? '' : `unset ${names.join(' ')}`
-  const before = unset(exported.filter((one) => one.startsWith('SLURM')))
-  const specified = given.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
+  const before = unset([
+    ...exported.filter((one) => one.startsWith('SLURM')),
+    ...[...named.keys()].filter(selectsJob),
+  ])
+  const specified = named.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
   const after =
     dialect === 'slurm' ? unset(conflictingVariables.filter((one) => one !== specified)) : ''
+  const hasMpiType = named.has(mpiTypeVariable)
   const [name, program] = (dialect && emulations[dialect]) ?? []
   return [
     shellChoice,
-    wrapperSetup({ before, after }),
+    // The wrapper would restore the host's value.
+    ...(hasMpiType ? [`unset ${mpiTypeVariable}`] : []),
+    wrapperSetup({
+      before,
+      after: hasMpiType && cores === 1 ? `${after}\n${anyMpiPlugin}` : after,
+    }),
     ...(name === undefined
       ? []
       : [

@@ -435,6 +435,8 @@ export interface SchedulerDialect {
   ): Promise<DriverFinding | undefined>
   /** The problems that the last capacity query has found. */
   findings?(): DriverFindings
+  /** See `Driver`. */
+  mpiDefault?(): string | undefined
 
   capacity(shell: BatchShell, signal: AbortSignal): Promise<Capacity>
   /** Makes the next `capacity` call read the settings that are otherwise read rarely. */

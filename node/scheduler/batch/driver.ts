@@ -162,6 +162,10 @@ export class BatchDriver implements Driver {
     }
   }
 
+  mpiDefault(): string | undefined {
+    return this.#dialect.mpiDefault?.()
+  }
+
   async findings(): Promise<DriverFindings> {
     const submissions = this.#reservations?.fault() ?? promotionFault(this.#session)
     return { ...this.#dialect.findings?.(), submissions }

@@ -21,18 +21,25 @@ function moduleCheck(home: string): string {
   return `[ -d ${quotedWord(home)} ] || { echo ${message} >&2; exit 125; }`
 }
 
+function mpiCheck(plugin: string, hostPath = '/usr/bin'): string {
+  const message = quotedWord(`srun lacks the MPI plugin ${plugin}`)
+  return `[ -z "$SLURM_JOB_ID" ] || PATH=${quotedWord(hostPath)}:$PATH srun --mpi=list 2>&1 |
+    grep -qwF -- ${quotedWord(plugin)} || { echo ${message} >&2; exit 125; }`
+}
+
 /**
  * Returns the shell lines that precede a task, and the arguments that run its command after
  * `prefix`.
  */
 export function checkedStart(
-  { tag, command, resources, environment, loadsModules }: Submission,
+  { tag, command, resources, environment, loadsModules, mpiPlugin }: Submission,
   prefix: readonly string[],
 ): { readonly lines: string; readonly argv: readonly string[] } {
   const moduleHome = loadsModules && environment['MODULESHOME']
   const checks = [
     ...(resources.gpusPerTask ? [gpuCheck] : []),
     ...(moduleHome ? [moduleCheck(moduleHome)] : []),
+    ...(mpiPlugin === undefined ? [] : [mpiCheck(mpiPlugin, environment['GRIDNODE_HOST_PATH'])]),
   ]
   const lines = ['uname -n >"$base.setup"', ...checks]
   if (prefix.length === 0) {

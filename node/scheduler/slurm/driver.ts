@@ -39,7 +39,7 @@ import {
 } from './proxies.ts'
 import { proxyFindings } from './proxy-findings.ts'
 import { reservesWholeNodes, slurmReservations } from './reservations.ts'
-import { hasSubmitFilter, openSettings, type SettingsReader } from './settings.ts'
+import { hasSubmitFilter, mpiDefaultOf, openSettings, type SettingsReader } from './settings.ts'
 import { testOnly } from './test-only.ts'
 
 export interface SlurmConfig extends BatchConfig {
@@ -81,6 +81,7 @@ interface ClusterSeen {
   proxies?: Proxies
   hasFilter?: boolean
   findings?: DriverFindings
+  mpiDefault?: string | undefined
 }
 
 interface DialectParts {
@@ -233,6 +234,7 @@ export function slurmDialect(
     repair: (rows) =>
       startAgainArguments(rows, clock.now()).map((args) => ({ argv: ['scontrol', ...args] })),
     findings: () => seen.findings ?? {},
+    mpiDefault: () => seen.mpiDefault,
     clearCache: settings.clear,
     async capacity(shell, signal) {
       const [text, counts, licenses] = await Promise.all([
@@ -248,6 +250,7 @@ export function slurmDialect(
       const { queued, running } = parseCounts(counts, seen.proxies)
       const policy = await settings.read(shell, signal)
       seen.hasFilter = hasSubmitFilter(policy.config)
+      seen.mpiDefault = mpiDefaultOf(policy.config)
       seen.findings = proxyFindings(rows, policy)
       const withPart = (queue: QueueCapacity): QueueCapacity => {
         if (queue.coresTotal === nodes.coresTotal) return queue

@@ -142,6 +142,12 @@ export function hasSubmitFilter(config: string): boolean {
   return !['', '(null)'].includes(settingOf(config, 'JobSubmitPlugins'))
 }
 
+/** Omits the version of PMIx, because its releases work together and other sites have other ones. */
+export function mpiDefaultOf(config: string): string | undefined {
+  const plugin = settingOf(config, 'MpiDefault').replace(/^pmix_v\d+$/, 'pmix')
+  return ['', '(null)', 'none'].includes(plugin) ? undefined : plugin
+}
+
 export function enforces(config: string, what: 'limits' | 'qos'): boolean {
   return settingOf(config, 'AccountingStorageEnforce').split(',').includes(what)
 }

@@ -20,6 +20,9 @@ type Entries = JobDocument['environment']
 /** The `PBS_JOBID` that Slurm's pbs plugin has given to a forwarded job. */
 export const pbsIdVariable = 'GRIDNODE_PBS_JOBID'
 
+/** [VAR-11] Selects the MPI plugin of srun. */
+export const mpiTypeVariable = 'SLURM_MPI_TYPE'
+
 const namedEntry = 'GRIDNODE_NAMED'
 const moreEntry = 'GRIDNODE_MORE_'
 const valueBytesMax = 32_768
@@ -135,6 +138,17 @@ export function isSessionVariable(name: string): boolean {
 
 export function isSchedulerVariable(name: string): boolean {
   return /^((SLURMD?|SBATCH|PBS|LSB|SGE)_.*|LS_(SUBCWD|JOBPID|EXEC_T|EXECCWD))$/.test(name)
+}
+
+/**
+ * Detects what Slurm 23.11 and later set in every job for mpirun. An earlier srun rejects the
+ * option, and other schedulers have no srun.
+ */
+export function isSlurmLauncherSetting(name: string, value: string | undefined): boolean {
+  return (
+    /^((I_MPI_)?HYDRA_\w+|(OMPI|PRTE)_MCA_plm_slurm_args)$/.test(name) &&
+    (value === 'slurm' || value === '--external-launcher')
+  )
 }
 
 const sessionNames = new RegExp(

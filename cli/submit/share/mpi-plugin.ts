@@ -1,0 +1,20 @@
+// [VAR-11] Sends the MPI plugin that srun would use at the job's home.
+
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { mpiTypeVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { Terminal } from '../../base/terminal.ts'
+import type { ScannedWork } from './scan-work.ts'
+
+/** Returns the variable, unless the job has it already, or neither its owner nor its home has a plugin. */
+export function mpiVariables(
+  { script, options, inheritsEnvironment, sends }: ScannedWork & { readonly sends: string },
+  { mpiDefault }: SharePolicy,
+  env: Terminal['env'],
+): { name: string; value: string }[] {
+  if (sends !== 'directory') return []
+  const isNamed = options.environment?.some(({ name }) => name === mpiTypeVariable)
+  // Up to version 0.5.0, a host's srun ignores the script's value if the job has one.
+  if (isNamed || new RegExp(`\\b${mpiTypeVariable}=`).test(script)) return []
+  const value = (inheritsEnvironment && env[mpiTypeVariable]) || mpiDefault
+  return value ? [{ name: mpiTypeVariable, value }] : []
+}
