@@ -4,14 +4,15 @@ import { clip } from '../../../protocol/base/clip.ts'
 import { readSlurmTime } from '../../../protocol/scripts/options/quantities.ts'
 import { printable } from '../../base/output.ts'
 
-/** Fields of `squeue --Format` that Slurm 20.11 has, except Container, which it leaves empty. */
+/** Fields of `squeue --Format`. Slurm leaves those empty that it lacks: Container and Exclusive. */
 const fields = [
   ...(['JobID', 'ArrayJobID', 'ArrayTaskID', 'State', 'Partition', 'RestartCnt'] as const),
   ...(['StartTime', 'TimeLimit', 'Requeue', 'Account', 'NumNodes', 'NumTasks'] as const),
   ...(['cpus-per-task', 'MinCpus', 'MinMemory', 'MinTmpDisk', 'OverSubscribe', 'Feature'] as const),
   ...(['tres-per-node', 'tres-per-job', 'tres-per-task', 'tres-per-socket'] as const),
   ...(['cpus-per-tres', 'mem-per-tres', 'Licenses', 'Reservation', 'HetJobID'] as const),
-  ...(['BurstBuffer', 'Container', 'Reason', 'WorkDir', 'Name', 'Comment'] as const),
+  ...(['BurstBuffer', 'Container', 'Reason', 'WorkDir', 'Command', 'Name', 'Comment'] as const),
+  'Exclusive',
 ] as const
 
 export type Field = (typeof fields)[number]
@@ -64,6 +65,18 @@ function stateOf(state: string): SlurmJob['state'] {
   if (state === 'COMPLETING') return 'completing'
   if (endedStates.test(state)) return 'ended'
   return /^(PENDING|REQUEUE|SPECIAL_EXIT|RESV_DEL_HOLD)/.test(state) ? 'pending' : 'running'
+}
+
+/**
+ * Returns with whom a job must not share its nodes: NO, NODE, USER, MCS or TOPO. Before Slurm 26.05,
+ * OverSubscribe shows this, and its NO means NODE. Since then, it is NO for most jobs.
+ */
+export function exclusivityOf({
+  Exclusive,
+  OverSubscribe,
+}: Readonly<Record<'Exclusive' | 'OverSubscribe', string>>): string {
+  if (Exclusive !== '') return Exclusive
+  return OverSubscribe === 'NO' ? 'NODE' : OverSubscribe.replace(/^(OK|YES)$/, 'NO')
 }
 
 export function minutesOf(limit: string): number | undefined {

@@ -4,9 +4,16 @@
 // no connection to the daemon: a request is a marker file, which the daemon reads after the task
 // has finished.
 
+import { posix } from 'node:path'
 import { shownId, shownTaskId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import {
+  slurmPathsIn,
+  slurmPathsVariable,
+  type JobVariables,
+} from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import { readProgram } from '../../system/program-file.ts'
 
 /** Names of the marker files in `.gridnode/`. Each is the final state that it requests. */
@@ -15,6 +22,7 @@ export const endMarkers = ['cancelled', 'requeued'] as const
 interface OwnJob extends NumberedJob {
   readonly document: JobDocument
   readonly task: number
+  readonly site: string
   /** Number of restarts. Absent if the home does not accept checkpoints. */
   readonly restarts?: number | undefined
 }
@@ -73,7 +81,7 @@ export const allowSubmissions = `rm -f ${submitCommands.map((name) => `.gridnode
  * before that directory is added to PATH and before the variables of the host's scheduler are
  * removed.
  */
-export function ownJobCommands(own: OwnJob): string {
+export function ownJobCommands(own: OwnJob, named: JobVariables['named']): string {
   const { document, task, restarts } = own
   const { names = [], functions = '' } = document.dialect ? commandsOf[document.dialect] : {}
   const facts = {
@@ -89,6 +97,7 @@ export function ownJobCommands(own: OwnJob): string {
     restarts: String(restarts ?? 0),
     no_requeue: requeueBlocker(own),
     no_submission: noSubmission,
+    ...(document.dialect === 'slurm' && slurmFacts(own, named)),
   }
   const lines = Object.entries(facts).map(([name, value]) => `gn_${name}=${quotedWord(value)}`)
   const handlers = [
@@ -113,6 +122,33 @@ for gn_name in ${handlers.join(' ')}; do
 done
 chmod 700 .gridnode/bin/*
 export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
+}
+
+/** [VAR-12] Returns the facts that the home's Slurm would report, as far as the home has sent them. */
+function slurmFacts(own: OwnJob, named: JobVariables['named']): Record<string, string> {
+  const { document, task, site } = own
+  const { name, user, array } = document
+  const paths = slurmPathsIn(named.get(slurmPathsVariable))
+  const naming = { ...own, dialect: 'slurm', name, user, array: array === 1 } as const
+  const file = (pattern: string): string =>
+    posix.resolve('/', paths!.directory, expandPattern(naming, { task, site }, pattern))
+  const facts = {
+    // A forwarded array task is a job of its own.
+    ...(array === 0 && {
+      id: named.get('SLURM_ARRAY_JOB_ID'),
+      task: named.get('SLURM_ARRAY_TASK_ID'),
+    }),
+    name: named.get('SLURM_JOB_NAME'),
+    queue: named.get('SLURM_JOB_PARTITION'),
+    project: named.get('SLURM_JOB_ACCOUNT'),
+    script: paths?.command,
+    work_directory: paths?.directory,
+    stdout: paths && file(paths.out),
+    stderr: paths && file(paths.error),
+  }
+  return Object.fromEntries(
+    Object.entries(facts).filter((fact): fact is [string, string] => fact[1] !== undefined),
+  )
 }
 
 /** Returns the id that only this task has. It is long if the home assigns no numbers. */

@@ -56,7 +56,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     return [
       '#!/bin/sh',
       nodesSetup,
-      ownJobCommands(facts),
+      ownJobCommands(facts, named),
       ...launchers,
       ...brought,
       stepSetup,
@@ -75,7 +75,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     '#!/bin/sh',
     '# Sets the scheduler variables that the job script expects, and runs it.',
     nodesSetup,
-    ownJobCommands(facts),
+    ownJobCommands(facts, named),
     ...launcherSetup(
       facts.document,
       own.map(([name]) => name),

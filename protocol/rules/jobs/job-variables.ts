@@ -23,6 +23,19 @@ export const pbsIdVariable = 'GRIDNODE_PBS_JOBID'
 /** [VAR-11] Selects the MPI plugin of srun. */
 export const mpiTypeVariable = 'SLURM_MPI_TYPE'
 
+/** The paths that the home's Slurm would report for the job. */
+export interface SlurmPaths {
+  /** The script, or `(null)`. */
+  readonly command: string
+  readonly directory: string
+  /** Filename patterns, which may be relative to `directory`. */
+  readonly out: string
+  readonly error: string
+}
+
+/** [VAR-12] Has `SlurmPaths` as JSON. Hosts up to version 0.5.0 merely set it. */
+export const slurmPathsVariable = 'GRIDNODE_SLURM_PATHS'
+
 const namedEntry = 'GRIDNODE_NAMED'
 const moreEntry = 'GRIDNODE_MORE_'
 const valueBytesMax = 32_768
@@ -87,6 +100,19 @@ export function decodeVariables(
   return {
     named: new Map([...all].filter(([name]) => given.has(name))),
     inherited: new Map([...all].filter(([name]) => !given.has(name))),
+  }
+}
+
+/** Parses the value of `slurmPathsVariable`. Returns undefined if it is absent or malformed. */
+export function slurmPathsIn(value = '{}'): SlurmPaths | undefined {
+  try {
+    const paths = JSON.parse(value) as SlurmPaths
+    const isValid = [paths.command, paths.directory, paths.out, paths.error].every(
+      (path: unknown) => typeof path === 'string' && !path.includes('\0'),
+    )
+    return isValid ? paths : undefined
+  } catch {
+    return undefined
   }
 }
 

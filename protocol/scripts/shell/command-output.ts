@@ -19,6 +19,7 @@ import { filteredLines } from './line-filters.ts'
 import { basename, dirname, join, relative } from './posix-path.ts'
 import { absoluteForms, isBroad, wordsMatching } from './report-paths.ts'
 import { bounded, itemsOf, type Shell, type Streams } from './shell-state.ts'
+import { queriedScript } from './slurm-queries.ts'
 import {
   compilePattern,
   digits,
@@ -63,6 +64,10 @@ export function outputOf(
   }
   if (/^(date|hostname|uuidgen)$/.test(program)) return [unique]
   if (/^(wc|nproc|expr)$/.test(program)) return [digits]
+  if (program === 'squeue') {
+    const words = args.map((_, at) => textAt(args, at))
+    return queriedScript(shell, [`squeue ${words.join(' ')}`]) ?? [unknown]
+  }
   if (program === 'seq') return sequence(args)
   if (program === 'conda' && textAt(args, 0) === 'info' && hasOption(parsed, '--base')) {
     return itemsOf(shell, 'CONDA_EXE')?.[0]?.map((path) => dirname(dirname(path))) ?? [unknown]

@@ -19,6 +19,7 @@ import {
   type Shell,
   type Streams,
 } from './shell-state.ts'
+import { literalText, queriedScript } from './slurm-queries.ts'
 import {
   plainText,
   type AndOr,
@@ -112,7 +113,7 @@ function runPipeline(shell: Shell, stages: readonly Statement[], streams: Stream
     const own: Streams = isLast ? { ...streams, input, document } : { input, document, output }
     ;({ output: input, document } = interpret(subshellOf(shell), stage, own))
   }
-  return { output: input ?? [] }
+  return { output: queriedScript(shell, stages.map(literalText)) ?? input ?? [] }
 }
 
 function isTest(statement: Statement): boolean {

@@ -2,6 +2,9 @@
 # job, and `scontrol show hostnames` for hosts without Slurm. It follows own-job.sh.
 # shellcheck shell=sh
 
+# Homes up to version 0.5.0 send no paths.
+: "${gn_script:=$gn_directory/.gridnode/script}" "${gn_work_directory:=$gn_directory}"
+
 instant() { date -d "@$1" +%Y-%m-%dT%H:%M:%S; }
 # Formats a duration like scontrol (span) and like squeue (short_span).
 span() {
@@ -59,10 +62,11 @@ JobId=$gn_raw_id${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn_
    NumNodes=$SLURM_JOB_NUM_NODES NumCPUs=$gn_cores NumTasks=${SLURM_NTASKS:-1} \
 CPUs/Task=${SLURM_CPUS_PER_TASK:-1}
    TRES=cpu=$gn_cores,mem=${gn_memory_mib}M,node=$SLURM_JOB_NUM_NODES
-   Command=$gn_directory/.gridnode/script
-   WorkDir=$gn_directory
-
+   Command=$gn_script
+   WorkDir=$gn_work_directory
 END
+  [ -z "$gn_stdout" ] || printf '   %s\n' "StdErr=$gn_stderr" StdIn=/dev/null "StdOut=$gn_stdout"
+  echo
 }
 command_scontrol() {
   oneliner=
@@ -112,7 +116,11 @@ field() {
     N | nodelist) title=NODELIST value=$SLURM_JOB_NODELIST ;;
     R | reasonlist) title='NODELIST(REASON)' value=$SLURM_JOB_NODELIST ;;
     B | batchhost) title=EXEC_HOST value=$gn_node ;;
-    Z | workdir) title=WORK_DIR value=$gn_directory ;;
+    Z | workdir) title=WORK_DIR value=$gn_work_directory ;;
+    o | command) title=COMMAND value=$gn_script ;;
+    stdin) title=STDIN value=/dev/null ;;
+    stdout) title=STDOUT value=${gn_stdout:?is not known for this job} ;;
+    stderr) title=STDERR value=${gn_stderr:?is not known for this job} ;;
     restartcnt) title=RESTART_COUNT value=$gn_restarts ;;
     *) fail "the field $1 is not available inside a gridnode job" ;;
   esac
