@@ -6,7 +6,7 @@ import {
   pbsIdVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
-import type { Field, SlurmJob } from './slurm-job.ts'
+import { exclusivityOf, type Field, type SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
 
 type Variables = Launch['env']
@@ -86,7 +86,7 @@ export function sbatchArguments({ fields, minutes }: SlurmJob, env: Variables): 
     ...option('constraint', fields.Feature),
     ...option('account', fields.Account),
     ...option('export', exportedNames(env)),
-    ...(fields.OverSubscribe === 'NO' ? ['--exclusive'] : []),
+    ...(exclusivityOf(fields) === 'NODE' ? ['--exclusive'] : []),
     ...(fields.Requeue === '0' ? ['--no-requeue'] : []),
   ]
 }
@@ -96,7 +96,8 @@ function resourcesIn(text: string): string[] {
   return text.split(',').flatMap((one) => one.replace(/^gres[:/]/, '').replace('=', ':') || [])
 }
 
-function gpusIn(text: string): string {
+/** Returns the GPUs among the resources as a value for sbatch, such as `a100:2`. */
+export function gpusIn(text: string): string {
   return resourcesIn(text)
     .filter((one) => /^gpu(:|$)/.test(one))
     .map((one) => (/:\d+$/.test(one) ? one : `${one}:1`).slice('gpu:'.length))

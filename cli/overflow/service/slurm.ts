@@ -8,7 +8,8 @@ import { clock } from '../../../node/system/clock.ts'
 import { entropy } from '../../../node/system/entropy.ts'
 import { codeOf, Failure } from '../../../node/system/failure.ts'
 import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
-import { markOf, type Mark } from '../agent/slurm-job.ts'
+import { gpusIn } from '../agent/job-request.ts'
+import { exclusivityOf, markOf, type Mark } from '../agent/slurm-job.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
 
 const jobFields = [
@@ -31,6 +32,10 @@ const jobFields = [
   'NumNodes',
   'MinMemory',
   'tres-alloc',
+  'tres-per-job',
+  'tres-per-node',
+  'tres-per-task',
+  'NumTasks',
   'BatchFlag',
   'Requeue',
   'HetJobID',
@@ -38,6 +43,7 @@ const jobFields = [
   'ReqNodes',
   'Feature',
   'OverSubscribe',
+  'Exclusive',
   'Reservation',
   'Comment',
 ] as const
@@ -163,6 +169,10 @@ export async function cancelJob(settings: OverflowSettings, job: QueuedJob): Pro
   await command(settings, ['scancel', nameOf(job)])
 }
 
+export function queueFormat(separator: string): string {
+  return jobFields.map((field) => `${field}:${separator}`).join()
+}
+
 /** Lists unfinished jobs. With any filter but a single ID, slurmctld would still send all jobs. */
 export async function readJobs(
   settings: OverflowSettings,
@@ -171,7 +181,7 @@ export async function readJobs(
   const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
   // Users can read the arguments of a process, but not its environment.
   const env = {
-    SQUEUE_FORMAT2: jobFields.map((field) => `${field}:${separator}`).join(),
+    SQUEUE_FORMAT2: queueFormat(separator),
     SLURM_BITSTR_LEN: '0',
     // Otherwise squeue hides a requeued task in the row of its array.
     SQUEUE_ARRAY: '1',
@@ -244,15 +254,24 @@ function jobOf(row: JobRow): QueuedJob {
     cores: Math.max(1, numberOf(row.NumCPUs)),
     nodes: Math.max(1, numberOf(row.NumNodes)),
     memoryMib: row.MinMemory === '0' ? 0 : Math.ceil(Number(memory) * 1_024 ** 'MGT'.indexOf(unit)),
-    gpus: numberOf(/gres\/gpu=(\d+)/.exec(resources)?.[1]),
+    gpus: numberOf(/gres\/gpu=(\d+)/.exec(resources)?.[1]) || requestedGpus(row),
     isBatch,
-    isPortable:
-      isBatch && row.Requeue === '1' && local === '' && ['OK', 'YES'].includes(row.OverSubscribe),
+    isPortable: isBatch && row.Requeue === '1' && local === '' && exclusivityOf(row) === 'NO',
     reservation: row.Reservation,
     hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
     comment: row.Comment,
     mark: markOf(row.Comment),
   }
+}
+
+/** `tres-alloc` has GPUs only if AccountingStorageTRES lists them. */
+function requestedGpus(row: JobRow): number {
+  const count = (text: string): number => numberOf(/\d+$/.exec(gpusIn(text))?.[0])
+  return (
+    count(row['tres-per-job']) ||
+    count(row['tres-per-node']) * numberOf(row.NumNodes) ||
+    count(row['tres-per-task']) * numberOf(row.NumTasks)
+  )
 }
 
 function numberOf(text = ''): number {

@@ -6,6 +6,7 @@
 import type { Quantity, RunningLimits, TaskLimit } from '../../../protocol/rules/market/routes.ts'
 import type { QueueCapacity } from '../capacity.ts'
 import { cappedBy } from '../routes.ts'
+import { isExclusive } from './allocation.ts'
 import { parseTime } from './output.ts'
 import {
   enforces,
@@ -206,7 +207,7 @@ function partitionLimits(partition: Fields, qosFlags: readonly string[]): TaskLi
 
 function defaultMemory({ config }: SlurmSettings, partition: Fields): TaskLimit[] {
   // A job that has all cores of a node gets the default memory of each.
-  if (partition.get('OverSubscribe') === 'EXCLUSIVE') return []
+  if (isExclusive(config, partition)) return []
   const source = `the default memory of partition ${partition.get('PartitionName')}`
   for (const read of [
     (name: string) => partition.get(name),

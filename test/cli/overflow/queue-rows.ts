@@ -24,6 +24,10 @@ const pending = {
   NumNodes: '1',
   MinMemory: '1536M',
   tres: 'cpu=1,mem=1.50G,node=1,billing=1,gres/gpu=2',
+  perJob: 'N/A',
+  perNode: 'N/A',
+  perTask: 'N/A',
+  NumTasks: '1',
   BatchFlag: '1',
   Requeue: '1',
   HetJobID: 'N/A',
@@ -31,6 +35,7 @@ const pending = {
   ReqNodes: '',
   Feature: '(null)',
   OverSubscribe: 'OK',
+  Exclusive: '',
   Reservation: '(null)',
   Comment: '(null)',
 }
