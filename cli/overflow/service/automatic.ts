@@ -10,7 +10,7 @@ import { sum } from './gate.ts'
 import { isOptedIn, readEnrolled, readOwner, type Owner } from './opt-in.ts'
 import { byTurn, placeOf } from './place.ts'
 import { recordReturn } from './returns.ts'
-import { nameOf, readJobs, setPartitions, updateJob, type QueuedJob } from './slurm.ts'
+import { nameOf, readJobs, setLimitAsOwner, setPartitions, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Move, type Service } from './state.ts'
 
 interface Automatic {
@@ -200,8 +200,7 @@ async function moveTask(
   records.moves.add(move)
   records.save()
   try {
-    // A job without --time would take the limit of the proxy partition instead of the quoted one.
-    await updateJob(settings, move, `TimeLimit=${job.limitMinutes}`)
+    await keepLimit(service, job)
     await setPartitions(settings, move, [...job.partitions, settings.partition])
   } catch (error) {
     service.log(`job ${nameOf(move)} stays: ${messageOf(error)}`)
@@ -212,6 +211,18 @@ async function moveTask(
   service.log(`job ${nameOf(move)} of ${user}: added ${settings.partition}`)
   round.slots.set(kind, slots - 1)
   return true
+}
+
+/**
+ * A job without --time shows the maximum of its partition, and would lose it in the proxy partition.
+ * With several partitions it keeps no limit, because one value would be wrong for some of them.
+ */
+async function keepLimit({ settings, log }: Service, job: QueuedJob): Promise<void> {
+  if (job.partitions.length > 1) return
+  // A submit filter may forbid changes. The job then gets the default limit at another site.
+  await setLimitAsOwner(settings, job, job.limitMinutes).catch((error: unknown) =>
+    log(`job ${nameOf(job)} keeps its time limit as it is: ${messageOf(error)}`),
+  )
 }
 
 async function quote(

@@ -11,6 +11,7 @@ import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import { gpusIn } from '../agent/job-request.ts'
 import { exclusivityOf, markOf, type Mark } from '../agent/slurm-job.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
+import { readLogin } from './opt-in.ts'
 
 const jobFields = [
   'JobID',
@@ -147,6 +148,22 @@ export async function updateJob(
   change: string,
 ): Promise<void> {
   await scontrol(settings, 'update', `JobId=${nameOf(job)}`, change)
+}
+
+/**
+ * Sets the limit with the owner's rights. Slurm exempts a limit that root has set from the maximums
+ * of partitions, associations and QOS, even after later changes of the job.
+ */
+export async function setLimitAsOwner(
+  settings: OverflowSettings,
+  job: Pick<QueuedJob, 'arrayId' | 'tasks' | 'uid'>,
+  limit: number | string,
+): Promise<void> {
+  const login = await readLogin(job.uid)
+  if (!login) throw new Failure('slurm', `user ${job.uid} is unknown`)
+  const identity = ['setpriv', `--reuid=${job.uid}`, `--regid=${login.gid}`, '--init-groups']
+  const update = ['scontrol', 'update', `JobId=${nameOf(job)}`, `TimeLimit=${limit}`]
+  await command(settings, job.uid === process.getuid!() ? update : [...identity, ...update])
 }
 
 /** Without slurmdbd, slurmctld rejects this change at random, with an `errno` of an earlier call. */

@@ -278,6 +278,35 @@ t(
   },
 )
 
+t('[ADMIT-7] a move exempts a job from no limit or access rule of a partition', async (ctx) => {
+  const { sh, forward, requeue, runs, job, paths, remote, log, proxies } = await openRig(ctx)
+  // An unprivileged account with a home directory, in which the service looks for its choice.
+  const asOwner = 'setpriv --reuid=daemon --regid=daemon --clear-groups'
+  if (process.getuid!() !== 0) ctx.skip('needs root')
+  writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: ['daemon'], accounts: [] }))
+  const submit = (partitions: string) =>
+    sh(`${asOwner} sbatch --parsable -D / -o /dev/null -p ${partitions} --wrap 'exec sleep 1h'`)
+  await sh('scontrol create PartitionName=debug Nodes=n1 MaxTime=2')
+  const [both, single] = [await submit('main,debug'), await submit('main')]
+  await forward(both)
+  await requeue(both, 'Partition=debug,main Comment="gridnode: returned"')
+  await forward(single)
+  assert.equal((await job(single)).limitMinutes, 30)
+  await sh('scontrol update PartitionName=main State=DOWN')
+  await requeue(single, 'Partition=debug Comment="gridnode: returned"')
+  await sh('scontrol update PartitionName=debug Nodes=n2')
+  await runs(both)
+  assert.equal((await job(both)).limitMinutes, 2)
+  await eventually(() => sh(`squeue -h -j ${single} -o %r | grep PartitionTimeLimit`))
+
+  await sh('scontrol update PartitionName=main State=UP')
+  await sh('scontrol update PartitionName=grid AllowGroups=root')
+  const barred = await submit('main')
+  remote.cores = 1
+  await eventually(() => log.some((line) => new RegExp(`^job ${barred} (of|stays)`).test(line)))
+  assert.equal(await proxies(), [])
+})
+
 t('[ADMIT-10] an allocation without a script is cancelled', async (ctx) => {
   const { sh, remote, jobs, blocker } = await openRig(ctx)
   remote.cores = 1
