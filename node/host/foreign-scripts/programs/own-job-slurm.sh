@@ -4,6 +4,7 @@
 
 # Homes up to version 0.5.0 send no paths.
 : "${gn_script:=$gn_directory/.gridnode/script}" "${gn_work_directory:=$gn_directory}"
+: "${gn_stdout=}" "${gn_stderr=}"
 
 instant() { date -d "@$1" +%Y-%m-%dT%H:%M:%S; }
 # Formats a duration like scontrol (span) and like squeue (short_span).
