@@ -1,44 +1,5 @@
-// Submits the researchers' job scripts to the proxy partition. Each changes the same files as in the
-// native partition, at the other site or after it has returned.
+// Forwards the researchers' job scripts to a site without a scheduler.
 
-import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { jobScripts, type JobScript } from '../job-scripts/scripts.ts'
-import { faultOf, installSolver, observe, runPlain } from '../job-scripts/trials.ts'
-import { setUpOverflow, slurmDirectory } from './overflow-site.ts'
+import { testJobScripts } from './job-script-suite.ts'
 
-let campus: Campus
-const t = suite('campus: job scripts with overflow')
-t.before(async (ctx) => {
-  // Slurm delays a requeued job until its credential has expired.
-  const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
-  const slurm = { slurm: { configuration }, prepare: installSolver }
-  campus = await openCampus(ctx, { sites: { slurm, embedded: {} } })
-  await setUpOverflow(campus.site('slurm'))
-})
-
-/** The later jobs of `resubmit` outlive its submission, so its files are not final. */
-const scripts = jobScripts.filter(
-  ({ flavour, name }) => flavour !== 'grid_engine' && name !== 'resubmit',
-)
-
-for (const script of scripts) {
-  t(script.name, async () => {
-    const submit = script.plain ?? script.submit ?? 'sbatch $WAIT job.sh'
-    const [reference, outcome] = await Promise.all([
-      runPlain(campus, script, submit),
-      observe(script, campus.site('slurm'), 'grid', (ada, cwd) =>
-        ada.attempt(submit, { cwd, env: { WAIT: '-W', SBATCH_PARTITION: 'grid' } }),
-      ),
-    ])
-    assert.ok(script.writes in reference.changes, JSON.stringify(reference))
-    assert.equal(faultOf(outcome, reference), undefined)
-    const expected = script.warned ? /^(gridnode: returned: .*\n)+$/ : /^(gridnode: ran at .*\n)+$/
-    assert.match(await commentsOf(script), expected)
-  })
-}
-
-function commentsOf({ name }: JobScript): Promise<string> {
-  const ada = campus.site('slurm').user('ada')
-  return ada.run(`squeue -h -t all -o '%Z %k' | grep /${name}-grid | cut -d ' ' -f 2-`)
-}
+testJobScripts('campus: job scripts with overflow', { embedded: {} })

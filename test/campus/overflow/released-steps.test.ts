@@ -1,0 +1,46 @@
+// Tests job steps in forwarded jobs between Slurm clusters of which one runs a released version.
+
+import { realpathSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { suite } from '../../harness.ts'
+import { readableTree } from '../../readable-tree.ts'
+import { named, programOf } from '../../released/versions.ts'
+import { openCampus, type Campus, type CampusSite } from '../campus.ts'
+import { setUpOverflow } from './overflow-site.ts'
+import { assertSteps, homeFrom } from './slurm-host.ts'
+
+let campus: Campus
+const t = suite('campus: steps at a Slurm cluster of another version')
+t.before(async (ctx) => {
+  const mounts: Record<string, string> = {}
+  const running = (name: string) => {
+    const release = dirname(dirname(programOf(ctx, named(name))))
+    mounts[`/opt/${name}/gridnode`] = readableTree(ctx, release)
+    // The release's relative link to the checkout's packages leads here.
+    mounts['/node_modules'] = readableTree(ctx, realpathSync(join(release, 'node_modules')))
+    const link = `ln -sf /opt/${name}/gridnode/cli/gridnode /usr/local/bin/`
+    return { prepare: (site: CampusSite) => site.user('root').run(link) }
+  }
+  const sites = {
+    north: homeFrom(7_001),
+    south: { ...homeFrom(8_001), ...running('5') },
+    slurm: running('4'),
+  }
+  campus = await openCampus(ctx, { sites, mounts, inPlace: true })
+  for (const id of ['north', 'south'] as const) await setUpOverflow(campus.site(id))
+})
+
+for (const [name, home, host] of [
+  ['a host of 0.5.0', 'north', 'south'],
+  ['a host of 0.4.0', 'north', 'slurm'],
+  ['a home of 0.5.0', 'south', 'north'],
+] as const) {
+  t(`[VAR-10] steps run with ${name}`, async () => {
+    await assertSteps({
+      home: campus.site(home),
+      host: campus.site(host),
+      way: 'overflow',
+      cwd: host,
+    })
+  })
+}
