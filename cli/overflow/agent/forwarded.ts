@@ -3,15 +3,15 @@
 // Invariant: each decision is stored before it is carried out, so that the next agent can repeat it.
 
 import type { BatchRow } from '../../../protocol/api/batch.ts'
+import { clip } from '../../../protocol/base/clip.ts'
 import type { ProxySubmission } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobAction } from '../../../protocol/rules/jobs/request.ts'
-import type { Context } from '../../base/command.ts'
-import { CommandFailure, isUnreachable } from '../../base/failure.ts'
+import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import type { StreamName } from '../../results/write-streams.ts'
+import { changeBytesMax, changeJob, type Requester } from './changes.ts'
 import { commentWith, type SlurmJob } from './slurm-job.ts'
-import type { Slurm } from './slurm.ts'
 
 export interface Forwarded {
   /** The proxy partition, and the job's own time limit and `Requeue` flag. */
@@ -49,10 +49,7 @@ export interface Return {
 }
 
 /** What all jobs of the agent share. */
-export interface Agent {
-  readonly context: Context
-  readonly spool: string
-  readonly slurm: Slurm
+export interface Agent extends Requester {
   /** By Slurm's job ID. */
   readonly table: Table<Forwarded>
   /** Limits concurrent snapshots. */
@@ -109,12 +106,21 @@ export function waitedMs({ context }: Agent, one: Tracked, kind: Wait): number {
   return now - (one.since[kind] ??= now)
 }
 
-/** [FORWARD-3] */
-export async function showPhase({ slurm }: Agent, one: Tracked, phase: string): Promise<void> {
+/** [FORWARD-3] A job does not wait for its comment while the service is down. */
+export async function showPhase(agent: Agent, one: Tracked, phase: string): Promise<void> {
+  await requirePhase(agent, one, phase).catch((error: unknown) => {
+    if (!hasCode(error, 'service_down')) throw error
+  })
+}
+
+export async function requirePhase(agent: Agent, one: Tracked, phase: string): Promise<void> {
   if (phase === one.phase) return
   // The owner may have changed the comment.
-  const job = await slurm.job(one.id)
-  if (job) await slurm.update(job, `Comment=${commentWith(job.fields.Comment, phase)}`)
+  const job = await agent.slurm.job(one.id)
+  if (job && job.state !== 'ended') {
+    const setting = `Comment=${commentWith(job.fields.Comment, phase)}`
+    await changeJob(agent, job, [setting], `comment ${clip(phase, changeBytesMax / 2)}`)
+  }
   one.phase = phase
 }
 

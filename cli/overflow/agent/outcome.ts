@@ -7,6 +7,7 @@ import { formatBytes, formatDuration, minuteMs } from '../../../protocol/base/un
 import { hasCode } from '../../base/failure.ts'
 import { openRecords } from '../../results/records.ts'
 import { outputFilesOf, writeAgain } from '../../results/write-streams.ts'
+import { changeJob } from './changes.ts'
 import { showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
 import { mayRunAgain } from './requeue.ts'
 import { endProxy, requestLimit, type Proxy } from './spool.ts'
@@ -32,7 +33,7 @@ export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: Bat
       requestLimit(proxy, undefined)
       // A proxy that has been replaced is younger than the run.
       const limit = Math.min(minutes ?? Infinity, Math.max(1, Math.floor(elapsedMinutes)))
-      await slurm.update(job, `TimeLimit=${limit}`)
+      await changeJob(agent, job, [`TimeLimit=${limit}`], `limit ${limit}`)
     }
     if (waitedMs(agent, one, 'timeout') < timeoutMsMax) return
   }

@@ -35,6 +35,15 @@ flags=
 field() {
   squeue --all --array -h -t all -j "$GRIDNODE_PROXY_JOB" -o "%A $1" | sed -n "s/^$GRIDNODE_PROXY_JOB //p"
 }
+# change REQUEST SETTING...: changes the job as its owner, or else through the service [FORWARD-9].
+change() {
+  local file=$user/changes/$GRIDNODE_PROXY_JOB reply=
+  scontrol update "JobId=$name" "\${@:2}" 2>/dev/null && return
+  mkdir -p -- "$user/changes" && rm -f -- "$file" && echo "$1" >"$file" || return
+  for _ in {1..600}; do { read -r && read -r reply; } <"$file" && break; reply=none; sleep 0.2; done
+  rm -f -- "$file"
+  [[ -z $reply ]]
+}
 # Returns the job without the agent's help. It has not run, so it must not fail.
 give_up() {
   echo "gridnode: cannot forward this job: $1" >&2
@@ -43,12 +52,16 @@ give_up() {
   name=$(field %i) grid=$(field %P) comment=$(field %k | sed 's/^(null)$//; s/\\(^\\|; \\)gridnode: .*//')
   requeue=$(squeue --all -h -j "$name" -O Requeue:1)
   for _ in {1..20}; do [[ -e $user/../../recorded/$GRIDNODE_PROXY_JOB ]] || sleep 0.5; done
-  scontrol update "JobId=$name" Requeue=1 && scontrol requeue "$name" || exit 1
+  [[ $requeue == 1 ]] || change requeue Requeue=1
+  [[ $(field %T) != RUNNING ]] || scontrol requeue "$name" || exit 1
   homes=$(field %P | tr , '\\n' | grep -vxF -- "$grid" | paste -sd ,)
   [[ $homes ]] || homes=$(sinfo --all -h -o %P | sed -n 's/\\*$//p')
-  scontrol update "JobId=$name" "Requeue=$requeue" "Comment=\${comment:+$comment; }gridnode: returned: $1"
-  for _ in {1..30}; do scontrol update "JobId=$name" "Partition=$homes" && break; done 2>/dev/null
-  (setsid sh -c 'sleep 3; scontrol update "JobId=$0" StartTime=now' "$name" &) </dev/null &>/dev/null
+  [[ $requeue == 1 ]] || scontrol update "JobId=$name" Requeue=0 2>/dev/null
+  change "comment returned: $1" "Comment=\${comment:+$comment; }gridnode: returned: $1"
+  for _ in {1..3}; do change return "Partition=$homes" && break; done
+  export user name
+  export -f change
+  (setsid bash -c 'sleep 3; change start StartTime=now' &) </dev/null &>/dev/null
   exit ${terminatedCode}
 }
 

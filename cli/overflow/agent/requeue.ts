@@ -1,5 +1,6 @@
 // Requeues a job regardless of its `Requeue` flag, and restores the flag that its owner has set.
 
+import { askService } from './changes.ts'
 import { store, type Agent, type Tracked } from './forwarded.ts'
 import type { SlurmJob } from './slurm-job.ts'
 
@@ -11,7 +12,8 @@ export async function forceRequeue(
 ): Promise<string | undefined> {
   if (job.fields.Requeue === '0') {
     store(agent, one, { isRequeueForced: true })
-    await agent.slurm.update(job, 'Requeue=1')
+    if ((await agent.slurm.update(job, 'Requeue=1')) !== undefined)
+      return askService(agent, job, 'requeue')
   }
   const refusal = await agent.slurm.requeue(job)
   if (refusal !== undefined && one.stored!.isRequeueForced) {

@@ -8,7 +8,8 @@ import { printable } from '../../base/output.ts'
 import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
-import { showPhase, type Agent, type Tracked, waitedMs } from './forwarded.ts'
+import { changeJob } from './changes.ts'
+import { requirePhase, showPhase, type Agent, type Tracked, waitedMs } from './forwarded.ts'
 import { forceRequeue, restoreRequeueFlag } from './requeue.ts'
 import type { SlurmJob } from './slurm-job.ts'
 import { endProxy, errorPath, requestLimit, type Proxy, isRecorded } from './spool.ts'
@@ -49,7 +50,7 @@ export async function returnHome(
   if (moved?.state === 'completing') return false
   // Slurm delays a requeued job, which is necessary only on the node that it has left.
   if (moved?.state === 'pending' && !moved.partitions.includes(partition)) {
-    await slurm.update(moved, 'StartTime=now')
+    await changeJob(agent, moved, ['StartTime=now'], 'start')
   }
   return true
 }
@@ -79,20 +80,20 @@ async function move(agent: Agent, one: Tracked, job: SlurmJob, proxy: Proxy | un
     await slurm.update(job, `TimeLimit=${minutes}`)
   }
   if (own.length === 0 && returning!.isTemporary) {
-    return showPhase(agent, one, `waiting: ${returning!.why}`)
+    return requirePhase(agent, one, `waiting: ${returning!.why}`)
   }
   const targets = (await slurm.partitions()).filter(({ name, isDefault }) =>
     own.length > 0 ? own.includes(name) : isDefault && name !== partition,
   )
   // A job without a limit has taken that of the proxy partition, which its own would not accept.
   const usual = Math.min(...targets.map((target) => target.minutes ?? Infinity))
-  if (minutes === undefined && usual < Infinity) await slurm.update(job, `TimeLimit=${usual}`)
-  await showPhase(agent, one, `returned: ${returning!.why}`)
+  const limit = minutes === undefined && usual < Infinity ? [`TimeLimit=${usual}`] : []
+  await requirePhase(agent, one, `returned: ${returning!.why}`)
   const names = own.length > 0 ? own.join(',') : targets[0]?.name
   const refusal =
     names === undefined
       ? 'the cluster has no default partition'
-      : await slurm.update(job, `Partition=${names}`)
+      : await changeJob(agent, job, [...limit, `Partition=${names}`], 'return')
   if (refusal === undefined) return
   // Its own partitions have accepted it before, and may only be closed for maintenance.
   if (own.length > 0) return void waitedMs(agent, one, 'refused')

@@ -15,12 +15,14 @@ import {
   closeSync,
   constants,
   existsSync,
+  mkdirSync,
   openSync,
   readdirSync,
   readFileSync,
   readlinkSync,
   rmSync,
   statSync,
+  writeFileSync,
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
@@ -130,6 +132,21 @@ export function markRunning(proxy: Proxy, isRunning: boolean): void {
 /** Returns whether the service has noted the job's place in the queue, which a requeue erases. */
 export function isRecorded(spool: string, id: number): boolean {
   return existsSync(join(spool, '../../recorded', String(id)))
+}
+
+/** The service appends a line with its refusal, which is empty if it has made the change. */
+export function writeChange(spool: string, id: number, change: string): void {
+  mkdirSync(join(spool, 'changes'), { recursive: true })
+  removeChange(spool, id)
+  writeFileSync(join(spool, 'changes', String(id)), `${change.replaceAll('\n', ' ')}\n`)
+}
+
+export function readReply(spool: string, id: number): string | undefined {
+  return fieldsOf(join(spool, 'changes', String(id)), '\n')[1]
+}
+
+export function removeChange(spool: string, id: number): void {
+  rmSync(join(spool, 'changes', String(id)), { force: true })
 }
 
 /** Without a code, the job has no outcome: it is being requeued or cancelled. */

@@ -5,6 +5,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
+import { changeJob } from './changes.ts'
 import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
 import { isEndSaved, isOutcomeLost, isReturnSaved, repeatLostRequeue } from './lost-outcome.ts'
 import { deliver } from './outcome.ts'
@@ -166,7 +167,7 @@ async function settleDetached(
   const others = job.partitions.filter((name) => name !== partition)
   if (others.length > 0) {
     store(agent, one, { homes: [...new Set([...homes, ...others])] })
-    await agent.slurm.update(job, `Partition=${partition}`)
+    await changeJob(agent, job, [`Partition=${partition}`], 'confine')
   }
   // The service needs this comment, which a crash of the controller can undo.
   if (markOf(job.fields.Comment) !== 'reattaching') one.phase = undefined

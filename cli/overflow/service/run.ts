@@ -10,14 +10,22 @@ import type { Context } from '../../base/command.ts'
 import { printable } from '../../base/output.ts'
 import { overflowPaths, type OverflowSettings } from '../settings.ts'
 import { openAutomatic, withdraw } from './automatic.ts'
+import { changeJobs } from './changes.ts'
 import { closeGate, openCoresOf, readNodes, setGate, sum } from './gate.ts'
+import { restoreLimits } from './limits.ts'
 import { openMarket } from './market.ts'
 import { openRecords, type Service, type ServiceParts } from './state.ts'
 import { statusFile, type ServiceStatus } from './status.ts'
 import { openUnblocking } from './unblock.ts'
 import { openWatch } from './watch.ts'
 
-const pauseMs = { admission: 500, watch: 500, automatic: 2_000, failure: 2_000 } as const
+const pauseMs = {
+  admission: 500,
+  watch: 500,
+  changes: 200,
+  automatic: 2_000,
+  failure: 2_000,
+} as const
 /** Admission is compared with Slurm's state this often, even if nothing seems to have changed. */
 const refreshMs = 5_000
 const problemMs = 120_000
@@ -91,6 +99,8 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
       service.attempt('close admission', () => closeGate(settings)),
     ),
     repeat('follow the proxies', pauseMs.watch, openWatch(service)),
+    repeat('change jobs for their owners', pauseMs.changes, () => changeJobs(service)),
+    repeat('restore time limits', pauseMs.automatic, () => restoreLimits(service)),
     repeat('unblock the partition', refreshMs, openUnblocking(service)),
     repeat('move jobs', pauseMs.automatic, openAutomatic(service)),
   ])

@@ -11,8 +11,7 @@ import type { ServiceParts } from './state.ts'
 
 /** Has no effect if the agent is running. Its environment is that of a proxy. */
 export async function startAgent({ settings, paths }: ServiceParts, uid: number): Promise<void> {
-  const login = await readLogin(uid)
-  if (!login) throw new Error(`user ${uid} is unknown`)
+  const { prefix, env: own } = await asUser(uid)
   const cwd = join(paths.spool, String(uid))
   // Only root can write to the parent, so the user cannot replace the directory with a link.
   mkdirSync(cwd, { recursive: true, mode: 0o700 })
@@ -20,12 +19,9 @@ export async function startAgent({ settings, paths }: ServiceParts, uid: number)
   const env = {
     ...slurmEnvironment(settings),
     NODE_COMPILE_CACHE: join(paths.state, 'no-cache'),
-    HOME: login.home,
-    USER: login.name,
-    LOGNAME: login.name,
+    ...own,
   }
-  const identity = [`--reuid=${uid}`, `--regid=${login.gid}`, '--init-groups']
-  const child = spawn('setpriv', [...identity, ...agentCommand(settings)], {
+  const child = spawn(prefix[0], [...prefix.slice(1), ...agentCommand(settings)], {
     cwd,
     env,
     detached: true,
@@ -33,4 +29,14 @@ export async function startAgent({ settings, paths }: ServiceParts, uid: number)
   })
   child.unref()
   await once(child, 'spawn')
+}
+
+/** Returns the words and the variables with which root runs a command as this user. */
+export async function asUser(uid: number) {
+  const login = await readLogin(uid)
+  if (!login) throw new Error(`user ${uid} is unknown`)
+  return {
+    prefix: ['setpriv', `--reuid=${uid}`, `--regid=${login.gid}`, '--init-groups'] as const,
+    env: { HOME: login.home, USER: login.name, LOGNAME: login.name },
+  }
 }

@@ -9,6 +9,7 @@ import {
   integer,
   list,
   openRecord,
+  optional,
   shaped,
   text,
   type Shaped,
@@ -25,7 +26,21 @@ const place = openRecord({ submitted: number, accrued: number, priority: number 
 const job = { id: number, restarts: number, place }
 
 /** A job that has started as a proxy, and has neither ended nor returned. */
-const proxyShape = openRecord({ ...job, uid: number, cores: number, limitMinutes: number })
+const proxyShape = openRecord({
+  ...job,
+  uid: number,
+  cores: number,
+  limitMinutes: number,
+  /** The partitions that the service has removed, so that the job reattaches. */
+  homes: optional(list(text({ bytesMax: 1_024 }), { max: 10_000 })),
+})
+/** A job whose limit the service has changed from `minutes`. Slurm last confirmed the job `at`. */
+const limitShape = openRecord({
+  id: number,
+  minutes: number,
+  at: number,
+  checked: optional(text({ bytesMax: 2 ** 20 })),
+})
 /** A pending job whose `nice` value is lowered by `bonus`, which includes `tie`. */
 const returnShape = openRecord({ ...job, since: number, nice: number, bonus: number, tie: number })
 /** A pending job or task to which the service has added the proxy partition. */
@@ -45,6 +60,7 @@ const storedShape = openRecord({
   proxies: list(proxyShape, bounds),
   returns: list(returnShape, bounds),
   moves: list(moveShape, bounds),
+  limits: optional(list(limitShape, bounds)),
   barred: list(openRecord({ arrayId: number, until: number, seconds: number }), bounds),
 })
 
@@ -54,6 +70,7 @@ export interface Records {
   readonly proxies: Map<number, Shaped<typeof proxyShape>>
   readonly returns: Map<number, Shaped<typeof returnShape>>
   readonly moves: Set<Move>
+  readonly limits: Map<number, Shaped<typeof limitShape>>
   /** The jobs and arrays that have returned. */
   readonly barred: Map<number, Bar>
   save(): void
@@ -103,6 +120,7 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
     proxies: new Map(stored?.proxies.map((one) => [one.id, one])),
     returns: new Map(stored?.returns.map((one) => [one.id, one])),
     moves: new Set(stored?.moves),
+    limits: new Map(stored?.limits?.map((one) => [one.id, one])),
     barred: new Map(stored?.barred.map((one) => [one.arrayId, one])),
   }
   return {

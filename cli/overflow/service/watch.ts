@@ -8,8 +8,9 @@ import { join } from 'node:path'
 import { clock } from '../../../node/system/clock.ts'
 import { barAfterReturn } from './candidates.ts'
 import { reattachReservation, setReattaching, sum } from './gate.ts'
+import { restoreLimit, setLimit } from './limits.ts'
 import { byTurn, hasForfeited, placeOf, tiesOf } from './place.ts'
-import { readSpool, type SpoolEntry } from './requests.ts'
+import { inTurns, readSpool, type SpoolEntry } from './requests.ts'
 import { recordReturn, restorePlace } from './returns.ts'
 import {
   cancelJob,
@@ -173,14 +174,6 @@ async function readDue(
   return due
 }
 
-/** Takes one item of each user in turn, so that no user can delay the others. */
-function inTurns<T extends { readonly uid: number }>(items: readonly T[]): T[] {
-  return [...Map.groupBy(items, ({ uid }) => uid).values()]
-    .flatMap((own) => own.map((item, turn) => ({ item, turn })))
-    .toSorted((a, b) => a.turn - b.turn)
-    .map(({ item }) => item)
-}
-
 async function scanQueue(watch: Watch): Promise<void> {
   const { service } = watch
   const { settings, records } = service
@@ -221,13 +214,12 @@ async function follow(
       const earlier = known && !hasForfeited(job, job.submitted) ? known : move
       const place = earlier?.place ?? placeOf(job, job.starts)
       const { limitMinutes } = known ?? job
-      records.proxies.set(id, { id, uid: job.uid, cores: job.cores, restarts, place, limitMinutes })
+      const { uid, cores } = job
+      records.proxies.set(id, { ...known, id, uid, cores, restarts, place, limitMinutes })
       if (move) records.moves.delete(move)
     }
     const minutes = entry && extendedLimit(job, entry, (known ?? job).limitMinutes)
-    if (minutes === undefined) return
-    records.save()
-    await updateJob(settings, job, `TimeLimit=${minutes}`)
+    if (minutes !== undefined) await setLimit(service, job, minutes)
   } else if (known && job.state !== 'COMPLETING') {
     const isPending = job.state === 'PENDING'
     const isAtHome = !(isPending ? job.partitions : job.partitions.slice(0, 1)).includes(
@@ -236,11 +228,11 @@ async function follow(
     if (isPending && job.reservation === reattachReservation && !isReattaching(service, job)) {
       await updateJob(settings, job, 'ReservationName=')
     }
+    // Release 0.5.0 did not record its extensions.
+    if (known.limitMinutes > 0 && job.limitMinutes > known.limitMinutes && !records.limits.has(id))
+      records.limits.set(id, { id, minutes: known.limitMinutes, at: 0 })
+    await restoreLimit(service, job)
     if (!isAtHome) return
-    // An extension must not be usable on the cluster's own nodes.
-    if (known.limitMinutes > 0 && job.limitMinutes > known.limitMinutes) {
-      await updateJob(settings, job, `TimeLimit=${known.limitMinutes}`)
-    }
     records.proxies.delete(id)
     records.barred.set(job.arrayId, barAfterReturn(job, records.barred, nowSeconds()))
     if (isPending) recordReturn(service, job, known.place, job.submitted)

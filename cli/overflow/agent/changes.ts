@@ -1,0 +1,71 @@
+// [FORWARD-9] Changes a job as its owner, or through the service if the site forbids that.
+
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
+import type { SlurmJob } from './slurm-job.ts'
+import type { Slurm } from './slurm.ts'
+import { readReply, removeChange, writeChange } from './spool.ts'
+
+/** What the service does for the owner of a forwarded job [ADMIT-14]. */
+export type Change =
+  | `comment ${string}`
+  | `limit ${number}`
+  | 'requeue'
+  | 'confine'
+  | 'return'
+  | 'start'
+
+export interface Requester {
+  readonly context: Context
+  readonly spool: string
+  readonly slurm: Slurm
+  /** The service has made a change that Slurm refused to the owner. */
+  isRestricted?: boolean
+}
+
+export const changeBytesMax = 2_048
+
+const pollMs = 100
+const pollsMax = 200
+
+/**
+ * Applies the settings, or else requests `change`, which has the same effect. Returns the refusal.
+ * @throws CommandFailure `service_down`
+ */
+export async function changeJob(
+  agent: Requester,
+  job: SlurmJob,
+  settings: readonly string[],
+  change: Change,
+): Promise<string | undefined> {
+  if (!agent.isRestricted && (await asOwner(agent, job, settings))) return undefined
+  const refusal = await askService(agent, job, change)
+  if (refusal === undefined) agent.isRestricted = true
+  return refusal
+}
+
+async function asOwner({ slurm }: Requester, job: SlurmJob, settings: readonly string[]) {
+  for (const setting of settings) if ((await slurm.update(job, setting)) !== undefined) return false
+  return true
+}
+
+/** @throws CommandFailure `service_down` */
+export async function askService(
+  agent: Requester,
+  { id }: SlurmJob,
+  change: Change,
+): Promise<string | undefined> {
+  const { spool, context } = agent
+  try {
+    writeChange(spool, id, change)
+    for (let left = pollsMax; left > 0; left--) {
+      await context.terminal.sleep(pollMs)
+      const reply = readReply(spool, id)
+      if (reply !== undefined) return reply || undefined
+    }
+  } finally {
+    removeChange(spool, id)
+  }
+  agent.isRestricted = false
+  throw failure('service_down', 'the overflow service does not respond')
+}
