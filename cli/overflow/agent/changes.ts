@@ -46,7 +46,10 @@ export async function changeJob(
 
 async function asOwner({ slurm }: Requester, job: SlurmJob, settings: readonly string[]) {
   for (const setting of settings) if ((await slurm.update(job, setting)) !== undefined) return false
-  return true
+  // A filter can also undo a change and report success.
+  const wanted = /^Partition=(.*)/.exec(settings.at(-1)!)?.[1]?.split(',')
+  const after = wanted && (await slurm.job(job.id))
+  return after?.partitions.every((name) => wanted!.includes(name)) ?? true
 }
 
 /** @throws CommandFailure `service_down` */

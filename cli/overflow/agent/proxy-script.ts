@@ -38,7 +38,7 @@ field() {
 # change REQUEST SETTING...: changes the job as its owner, or else through the service [FORWARD-9].
 change() {
   local file=$user/changes/$GRIDNODE_PROXY_JOB reply=
-  scontrol update "JobId=$name" "\${@:2}" 2>/dev/null && return
+  (($# > 1)) && scontrol update "JobId=$name" "\${@:2}" 2>/dev/null && return
   mkdir -p -- "$user/changes" && rm -f -- "$file" && echo "$1" >"$file" || return
   for _ in {1..600}; do { read -r && read -r reply; } <"$file" && break; reply=none; sleep 0.2; done
   rm -f -- "$file"
@@ -58,7 +58,8 @@ give_up() {
   [[ $homes ]] || homes=$(sinfo --all -h -o %P | sed -n 's/\\*$//p')
   [[ $requeue == 1 ]] || scontrol update "JobId=$name" Requeue=0 2>/dev/null
   change "comment returned: $1" "Comment=\${comment:+$comment; }gridnode: returned: $1"
-  for _ in {1..3}; do change return "Partition=$homes" && break; done
+  scontrol update "JobId=$name" "Partition=$homes" 2>/dev/null
+  for _ in {1..3}; do [[ ,$(field %P), != *,"$grid",* ]] || change return; done
   export user name
   export -f change
   (setsid bash -c 'sleep 3; change start StartTime=now' &) </dev/null &>/dev/null

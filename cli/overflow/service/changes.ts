@@ -128,12 +128,18 @@ async function requireAccess(
     ...(gpus > 0 ? [`--gpus=${gpus}`] : []),
   ]
   const { prefix, env } = await asUser(job.uid)
-  const { code, stderr } = await run(
-    [...prefix, 'sbatch', '--test-only', ...options, '--wrap=true'],
-    // The user's own defaults must not add options that the job lacks.
-    { timeoutMs, env: { ...slurmEnvironment(settings), ...env, HOME: '/' }, cwd: '/' },
-  )
-  if (code !== 0) throw refused(stderr.trim().replaceAll(/^sbatch: (error: )?/gm, ''))
+  const submit = (...mode: string[]) =>
+    run(
+      [...prefix, 'sbatch', ...mode, ...options, '--output=/dev/null', '--wrap=true'],
+      // The user's own defaults must not add options that the job lacks.
+      { timeoutMs, env: { ...slurmEnvironment(settings), ...env, HOME: '/' }, cwd: '/' },
+    )
+  if ((await submit('--test-only')).code === 0) return
+  // The test also fails while the partition's nodes are down.
+  const { code, stdout, stderr } = await submit('--hold', '--parsable', '--job-name=gridnode-test')
+  const id = /^\d+/.exec(stdout)?.[0]
+  if (code !== 0 || !id) throw refused(stderr.trim().replaceAll(/^sbatch: (error: )?/gm, ''))
+  await run([...prefix, 'scancel', id], { timeoutMs, env: slurmEnvironment(settings), cwd: '/' })
 }
 
 /** Ends Slurm's delay after the requeue, but not a later begin time. */

@@ -16,6 +16,10 @@ function slurm_job_submit(job)
 end
 function slurm_job_modify(request, job, partitions, uid)
   if uid == 0 then return slurm.SUCCESS end
+  if job.name == "undone" then
+    request.partition = job.partition
+    return slurm.SUCCESS
+  end
   slurm.log_user("jobs cannot be changed")
   return slurm.ERROR
 end
@@ -30,6 +34,7 @@ t.before(async (ctx) => {
     accounting: true,
     configuration: [
       'AccountingStorageEnforce=limits',
+      'EnforcePartLimits=ANY',
       `AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=30`,
     ],
     partitions: ['PartitionName=debug Nodes=n1 MaxTime=2'],
@@ -94,6 +99,15 @@ t('[FORWARD-9] a job returns once, with its reason, and keeps its place', async 
   await run(`scancel ${id} ${later}`, 'root')
   await shows(others[0]!, 'State,RestartCnt,Requeue', /^COMPLETED\/1\/0/)
   await shows(others[1]!, 'State,RestartCnt', /^(COMPLETED\/1\/\n?){2}$/)
+})
+
+t('[FORWARD-9] a job returns if the filter undoes the change, and the nodes are down', async () => {
+  await run('scontrol update NodeName=n[1-2] State=DRAIN Reason=repair', 'root')
+  const id = await submit('-p grid -t 5 -J undone -i /etc/passwd', 'cat', 'bob')
+  await shows(id, 'State,Partition,RestartCnt', /^PENDING\/main\/1/)
+  await run('scontrol update NodeName=n[1-2] State=RESUME', 'root')
+  await shows(id, 'State', /^COMPLETED/)
+  assert.equal(await run('squeue -h -u bob'), '')
 })
 
 t('[FORWARD-9] a proxy returns its job without an agent', async () => {
