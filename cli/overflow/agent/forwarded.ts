@@ -52,6 +52,8 @@ export interface Return {
 export interface Agent extends Requester {
   /** By Slurm's job ID. */
   readonly table: Table<Forwarded>
+  /** [FORWARD-10] How long the agent has worked. Stalls and steps of the clock do not count. */
+  activeMs: number
   /** Limits concurrent snapshots. */
   inTurn<Result>(work: () => Promise<Result>): Promise<Result>
 }
@@ -101,9 +103,8 @@ export function store({ table }: Agent, one: Tracked, change: Partial<Forwarded>
   one.stored = stored
 }
 
-export function waitedMs({ context }: Agent, one: Tracked, kind: Wait): number {
-  const now = context.terminal.nowEpochMs()
-  return now - (one.since[kind] ??= now)
+export function waitedMs({ activeMs }: Agent, one: Tracked, kind: Wait): number {
+  return activeMs - (one.since[kind] ??= activeMs)
 }
 
 /** [FORWARD-3] A job does not wait for its comment while the service is down. */

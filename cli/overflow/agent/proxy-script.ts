@@ -86,13 +86,27 @@ trap_signals ''
 printf '%s\\0' "$$" "$mask" "$flags" "$@" >"$job/part" && mv -- "$job/part" "$job/start" &&
   echo >"$user/bell" || give_up "cannot write to $job"
 
-starts=0
+# [FORWARD-10] Polls are counted, so that a step of the clock, or a stall of the proxy, is no silence.
+silent=0 last= has_killed=
 until [[ -s $job/exit ]]; do
-  agent=0
+  agent=0 pulse=
   [[ -s $user/agent ]] && read -r agent <"$user/agent"
+  [[ -s $user/pulse ]] && read -r pulse <"$user/pulse"
+  [[ -e $job/accepted && $pulse != "$last" ]] && silent=0
+  last=$pulse
+  if ((++silent % 10 == 0)); then
+    [[ -s $job/requested ]] || field %l >"$job/requested" 2>/dev/null
+    [[ -s $job/requested ]] && echo $((SECONDS / 60 + 2)) >"$job/limit"
+  fi
+  if ((silent % 60 == 0)); then
+    if [[ -e $job/accepted && ! $has_killed && /proc/$agent/cwd -ef $user ]]; then
+      has_killed=1
+      kill -KILL "$agent"
+    elif ln -s proxy "$job/claim" 2>/dev/null || ! [[ -L $job/claim || -e $job/accepted ]]; then
+      give_up "its agent does not respond; see $user/agent.log on $HOSTNAME"
+    fi
+  fi
   if ! [[ /proc/$agent/cwd -ef $user ]]; then
-    [[ -e $job/accepted ]] || ((++starts < 60)) ||
-      give_up "its agent does not start; see $user/agent.log on $HOSTNAME"
     # The agent serves other jobs too, so it leaves this job's session and process tree.
     (
       cd -- "$user" && umask "$mask" || exit

@@ -10,17 +10,19 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { showPhase, type Agent, type Forwarded, type Tracked } from './forwarded.ts'
 import { openSlurm } from './slurm.ts'
-import { bellOf, proxyIds } from './spool.ts'
+import { bellOf, proxyIds, writePulse } from './spool.ts'
 import { tendProxy } from './tend-proxy.ts'
 
 interface Scheduled extends Tracked {
-  dueEpochMs: number
+  dueMs: number
   pauseMs: number
   isBusy: boolean
-  failingEpochMs?: number | undefined
+  failingMs?: number | undefined
 }
 
 const tickMs = 50
+/** A longer tick is a stall. */
+const tickMsMax = 1_000
 const pauseMsMax = 2_000
 /** The next job of a workflow then finds the agent running. */
 const idleMsMax = 60_000
@@ -31,11 +33,12 @@ const logLinesMax = 1_000
 export async function runAgent(context: Context): Promise<number> {
   const { terminal } = context
   const [spool, table] = [terminal.cwd, openForwarded(context)]
-  const agent = { context, spool, table, slurm: await openSlurm(context), inTurn: limiter() }
+  const slurm = await openSlurm(context)
+  const agent = { context, spool, table, slurm, activeMs: tickMs, inTurn: limiter() }
   const all = new Map<number, Scheduled>()
   const wake = (id: number): void => {
     const known = all.get(id) ?? { id, stored: table.get(String(id)), since: {}, isBusy: false }
-    all.set(id, Object.assign(known, { dueEpochMs: 0, pauseMs: tickMs }))
+    all.set(id, Object.assign(known, { dueMs: 0, pauseMs: tickMs }))
   }
   let logged = 0
   const log = (id: number, error: unknown): void => {
@@ -44,19 +47,22 @@ export async function runAgent(context: Context): Promise<number> {
   const stop = new AbortController()
   const following = followRows(context, all, { wake, signal: stop.signal })
   for (const key of table.keys()) wake(Number(key))
-  let [bell, scanEpochMs, busyEpochMs] = [bellOf(spool), 0, terminal.nowEpochMs()]
-  for (let now = busyEpochMs; now - busyEpochMs < idleMsMax; now = terminal.nowEpochMs()) {
-    const rung = bellOf(spool)
-    if (rung !== bell || now >= scanEpochMs) {
+  let [bell, scanMs, busyMs, pulseMs] = [bellOf(spool), 0, 0, 0]
+  for (let tickedMs = performance.now(); agent.activeMs - busyMs < idleMsMax;) {
+    const [rung, now] = [bellOf(spool), agent.activeMs]
+    if (rung !== bell || now >= scanMs) {
       for (const id of proxyIds(spool)) if (rung !== bell || !all.has(id)) wake(id)
-      ;[bell, scanEpochMs] = [rung, now + pauseMsMax]
+      ;[bell, scanMs] = [rung, now + pauseMsMax]
       if (submittedJobs(all).length > 0) attempt(() => startHelper(context))
     }
     for (const one of all.values()) {
-      busyEpochMs = now
-      if (!one.isBusy && one.dueEpochMs <= now) void step(agent, one, { all, log })
+      busyMs = now
+      if (!one.isBusy && one.dueMs <= now) void step(agent, one, { all, log })
     }
+    if (now - pulseMs >= tickMsMax) writePulse(spool, (pulseMs = now))
     await terminal.sleep(tickMs)
+    agent.activeMs += Math.min(tickMsMax, Math.ceil(performance.now() - tickedMs))
+    tickedMs = performance.now()
   }
   stop.abort()
   await following
@@ -69,25 +75,25 @@ async function step(
   { all, log }: { all: Map<number, Scheduled>; log(id: number, error: unknown): void },
 ): Promise<void> {
   const before = one.stored
-  Object.assign(one, { isBusy: true, dueEpochMs: Infinity })
+  Object.assign(one, { isBusy: true, dueMs: Infinity })
   // The daemon or the controller may be down, so every failure is retried.
   const next = await tendProxy(agent, one).catch(async (error: unknown) => {
     log(one.id, error)
     await showFailure(agent, one, error)
   })
-  if (next) one.failingEpochMs = undefined
+  if (next) one.failingMs = undefined
   if (next === 'never') all.delete(one.id)
   one.pauseMs = one.stored === before ? Math.min(pauseMsMax, one.pauseMs * 1.1) : tickMs
-  const now = agent.context.terminal.nowEpochMs()
+  const now = agent.activeMs
   // Jobs that are due together share their queries.
-  const dueEpochMs = next === 'soon' ? now + one.pauseMs : now + pauseMsMax - (now % pauseMsMax)
-  Object.assign(one, { isBusy: false, dueEpochMs: Math.min(one.dueEpochMs, dueEpochMs) })
+  const dueMs = next === 'soon' ? now + one.pauseMs : now + pauseMsMax - (now % pauseMsMax)
+  Object.assign(one, { isBusy: false, dueMs: Math.min(one.dueMs, dueMs) })
 }
 
 /** [FORWARD-3] The service reads the comment of a requeued job, so that one stays. */
 async function showFailure(agent: Agent, one: Scheduled, error: unknown): Promise<void> {
-  const now = agent.context.terminal.nowEpochMs()
-  if (now - (one.failingEpochMs ??= now) < unreportedMsMax) return
+  const now = agent.activeMs
+  if (now - (one.failingMs ??= now) < unreportedMsMax) return
   if (one.seen?.state !== 'running' || one.stored?.returning || one.hasOutcome) return
   await showPhase(agent, one, `retrying: ${messageOf(error)}`).catch(() => undefined)
 }

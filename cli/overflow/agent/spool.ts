@@ -5,16 +5,17 @@
 //   signals      one line for each signal that the proxy has received, and with `+` if its child has
 //   wake         a FIFO that the proxy reads while it lives
 //   accepted     the agent has seen the job; contains the number of signals that it has handled
+//   claim        a link to `agent`, which submits the job, or to `proxy`, which returns it
 //   running      the job occupies cores at another site, for admission
-//   limit        the time limit that the agent asks the service for, in minutes
-//   exit         the exit code, or -1 if the job has no outcome
-//   done         the proxy has exited with that code
-// A proxy touches `bell` beside these directories when it has news.
+//   limit        the time limit that the service is asked for, in minutes
+//   requested    Slurm's time limit before the proxy itself asked for more
+//   exit, done   the exit code, or -1 if the job has no outcome; the proxy has exited with it
 
 import {
   closeSync,
   constants,
   existsSync,
+  lstatSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -22,6 +23,7 @@ import {
   readlinkSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
   writeSync,
 } from 'node:fs'
@@ -42,6 +44,7 @@ export interface Proxy {
   readonly args: readonly string[]
   readonly isAlive: boolean
   readonly isDone: boolean
+  readonly claimant: string | undefined
 }
 
 /** What Slurm has prepared for the job's script. */
@@ -58,6 +61,7 @@ export function proxyIds(spool: string): number[] {
     .map(Number)
 }
 
+/** A proxy touches this file when it has news. */
 export function bellOf(spool: string): number | undefined {
   return statSync(join(spool, 'bell'), { throwIfNoEntry: false })?.mtimeMs
 }
@@ -80,6 +84,7 @@ export function readProxy(spool: string, id: number): Proxy | undefined {
     args,
     isAlive,
     isDone: existsSync(join(path, 'done')),
+    claimant: claimantOf(path),
   }
 }
 
@@ -116,6 +121,26 @@ export function takeSignal(proxy: Proxy): void {
 
 export function accept(proxy: Proxy): void {
   write(proxy, 'accepted', handledCount(proxy))
+}
+
+/** [FORWARD-10] Returns false if the proxy is returning the job. */
+export function claim({ path }: Proxy): boolean {
+  attempt(() => symlinkSync('agent', join(path, 'claim')))
+  return readlinkSync(join(path, 'claim')) === 'agent'
+}
+
+function claimantOf(path: string): string | undefined {
+  const link = join(path, 'claim')
+  return lstatSync(link, { throwIfNoEntry: false }) && readlinkSync(link)
+}
+
+export function requestedLimit({ path }: Proxy): string | undefined {
+  return fieldsOf(join(path, 'requested'), '\n')[0]
+}
+
+/** Shows the proxies that the agent works. */
+export function writePulse(spool: string, value: number): void {
+  attempt(() => writeFileSync(join(spool, 'pulse'), `${value}\n`))
 }
 
 export function requestLimit(proxy: Proxy, minutes: number | undefined): void {

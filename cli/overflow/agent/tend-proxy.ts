@@ -13,14 +13,16 @@ import { extendLimit, followRun } from './remote-run.ts'
 import { restoreRequeueFlag } from './requeue.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
 import { prepare, returnFor, submit } from './send.ts'
-import { markOf, type SlurmJob } from './slurm-job.ts'
+import { markOf, minutesOf, type SlurmJob } from './slurm-job.ts'
 import {
   accept,
+  claim,
   endProxy,
   pendingSignals,
   readLaunch,
   readProxy,
   removeProxy,
+  requestedLimit,
   type Proxy,
   markRunning,
 } from './spool.ts'
@@ -38,6 +40,11 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
     if (!found.isAlive) removeProxy(agent.spool, one.id)
     return 'soon'
   }
+  if (found?.claimant === 'proxy') {
+    const isOver =
+      !one.sending && (!one.stored || (await isWithdrawn(agent, one, 'its proxy has returned it')))
+    return isOver ? forget(agent, one, found) : 'later'
+  }
   const proxy = found?.isAlive ? found : undefined
   const job = await observe(agent, one, proxy)
   if (proxy && job?.state === 'running' && !one.sending) await attach(agent, one, proxy, job)
@@ -52,6 +59,7 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
     return (await isEndSaved(agent, one, job)) ? forget(agent, one, found) : 'later'
   one.hasStarted ||= one.row?.taskRows.some(({ startedEpochMs }) => startedEpochMs) ?? false
   const isAttached = proxy !== undefined && job?.state === 'running'
+  if (isAttached && stored.job !== undefined && !proxy.claimant && !claim(proxy)) return 'soon'
   if (isAttached && (!stored.returning || one.hasStarted)) extendLimit(agent, one, proxy)
   if (proxy) markRunning(proxy, (one.row?.tasks.running ?? 0) > 0)
   if (one.sending) {
@@ -75,7 +83,10 @@ async function observe(agent: Agent, one: Tracked, proxy: Proxy | undefined) {
   const seenAt = `${period} ${proxy?.pid} ${proxy ? pendingSignals(proxy).join() : ''}`
   if (seenAt === one.seenAt) return one.seen
   if (proxy) accept(proxy)
-  one.seen = await agent.slurm.job(one.id)
+  const job = await agent.slurm.job(one.id)
+  // The host must not get the time that the proxy has added.
+  const requested = proxy && !proxy.claimant && requestedLimit(proxy)
+  one.seen = job && requested ? { ...job, minutes: minutesOf(requested) } : job
   one.seenAt = seenAt
   return one.seen
 }
