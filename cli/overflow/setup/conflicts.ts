@@ -27,6 +27,16 @@ export function conflictsOf(settings: Names, conf: SlurmConf): string[] {
       }
     }
   }
+  // For a job without a partition, the first adds every partition, and the second any that accepts it.
+  const plugin = settingOf(conf, 'jobsubmitplugins')
+    .split(',')
+    .find((name) => /^(job_submit\/)?(all_partitions|partition)$/.test(name))
+  if (plugin) {
+    conflicts.push(
+      `the plugin ${plugin} selects ${partition} for jobs that name no partition, so they would leave ` +
+        'the site; remove it from JobSubmitPlugins, and select the partitions in job_submit.lua',
+    )
+  }
   const taken = recordsOf(conf, 'nodename')
     .flatMap(namesOf)
     .find((name) => nodes.includes(name) && !defined.has(name))

@@ -87,6 +87,8 @@ t('setup rejects shared nodes, used names and the allocation of whole nodes', ()
     ['NodeSet=every Nodes=ALL', /node set every/],
     ['PartitionName=grid Nodes=n1', /the name grid is in use/],
     ['NodeName=grid[2-9]', /node grid2 exists/],
+    ['JobSubmitPlugins=lua,all_partitions', /plugin all_partitions selects grid/],
+    ['JobSubmitPlugins=job_submit/partition', /plugin job_submit.partition selects grid/],
   ] as const) {
     assert.match(conflictsOf(settings, confOf(...line.split('\n'))).join(), reason)
   }
