@@ -26,6 +26,7 @@ import {
   type NativeScheduler,
   type NativeWatch,
 } from './home/native/watch-native.ts'
+import { watchPrivacy, type PrivacyWatch } from './home/native/watch-privacy.ts'
 import { openProjectSlices } from './home/project-slices.ts'
 import { isProjectRequest } from './home/slice-request.ts'
 import { taskTokenIssuer } from './home/task-tokens.ts'
@@ -130,6 +131,7 @@ export interface Core extends Phase {
   /** Notified when the state machine has queued notifications for users. */
   readonly noticesQueued: Listeners
   readonly nativeWatch: NativeWatch
+  readonly privacy: PrivacyWatch
 }
 
 export function openCore(parts: CoreParts): Promise<Core> {
@@ -157,7 +159,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.close(),
   )
   const measures = opened.add(openMeasurements(), (one) => one.stop())
-  const { driver, native } = await startDriver(parts, opened, measures)
+  const { driver, native, privacy } = await startDriver(parts, opened, measures)
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
   const writing = (writes: readonly Write[]): void => {
@@ -313,6 +315,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     jobsSpace,
     ticketService,
     noticesQueued,
+    privacy,
     nativeWatch: opened.add(watchNative({ loop, logger, scheduler: native }), (one) => one.stop()),
   }
 }
@@ -368,7 +371,11 @@ async function startDriver(
   { directory, config, current, logger, tables, self, store }: CoreParts,
   opened: Opened,
   measures: Measurements,
-): Promise<{ readonly driver: MeasuredDriver; readonly native: NativeScheduler | undefined }> {
+): Promise<{
+  readonly driver: MeasuredDriver
+  readonly native: NativeScheduler | undefined
+  readonly privacy: PrivacyWatch
+}> {
   const rentals = {
     siteId: `${self.federation} ${self.site}`,
     isOffered: () => current.config.rentals !== undefined,
@@ -393,7 +400,9 @@ async function startDriver(
   driver.trackQueues?.(queuesIn(config.prices))
   const why = checkConfigUsable(config, driver, directory)
   if (why !== undefined) throw new Problem('config', why)
-  return { driver, native: nativeSchedulerOf(plain) }
+  const native = nativeSchedulerOf(plain)
+  const privacy = opened.add(await watchPrivacy(native, logger), (one) => one.stop())
+  return { driver, native, privacy }
 }
 
 /** Raises the high-water mark, so that an older copy of the database is rejected. */

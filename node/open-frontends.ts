@@ -142,6 +142,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   current.reloaded.add(() => void health.names.current())
   const logins = openLogins({
     ...config.console,
+    schedulerHidesJobs: () => core.privacy.hidesJobs(),
     loop,
     watchers,
     users,

@@ -19,7 +19,9 @@ export function credentialPartsOf(node: Services): CredentialParts {
     site: node.self.site,
     key: toHex(node.networkKey.publicKey),
     tables: node.tables,
-    others: node.logins.others,
+    get others() {
+      return node.logins.others
+    },
     watch: callerWatch(node),
     noteUse: (viewer) => node.logins.remote.noteUse(viewer),
   }

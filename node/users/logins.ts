@@ -52,6 +52,7 @@ export interface SignedOn extends Pick<KnownKey, 'user' | 'account' | 'login'> {
 }
 
 export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 'others'> {
+  readonly schedulerHidesJobs?: () => boolean
   readonly site: SiteName
   readonly loop: Loop
   readonly watchers: Watchers
@@ -130,9 +131,12 @@ export function openLogins({
   signOnRole,
   url,
   staySeconds,
-  others,
+  others: configured,
+  schedulerHidesJobs = () => false,
   clock = systemClock,
 }: LoginParts): Logins {
+  // [NAME-7] A summary reveals no more than the scheduler does.
+  const others = () => (configured === 'summary' && schedulerHidesJobs() ? 'none' : configured)
   const isHttps = url.startsWith('https:')
   const codes = new Map<string, Code>()
   const sessions = new Map<string, Grant & { readonly key: string }>()
@@ -167,7 +171,7 @@ export function openLogins({
           key,
           browser: known.about,
           isAdmin: known.admin === 1,
-          others,
+          others: others(),
           ...(known.auditor && { isAuditor: true as const, others: 'none' as const }),
         }
       : undefined
@@ -264,7 +268,9 @@ export function openLogins({
   }
 
   return {
-    others,
+    get others() {
+      return others()
+    },
     remote,
     async begin(note, isAdmin) {
       const read = readLogin(note)

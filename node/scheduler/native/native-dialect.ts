@@ -68,6 +68,8 @@ export interface NativeDialect {
    * depend on holds or on the progress of other tasks.
    */
   settings?(shell: NativeShell, job: NativeName, signal: AbortSignal): Promise<string[]>
+  /** Returns whether users cannot see the jobs or the usage of others. */
+  hidesJobs?(shell: NativeShell, signal: AbortSignal): Promise<boolean>
   /** Why the tasks of an array cannot have placeholders. */
   readonly whyArraysStay?: string
   /**

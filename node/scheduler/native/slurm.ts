@@ -67,6 +67,10 @@ export const slurmNative: NativeDialect = {
     }
     return withForwarded(shell, jobs, rows.flat(), signal)
   },
+  async hidesJobs(shell, signal) {
+    const settings = await shell.output(['scontrol', 'show', 'config'], signal)
+    return /^PrivateData\s*=.*\b(jobs|usage)\b/m.test(settings)
+  },
   control(shell, command, signal) {
     const name = nameOf(command)
     const argv = {
