@@ -49,7 +49,8 @@ export async function jobFor(
     isOwn(tables, id, key) ||
     (admitsAssignees && assignedTo(tables, id, key).length > 0)
   const use = verb === 'locate' ? verb : verb === 'status' ? 'read' : 'change'
-  const found = prefix === '' ? ok(undefined) : await resolveJob(tables, prefix, isVisible, use)
+  const found =
+    prefix === '' ? ok(undefined) : await resolveJob(tables, prefix, isVisible, use, key)
   if (!found.ok) return found
   if (found.value) return ok(found.value)
   const unproven = admitsAssignees ? checkAssigneeProven(tables, { user, key }) : undefined
@@ -61,14 +62,18 @@ export async function jobFor(
  *
  * @param use `change` refuses the number of a task, which must not affect the entire array.
  *   `locate` ignores numbers, because every home has the same ones.
+ * @param key the caller's, whose own job a number means if several have it
  */
 export async function resolveJob(
   tables: Tables,
   word: string,
   isVisible: (id: JobId) => boolean,
   use: 'read' | 'change' | 'locate',
+  key = '',
 ): Reply<Job | undefined> {
-  const candidates = await (use === 'locate' ? jobsWithPrefix : jobsCalled)(tables, word)
+  const candidates = await (use === 'locate'
+    ? jobsWithPrefix(tables, word)
+    : jobsCalled(tables, word, (id) => isOwn(tables, id, key)))
   const [job, ...others] = candidates.filter(({ id }) => isVisible(id))
   if (job && others.length > 0) {
     const advice = job.id.startsWith(word)

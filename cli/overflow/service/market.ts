@@ -12,6 +12,7 @@ import { domainLogin } from '../../../protocol/rules/jobs/users/login-name.ts'
 import { jobDefaults } from '../../../protocol/scripts/job-document.ts'
 import { openClient } from '../../base/client.ts'
 import { sum } from './gate.ts'
+import { readLogin } from './opt-in.ts'
 import type { QueuedJob } from './slurm.ts'
 
 /** Free cores by site. */
@@ -58,8 +59,13 @@ export function openMarket(directory: string, stop: AbortSignal): Market {
         parseSlots(await client.call('POST /v1/quotes', { body, signal }), sites),
       )
     },
-    async isFollowed({ arrayId }) {
-      const query = { numbers: [String(arrayId)] }
+    async isFollowed({ arrayId, uid }) {
+      // Another user can register a job under this ID.
+      const name = (await readLogin(uid))?.name
+      const query = {
+        numbers: [String(arrayId)],
+        ...(name && { user: domainLogin(name)?.short ?? name }),
+      }
       const rows = rowsOf(await client.call('GET /v1/batch', { query, signal: within(10_000) }))
       return rows.some((row) => row['native'] !== undefined)
     },

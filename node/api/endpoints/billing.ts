@@ -10,7 +10,7 @@ import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
-import { jobWithNumber } from '../../views/jobs/archived-jobs.ts'
+import { jobsWithNumber } from '../../views/jobs/archived-jobs.ts'
 import { chargedJobs } from '../ledger/job-usage-records.ts'
 import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
@@ -54,9 +54,11 @@ export const billingEndpoints = [
     ),
     async (node, { reason: _, ...params }) => {
       const number = parseJobNumber(params.job)
-      const numbered = number === undefined ? undefined : await jobWithNumber(node.tables, number)
+      const numbered = number === undefined ? [] : await jobsWithNumber(node.tables, number)
+      // Any user can register a job under the number of another user's.
+      const newestByUser = new Map(numbered.toReversed().map((one) => [one.user, one]))
       const [job, other] = new Set([
-        ...(numbered && numbered.number === number ? [numbered.id] : []),
+        ...[...newestByUser.values()].flatMap((one) => (one.number === number ? one.id : [])),
         ...(params.job.length < 4 ? [] : await chargedJobs(node.tables, params.job)),
       ])
       if (job === undefined && params.job.length < 4)
@@ -65,7 +67,7 @@ export const billingEndpoints = [
         ? adjust(node, { verb: 'refund', ...params, job: job ?? params.job })
         : refused(
             'conflict',
-            `several jobs start with ${params.job} or have this number; add more digits`,
+            `several jobs start with ${params.job} or have this number; add more digits of the hexadecimal id`,
           )
     },
   ),

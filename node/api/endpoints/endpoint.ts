@@ -37,6 +37,12 @@ export function strictReaderOf(node: Services, caller: Caller): Reader {
   return caller.via === 'socket' ? socketReader(node, caller, 'none') : readerOf(node, caller)
 }
 
+/** Returns '' if the caller has no key. */
+export function keyOf(node: Services, caller: Caller): string {
+  const reader = strictReaderOf(node, caller)
+  return reader === 'unrestricted' ? '' : reader.key
+}
+
 function socketReader(
   { logins, requests }: Services,
   { isAdmin, signed }: SocketCaller,
@@ -85,6 +91,7 @@ export function ofJob<Params extends { readonly id: string }, Allowed extends Ca
       params.id,
       (id) => maySee(node.tables, id, reader, partToFind(caller, part)),
       part === 'control' ? 'change' : 'read',
+      reader === 'unrestricted' ? keyOf(node, caller) : reader.key,
     )
     if (!job.ok) return job
     if (!job.value)

@@ -117,7 +117,7 @@ export const nativeJobEndpoints = [
     access,
     query({ id: required("the scheduler's ID of an array task", parseJobNumber) }),
     async (node, { id }, caller) => {
-      const found = await taskWithNativeId(node.tables, id)
+      const found = await taskWithNativeId(node.tables, id, ownedBy(node, caller))
       return found && maySee(node.tables, found.job, readerOf(node, caller), 'summary')
         ? ok(found)
         : refused('not_found', `task ${id} not found, or not accessible to you`)

@@ -56,7 +56,9 @@ export async function draftContext(
 
 async function findOwnJobs(tables: Tables, key: string, lookup: JobLookup): Promise<FoundJobs> {
   if (lookup.kind === 'id') {
-    const ids = (await jobsCalled(tables, lookup.id)).map(({ id }) => id)
+    const ids = (await jobsCalled(tables, lookup.id, (id) => isOwn(tables, id, key))).map(
+      ({ id }) => id,
+    )
     const own = ids.filter((id) => isOwn(tables, id, key))
     return own.length > 1 ? 'ambiguous' : own
   }

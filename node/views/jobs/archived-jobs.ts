@@ -50,11 +50,28 @@ export async function jobsWithPrefix(tables: Tables, prefix: string): Promise<Jo
   )
 }
 
+/** Selects the jobs that a number means if several have it, such as those of the caller. */
+export type Preference = (id: JobId) => boolean
+
 /**
  * [JOB-19] Returns the newest job that has this number, or a task with it. A scheduler's ids repeat
- * after its counter is reset.
+ * after its counter is reset, and any user can register a job under any id.
  */
-export async function jobWithNumber(tables: Tables, number: number): Promise<Job | undefined> {
+export async function jobWithNumber(
+  tables: Tables,
+  number: number,
+  isPreferred?: Preference,
+): Promise<Job | undefined> {
+  const jobs = await jobsWithNumber(tables, number, isPreferred)
+  return jobs.find(({ id }) => isPreferred?.(id)) ?? jobs[0]
+}
+
+/** Returns the newest first. */
+export async function jobsWithNumber(
+  tables: Tables,
+  number: number,
+  isPreferred?: Preference,
+): Promise<Job[]> {
   const inScope = async (scopeOf: (job: Job) => string | undefined, scope: string) => [
     ...viewOf(tables)
       .having('jobs', scopeOf, scope)
@@ -63,11 +80,13 @@ export async function jobWithNumber(tables: Tables, number: number): Promise<Job
   ]
   const jobs = await inScope(numberScope, numberScope({ number })!)
   // Only after the counter has wrapped can a number belong to both a job and a task.
-  const mayBeTask = number >= firstJobNumber && jobs.every(isFinished)
+  const mayBeTask =
+    number >= firstJobNumber &&
+    jobs.every((job) => isFinished(job) || isPreferred?.(job.id) === false)
   for (const scope of mayBeTask ? blockScopesNear(number) : []) {
     jobs.push(...(await inScope(blockScope, scope)).filter((job) => isTaskNumber(job, number)))
   }
-  return jobs.sort(newestFirst)[0]
+  return jobs.sort(newestFirst)
 }
 
 export function isTaskNumber({ firstTaskNumber: first, total }: Job, number: number): boolean {
@@ -78,9 +97,14 @@ export function isTaskNumber({ firstTaskNumber: first, total }: Job, number: num
  * [JOB-20] Returns the jobs that a user's word can mean: a number, a decimal id, or a prefix of a
  * hexadecimal id. The caller must not choose among several.
  */
-export async function jobsCalled(tables: Tables, word: string): Promise<Job[]> {
+export async function jobsCalled(
+  tables: Tables,
+  word: string,
+  isPreferred?: Preference,
+): Promise<Job[]> {
   const number = parseJobNumber(word)
-  const numbered = number === undefined ? undefined : await jobWithNumber(tables, number)
+  const numbered =
+    number === undefined ? undefined : await jobWithNumber(tables, number, isPreferred)
   const prefixed = word.length < prefixDigits ? [] : await jobsWithPrefix(tables, word)
   if (word.length === idDigits && prefixed.length > 0) return prefixed
   const decimal = numbered ?? get(tables, 'jobs', jobOfDecimal(word) ?? '')

@@ -34,7 +34,7 @@ import type { ForecastSource } from './start/forecast.ts'
 import type { Estimator } from './start/queued-sites.ts'
 import { batchStarts, newEstimator } from './start/start-estimate.ts'
 import { taskRow } from './task-row.ts'
-import { asSeen, maySee, publicTask, visibleTo, type Reader } from './visibility.ts'
+import { asSeen, isOwn, maySee, publicTask, visibleTo, type Reader } from './visibility.ts'
 
 export interface BatchQuery {
   /** Complete job ids; undefined selects all jobs. */
@@ -145,7 +145,12 @@ async function namedJobs(
   reader: Reader,
 ): Promise<Job[]> {
   const ids = new Set(jobs)
-  for (const number of numbers) ids.add((await jobWithNumber(tables, number))?.id ?? '')
+  const isPreferred = (id: string): boolean =>
+    user === undefined
+      ? reader !== 'unrestricted' && isOwn(tables, id, reader.key)
+      : get(tables, 'jobs', id)?.user === user
+  for (const number of numbers)
+    ids.add((await jobWithNumber(tables, number, isPreferred))?.id ?? '')
   return [...ids]
     .flatMap((id) => get(tables, 'jobs', id) ?? [])
     .filter(

@@ -5,6 +5,7 @@ import type { Tables } from '../../../../protocol/base/tables.ts'
 import { nativeTaskScope } from '../../../../protocol/machine/home/archive/job-numbers.ts'
 import { get, viewOf } from '../../../loop/tables.ts'
 import { archivedRange } from '../../../store/archive-range.ts'
+import type { Preference } from '../archived-jobs.ts'
 import { newestFirst } from '../lists/job-order.ts'
 
 /** An ID repeats only after the scheduler's counter has wrapped or been reset. */
@@ -14,6 +15,7 @@ const matchesMax = 100
 export async function taskWithNativeId(
   tables: Tables,
   nativeId: number,
+  isPreferred?: Preference,
 ): Promise<NativeTask | undefined> {
   const scope = nativeTaskScope({ nativeId })!
   const range = { after: `${scope}/`, before: `${scope}/~` }
@@ -24,8 +26,7 @@ export async function taskWithNativeId(
       .having('homeTasks', nativeTaskScope, scope)
       .map(([, { job, task }]) => [job, task] as const),
   ])
-  const [newest] = [...tasks.keys()]
-    .flatMap((id) => get(tables, 'jobs', id) ?? [])
-    .sort(newestFirst)
+  const jobs = [...tasks.keys()].flatMap((id) => get(tables, 'jobs', id) ?? []).sort(newestFirst)
+  const newest = jobs.find(({ id }) => isPreferred?.(id)) ?? jobs[0]
   return newest && { job: newest.id, task: tasks.get(newest.id)! }
 }
