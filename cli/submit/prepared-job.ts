@@ -118,7 +118,7 @@ export async function prepareJob(
     jobDocument({
       options: withPropagatedLimits(merged),
       fallbackName: work.fallbackName,
-      script: carriedScript({ text: withShellSetup(work.script, planned), isUtf8: work.isUtf8 }),
+      script: carriedScript({ text: withShellSetup(planned), isUtf8: work.isUtf8 }),
       args: work.args,
       inputs: snapshot,
       data: snapshot.data,

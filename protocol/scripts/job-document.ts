@@ -226,6 +226,7 @@ function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
     cpuFeatures,
     programs: (platform.programs ?? []).filter((name) => systemPrograms.includes(name)),
     cvmfs: facts.cvmfs ?? [],
+    ...(platform.hasFullNames && { hasFullNames: true }),
     modules: [...facts.modules, ...(platform.modules ?? [])],
     shellModules:
       !facts.resetsModules && inheritedVariables(request).sent.has('LOADEDMODULES')

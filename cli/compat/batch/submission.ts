@@ -100,6 +100,8 @@ const triesMax = 6
 
 /** What differs for a job that is prepared long after its command has exited. */
 interface Deferred {
+  /** The process that prepares the job. Unlike the job's variables, its own select the scheduler. */
+  readonly owner: Context
   /** The result of `variableOptions` at submission. */
   readonly variables: JobOptions
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
@@ -206,6 +208,8 @@ async function planOnce(
       deferred?.variables ?? variableOptions(batch, { directory, env: terminal.env }),
     ),
     inheritsEnvironment: batch.wholeEnvironment,
+    dialect: batch.dialect,
+    queuedBy: deferred?.owner,
     sends: 'directory',
     ...(policy && { policy, asOwner }),
     declared: inputs.local.map(({ from, path }) => resolve(from, path)),
@@ -273,7 +277,7 @@ async function prepareOnce(
     options,
     fallbackName: batch.fallbackName,
     script: placedScript(
-      { ...batch, script: withShellSetup(batch.script, planned) },
+      { ...batch, script: withShellSetup(planned) },
       { root: share.root, directory },
     ),
     args: batch.args,

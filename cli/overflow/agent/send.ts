@@ -166,7 +166,7 @@ async function snapshotOf(
     { environment: identityVariables(job, launch.env) },
   )
   const prepared = await withRetries(context, () =>
-    prepareBatch(context, batch, { variables, check: requireNoWarning }),
+    prepareBatch(context, batch, { owner: own, variables, check: requireNoWarning }),
   )
   return { ...prepared, defaulted: defaultedLimits(read.options) }
 }

@@ -7,6 +7,7 @@ import { userInfo } from 'node:os'
 import { isAbsolute, resolve } from 'node:path'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   isInside,
   isMountPoint,
@@ -28,6 +29,7 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { homeSetup, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
 import { secretIn } from '../secrets/secret-text.ts'
 import { workerKeys } from '../secrets/worker-keys.ts'
@@ -64,10 +66,15 @@ export interface ShareRequest extends ScannedWork {
   readonly policy?: SharePolicy
   /** [OWNER-1] Set if the tasks at the home see all of the user's files. */
   readonly asOwner?: AsOwner | undefined
+  readonly dialect?: Dialect | undefined
+  /** Set if the job is in its home's scheduler, whatever its place. It runs that scheduler's commands. */
+  readonly queuedBy?: Context | undefined
 }
 
 export interface JobShare extends Arrangement {
   readonly draft: Draft
+  /** The job script, with the versions that its modules have at the home. */
+  readonly script: string
   /** The job's options, with its place, its platform and the variables that lead to its roots. */
   readonly options: JobOptions
   /** Whether the user has chosen the home, so that nothing needs to explain it. */
@@ -103,7 +110,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const named = [...(request.declared ?? []), ...sharedFiles]
   const top = sends === 'directory' ? topOf(directory, listed) : directory
   const scanRules = openPathRules(top, terminal, named)
-  const { env, scanned, startup } = scanWithStartup(request, terminal.env, scanRules)
+  const { env, scanned, startup, texts } = scanWithStartup(request, terminal.env, scanRules)
   const declared = [...named, ...workerKeys(scanned)]
   const rules = declared.length > named.length ? openPathRules(top, terminal, declared) : scanRules
   const scan = {
@@ -150,6 +157,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     noExport: policy.noExport.map((path) => resolveLinks(path).real),
     exportedSoftware: policy.exportedSoftware.map((path) => resolveLinks(path).real),
   }
+  const work = { ...request, scan, env, texts, own: [top, rules.home] }
+  const setup = await setupFor(context, work, { policy, isFree: mayStay && !isHomeChosen })
   const seesOwnHome = base.runsAsUser && ['view', 'plain'].includes(base.homeAccess)
   const plan = (given: PlanRequest): Draft => {
     const draft = planShare(given)
@@ -177,6 +186,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
     if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
     addCoordination(draft, options)
+    draft.obstacles.push(...setup.obstacles)
     requireHome(draft, request, mayStay && policy.homeAccess !== 'none')
     if (selection) addSelection(draft, selection, isHomeChosen)
     return draft
@@ -201,8 +211,10 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     ...exported,
     ...variablesFor(draft, arranged, { ...options, ...exported }, env),
   }
+  const pinned = place === 'home' ? undefined : setup.pinned
   return {
     ...arranged,
+    script: pinned?.script ?? script,
     share: {
       ...arranged.share,
       ...(declared.length > 0 && { declared }),
@@ -212,11 +224,34 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     options: {
       ...options,
       ...(place && { place }),
-      ...platformOf(draft),
+      ...platformOf(draft, pinned),
       ...variables,
-      scriptFacts: scriptFacts(request, scan, treePathsIn(arranged)),
+      scriptFacts: {
+        ...scriptFacts(request, scan, treePathsIn(arranged)),
+        ...(pinned && { modules: pinned.modules }),
+      },
     },
   }
+}
+
+/**
+ * Compares the job with a run at its home, unless it has none or its owner has decided where it runs.
+ * A laptop and a task do not have the home's scheduler and modules.
+ */
+async function setupFor(
+  context: Context,
+  work: ShareRequest & Omit<SetupRequest, 'scheduler'>,
+  { policy, isFree }: { readonly policy: SharePolicy; readonly isFree: boolean },
+): Promise<HomeSetup> {
+  const { terminal } = context
+  const { queuedBy, options } = work
+  const { site, scheduler = 'none', homeAccess, isAlone } = policy
+  const isAtHome = !('credentials' in terminal) && !terminal.env['GRIDNODE_CONTRACT']
+  const mayLeave = isFree && !isAlone && options.place !== 'anywhere'
+  const applies = queuedBy !== undefined || (isAtHome && mayLeave && homeAccess !== 'none')
+  if (!applies || options.image !== undefined) return { obstacles: [] }
+  if (site === '') throw failure('unreachable', 'the daemon does not respond')
+  return homeSetup(queuedBy ?? context, { ...work, scheduler })
 }
 
 /** A task in place needs no mounts to see the originals. */
@@ -305,8 +340,12 @@ function treePathsIn({ share, roots }: Arrangement): (path: string) => readonly 
     [...new Set([path, resolveLinks(path).real])].flatMap((one) => treePathOf(layout, one) ?? [])
 }
 
-function platformOf({ software }: Draft): Pick<JobOptions, 'platform'> {
+function platformOf(
+  { software }: Draft,
+  pinned: HomeSetup['pinned'],
+): Pick<JobOptions, 'platform'> {
   const platform = {
+    ...(pinned && { hasFullNames: true as const }),
     ...(software.needsDistribution && { distribution: true as const }),
     ...(software.systemPrograms.length > 0 && { programs: software.systemPrograms }),
     ...(!!software.modules?.length && { modules: software.modules }),

@@ -45,7 +45,8 @@ const imageDirectories = /^\/(app|gnu|nix|opt|srv|var)(\/|$)/
 /** Scans the job again if the user's start-up files provide variables that it names. */
 export function scanWithStartup(work: ScannedWork, own: Variables, rules: PathRules) {
   const given = jobVariables(work, own)
-  const first = scanWork(work, given, rules)
+  const texts = new Map<string, string>()
+  const first = scanWork(work, given, rules, texts)
   const { environment = [], runVariables = [] } = work.options
   const set = new Set([...environment, ...runVariables].map(({ name }) => name))
   const startup = startupSettings(first, { env: given, set, isLogin: !work.inheritsEnvironment })
@@ -54,7 +55,7 @@ export function scanWithStartup(work: ScannedWork, own: Variables, rules: PathRu
     ...Object.fromEntries(startup.variables.map((one) => [one.name, one.value])),
   }
   const isSame = startup.variables.every(({ name }) => name in given)
-  return { env, startup, scanned: isSame ? first : scanWork(work, env, rules) }
+  return { env, startup, texts, scanned: isSame ? first : scanWork(work, env, rules, texts) }
 }
 
 function jobVariables(
@@ -75,20 +76,26 @@ function jobVariables(
   }
 }
 
-function scanWork(work: ScannedWork, env: Variables, rules: PathRules): Scan {
+/** @param texts receives the files that the scan reads */
+function scanWork(
+  work: ScannedWork,
+  env: Variables,
+  rules: PathRules,
+  texts: Map<string, string>,
+): Scan {
   const { script, args, directory, options } = work
-  const scan = scanJob({
-    script,
-    args,
-    directory,
-    env,
-    files: localFiles(
-      (path) =>
-        !isHostCommand(basename(path)) &&
-        repositoryAt(path) === undefined &&
-        !rules.privacyOf(resolveLinks(path).real),
-    ),
-  })
+  const files = localFiles(
+    (path) =>
+      !isHostCommand(basename(path)) &&
+      repositoryAt(path) === undefined &&
+      !rules.privacyOf(resolveLinks(path).real),
+  )
+  const textOf = (path: string): string | undefined => {
+    const content = files.textOf(path)
+    if (content !== undefined && !content.includes('\0')) texts.set(path, content)
+    return content
+  }
+  const scan = scanJob({ script, args, directory, env, files: { ...files, textOf } })
   const text = scan.scripts.flatMap(({ lines }) => lines.map((one) => one.text)).join('\n')
   const usesModules =
     !!env['LOADEDMODULES'] ||

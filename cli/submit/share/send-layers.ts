@@ -90,7 +90,7 @@ function treeFiles(layer: Layer, packed: PackedLayer): ManifestFile[] {
 }
 
 /** Defines `conda` for a script that expects it from `~/.bashrc`. Line numbers stay the same. */
-export function withShellSetup(script: string, { roots, draft }: JobShare): string {
+export function withShellSetup({ script, roots, draft }: JobShare): string {
   const [first] = /^#!\s*(?:\S*\/env\s+)?\S*\b(?:ba|z)?sh\b.*\n/.exec(script) ?? []
   if (!roots || !draft.software.needsShellSetup || first === undefined) return script
   return `${first}. "$HOME/.bashrc"; ${script.slice(first.length)}`

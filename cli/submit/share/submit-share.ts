@@ -135,6 +135,7 @@ function planWithout(
     args: work.args,
     directory,
     options,
+    dialect,
     inheritsEnvironment:
       options.wholeEnvironment ??
       (dialect === undefined || dialect === 'slurm' || dialect === 'lsf'),

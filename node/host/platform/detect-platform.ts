@@ -9,13 +9,13 @@ import {
   distributionOf,
   osReleasePaths,
 } from '../../../protocol/rules/jobs/platform/distribution.ts'
-import type { ModuleEntry } from '../../../protocol/rules/jobs/platform/module-list.ts'
+import { loadsOf, type ModuleEntry } from '../../../protocol/rules/jobs/platform/module-list.ts'
 import { systemPrograms } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { OfferedPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
 import { Failure } from '../../system/failure.ts'
-import { loadsOf, parseSpider, withLoadedParents } from './module-output.ts'
+import { parseSpider, withLoadedParents } from './module-output.ts'
 
 export interface Detected {
   readonly machine: Omit<OfferedPlatform, 'modules'>

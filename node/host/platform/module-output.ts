@@ -55,15 +55,6 @@ export function parseSpider(json: string): TreeModule[] {
   )
 }
 
-/** Returns the literal names that a modulefile in Lua or Tcl loads. */
-export function loadsOf(modulefile: string): string[] {
-  const call = /^(?![ \t]*(?:--|#)).*?\b(?:(?:always_)?load|depends_on)\s*\(([^)]*)\)/gm
-  const command = /^[ \t]*(?:module[ \t]+(?:load|add)|depends-on|always-load)[ \t]+(.*)/gm
-  return [...modulefile.matchAll(call), ...modulefile.matchAll(command)].flatMap(
-    ([, operands = '']) => operands.match(/\w[\w+./-]*/g) ?? [],
-  )
-}
-
 /**
  * Records for each module the parents that it loads, directly or not, as a toolchain loads its
  * compiler and MPI library.

@@ -4,6 +4,7 @@ import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { BatchRow } from '../batch/dialect.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import { isUnreachable, parseAccounting, parseJobs } from '../grid-engine/output.ts'
+import { gridEngineJobStart } from './job-start.ts'
 import {
   cancelPlaceholders,
   listedRow,
@@ -18,6 +19,7 @@ const settingLines =
 
 export const gridEngineNative: NativeDialect = {
   environment: { LC_ALL: 'C', TZ: 'UTC0' },
+  jobStart: gridEngineJobStart,
   async list(shell, jobs, signal) {
     const users = [...new Set(jobs.map(({ user }) => user))].join(',')
     const text = await shell.output(['qstat', '-xml', '-s', 'prs', '-u', users], signal)

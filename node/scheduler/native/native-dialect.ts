@@ -46,6 +46,18 @@ export interface SettledJob extends NativeTarget, NativeName {
 }
 
 /** Each method throws a SchedulerFailure if its outcome is unknown. */
+/** How a cluster prepares each job. Programs are given by their paths. */
+export interface JobStart {
+  /** The programs that can set a job's variables. */
+  readonly exporting: readonly string[]
+  /** The programs that can only prepare its nodes. */
+  readonly preparing: readonly string[]
+  /** The cluster has, or may have, a mechanism whose effect no text shows. */
+  readonly hasPlugins: boolean
+  /** Each job has its own instance of these. */
+  readonly privateDirectories: readonly string[]
+}
+
 export interface NativeDialect {
   /** Fixes the locale and the time format of the commands. */
   readonly environment: Readonly<Record<string, string>>
@@ -70,6 +82,8 @@ export interface NativeDialect {
   settings?(shell: NativeShell, job: NativeName, signal: AbortSignal): Promise<string[]>
   /** Returns whether users cannot see the jobs or the usage of others. */
   hidesJobs?(shell: NativeShell, signal: AbortSignal): Promise<boolean>
+  /** Absent if a user cannot find out. */
+  jobStart?(shell: NativeShell, signal: AbortSignal): Promise<JobStart>
   /** Why the tasks of an array cannot have placeholders. */
   readonly whyArraysStay?: string
   /**

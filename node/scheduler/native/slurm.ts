@@ -12,6 +12,7 @@ import { parseIndexes } from '../batch/indexes.ts'
 import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
 import { completionLog, parseBytes, parseCpuMs, usesDatabase } from '../slurm/accounting.ts'
 import { parseExit, parseSeconds, phaseOf, reasonOf } from '../slurm/output.ts'
+import { slurmJobStart } from './job-start.ts'
 import {
   nativeRowOf,
   type ListedJob,
@@ -45,6 +46,7 @@ const accountingMsMax = 10_000
 
 export const slurmNative: NativeDialect = {
   environment: { LC_ALL: 'C', SLURM_TIME_FORMAT: '%s', SLURM_BITSTR_LEN: '0' },
+  jobStart: slurmJobStart,
   async list(shell, jobs, signal) {
     const rows: ListedRow[][] = []
     for (const ids of idLists(jobs)) {

@@ -105,7 +105,7 @@ function asSubmitted({ context, plan }: PlannedJob) {
   return {
     context: { ...context, terminal },
     batch: { ...batch, options: { ...options, ...array, place: 'remote' as const }, waits: true },
-    deferred: { variables, check: requireNoWarning },
+    deferred: { owner: context, variables, check: requireNoWarning },
   }
 }
 

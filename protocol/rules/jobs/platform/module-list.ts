@@ -71,10 +71,13 @@ export function digestOf(content: Omit<ModuleList, 'digest'>): ModuleList['diges
 export function missingModule(
   modules: ModuleList,
   names: readonly string[],
+  { hasFullNames = false } = {},
 ): MissingModule | undefined {
   const loaded = new Set(modules.loaded)
   for (const name of names) {
-    const matches = matchingModules(modules, name)
+    const matches = matchingModules(modules, name).filter(
+      (one) => !hasFullNames || one.name === name,
+    )
     const available = matches.filter(({ parents }) => parents.every((one) => loaded.has(one)))
     if (available.length === 0) return { name, ...(matches[0] && { parents: matches[0].parents }) }
     // Any of the matches may be the default.
@@ -116,6 +119,15 @@ function linesStartingWith(lines: string, prefix: string): string[] {
 
 function isName(name: string): boolean {
   return namePattern.test(name)
+}
+
+/** Returns the literal names that a modulefile in Lua or Tcl loads. */
+export function loadsOf(modulefile: string): string[] {
+  const call = /^(?![ \t]*(?:--|#)).*?\b(?:(?:always_)?load|depends_on)\s*\(([^)]*)\)/gm
+  const command = /^[ \t]*(?:module[ \t]+(?:load|add)|depends-on|always-load)[ \t]+(.*)/gm
+  return [...modulefile.matchAll(call), ...modulefile.matchAll(command)].flatMap(
+    ([, operands = '']) => operands.match(/\w[\w+./-]*/g) ?? [],
+  )
 }
 
 /** Returns the attribute under which a site publishes one version of a module. */

@@ -32,6 +32,8 @@ interface PlatformOption {
   readonly programs?: readonly string[]
   /** Modules of the submitting shell whose programs the job uses. */
   readonly modules?: readonly string[]
+  /** The client has determined the versions that all of the job's modules have at the home. */
+  readonly hasFullNames?: true
 }
 
 export interface Platform {
@@ -49,6 +51,8 @@ export interface Platform {
   readonly cvmfs?: readonly string[]
   /** The modules that were loaded in the submitting shell, in order. */
   readonly shellModules: readonly string[]
+  /** [PLATFORM-9] A module matches only the module of exactly that name. */
+  readonly hasFullNames?: true
   /** For the home's scheduler only. */
   readonly nodeSelectors?: readonly NodeSelector[]
 }
@@ -86,6 +90,7 @@ export function withPlatform(
     [...new Set(values)].flatMap((value) =>
       value && isPlatformWord(value) ? `${key}=${value}` : [],
     )
+  const hasModules = platform.modules.length + platform.shellModules.length > 0
   const first = [
     ...new Set(platform.nodeSelectors?.map((one) => `nodes=${selectorWord(one)}`)),
     ...words('arch', [platform.arch]),
@@ -94,6 +99,7 @@ export function withPlatform(
     ...words('cpu', platform.cpuFeatures),
     ...words('program', platform.programs),
     ...words('cvmfs', platform.cvmfs ?? []),
+    ...words('names', [hasModules && platform.hasFullNames ? 'full' : undefined]),
     ...words('module', platform.modules),
   ]
   const shell = words('loaded', platform.shellModules)
@@ -116,6 +122,7 @@ export function platformOf(requirement: string): Platform | undefined {
   return {
     ...(nodeSelectors.length > 0 && { nodeSelectors }),
     ...(values('cvmfs').length > 0 && { cvmfs: values('cvmfs') }),
+    ...(values('names')[0] === 'full' && { hasFullNames: true }),
     arch: values('arch')[0],
     libc: values('libc')[0],
     distribution: values('distribution')[0],

@@ -66,7 +66,7 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
       ),
     ofList(features, 'CPU feature', needs.cpuFeatures),
     ofRepositories(needs.cvmfs ?? [], site),
-    ofModules([...needs.shellModules, ...needs.modules], site),
+    ofModules(needs, site),
     ofList(programs, 'program', needs.programs),
   ].flatMap((one) => one || [])
   const first = (kind: PlatformMismatch['kind']) => all.find((one) => one.kind === kind)
@@ -97,16 +97,17 @@ function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
   return cvmfs ? ofList(cvmfs, what, names) : unpublished(`the ${what} ${names[0]}`)
 }
 
-function ofModules(names: readonly string[], { modules, attributes }: SiteFacts): Found {
+function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
+  const names = [...needs.shellModules, ...needs.modules]
   if (names.length === 0) return undefined
   if (modules === 'pending') {
     return { kind: 'pending', detail: "the site's module list has not arrived yet" }
   }
   if (modules === 'unpublished') {
-    const unlisted = names.find((name) => !isInAttributes(name, attributes))
+    const unlisted = names.find((name) => !isInAttributes(name, attributes, needs))
     return unlisted === undefined ? undefined : unpublished(`the module ${unlisted}`)
   }
-  const missing = modules === 'none' ? { name: names[0]! } : missingModule(modules, names)
+  const missing = modules === 'none' ? { name: names[0]! } : missingModule(modules, names, needs)
   if (!missing) return undefined
   return lacks(
     missing.parents
@@ -116,10 +117,11 @@ function ofModules(names: readonly string[], { modules, attributes }: SiteFacts)
 }
 
 /** A released site publishes one version of up to 40 modules. */
-function isInAttributes(module: string, attributes: Attributes): boolean {
+function isInAttributes(module: string, attributes: Attributes, needs: Platform): boolean {
   const [name = '', ...levels] = module.split('/')
   const version = attributes[softwareAttribute(name)]
   if (typeof version !== 'string') return false
+  if (needs.hasFullNames) return version === levels.join('/')
   return levels.length === 0 || `${version}.`.startsWith(`${levels.join('/').replace(/^v/, '')}.`)
 }
 

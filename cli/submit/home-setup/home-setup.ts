@@ -1,0 +1,97 @@
+// Decides whether a job would get at another site what its home sets up for it: the versions of its
+// modules, and what prologs and plugins add. If not, the job stays.
+
+import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
+import type { Context } from '../../base/command.ts'
+import { messageOf } from '../../base/failure.ts'
+import type { Obstacle } from '../share/share-draft.ts'
+import { exists } from '../software/file-lookup.ts'
+import { addedUse, jobUses, type JobLine, type JobText } from './added-uses.ts'
+import { runModules } from './module-login.ts'
+import {
+  moduleSteps,
+  moduleVersions,
+  unlistedLoad,
+  type ModuleJob,
+  type ModuleVersions,
+} from './module-versions.ts'
+import { siteAdditions } from './site-additions.ts'
+
+export interface SetupRequest extends Omit<JobText & ModuleJob, 'lines'> {
+  readonly args: readonly string[]
+  /** The files that the scan has read, by path. */
+  readonly texts: ReadonlyMap<string, string>
+  /** The value of `scheduler.kind`. */
+  readonly scheduler: string
+}
+
+export interface HomeSetup {
+  readonly obstacles: readonly Obstacle[]
+  /** The script for other sites, and the modules that they must have in exactly these versions. */
+  readonly pinned?: { readonly script: string; readonly modules: readonly string[] }
+}
+
+/** A background process plans the tasks of an array, and each waiting job, again and again. */
+const recent = new Map<string, { readonly epochMs: number; readonly result: Promise<unknown> }>()
+const recentMsMax = 60_000
+const recentMax = 256
+
+/** @param context runs the scheduler's commands */
+export async function homeSetup(context: Context, request: SetupRequest): Promise<HomeSetup> {
+  const { scan, env, scheduler } = request
+  const job = { ...request, lines: linesOf(request) }
+  const { versions, variables } = await modulesOf(context, job)
+  const uses = jobUses(job)
+  // Software that the home lacks may set any variable.
+  const isForeign =
+    versions.kind === 'lacking' ||
+    requiredRepositories(scan).some((one) => !exists(`/cvmfs/${one}`))
+  const isDefined = (name: string): boolean =>
+    isForeign || env[name] !== undefined || variables.includes(name)
+  const mayUse = uses.variables.size + uses.jobDirectories.size + uses.paths.size > 0
+  const site = mayUse && (await cached(context, scheduler, () => siteAdditions(context, scheduler)))
+  const added = site && addedUse(uses, site, { scan, isDefined })
+  return {
+    obstacles: [added || [], versions.kind === 'unknown' ? versions.obstacle : []].flat(),
+    ...(versions.kind === 'known' && { pinned: versions }),
+  }
+}
+
+async function modulesOf(
+  context: Context,
+  job: ModuleJob,
+): Promise<{ readonly versions: ModuleVersions; readonly variables: readonly string[] }> {
+  const stays = (obstacle: Obstacle) => ({ kind: 'unknown', obstacle }) as const
+  const steps = moduleSteps(job)
+  if (!steps.commands.some(([action]) => action === 'load')) {
+    const obstacle = unlistedLoad(job)
+    const known = { kind: 'known', script: job.script, modules: [] } as const
+    return { versions: obstacle ? stays(obstacle) : known, variables: [] }
+  }
+  const run = await cached(context, JSON.stringify(steps), () => runModules(steps)).catch(messageOf)
+  if (typeof run !== 'string')
+    return { versions: moduleVersions(job, run), variables: run.variables }
+  const text = `the versions of its modules cannot be determined (${run})`
+  return { versions: stays({ text }), variables: [] }
+}
+
+function linesOf({ script, args, scan, texts }: SetupRequest): JobLine[] {
+  const shell = new Map(scan.scripts.map(({ file, lines }) => [file, lines]))
+  const numbered = (text: string) =>
+    text.split('\n').map((one, at) => ({ text: one, line: at + 1 }))
+  return [
+    ...[['', script] as const, ...texts].flatMap(([file, text]) =>
+      (shell.get(file) ?? numbered(text)).map((one) => ({ ...one, file })),
+    ),
+    ...args.map((text) => ({ text, file: '', line: 0 })),
+  ]
+}
+
+function cached<Result>(context: Context, name: string, read: () => Promise<Result>) {
+  const [key, epochMs] = [`${context.directory} ${name}`, context.terminal.nowEpochMs()]
+  for (const [old, entry] of recent) {
+    if (recent.size >= recentMax || epochMs - entry.epochMs > recentMsMax) recent.delete(old)
+  }
+  if (!recent.has(key)) recent.set(key, { epochMs, result: read() })
+  return recent.get(key)!.result as Promise<Result>
+}

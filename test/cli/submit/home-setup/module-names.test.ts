@@ -1,0 +1,59 @@
+// Tests how full module names are written into a script, and how they match a site's modules.
+
+import { isModuleName } from '../../../../cli/submit/home-setup/module-login.ts'
+import { withFullName } from '../../../../cli/submit/home-setup/pin-modules.ts'
+import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
+import { platformOf, withPlatform } from '../../../../protocol/rules/jobs/platform/platform-term.ts'
+import {
+  platformMismatch,
+  type SiteFacts,
+} from '../../../../protocol/rules/jobs/platform/site-platform.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite('full module names')
+
+const pinned = (script: string, line = 1) =>
+  withFullName(script, { line, name: 'gmx', fullName: 'gmx/2.5' })
+
+t('[PLATFORM-9] only the operand of a module command is replaced', () => {
+  for (const script of [
+    'module load @; gmx gmx # module load gmx',
+    'module -q add gmx-tools "@" 2>/dev/null || echo module load gmx',
+    'if ml @; then gmx; fi',
+    'module purge && module try-load fftw \\\n  @\ngmx',
+  ]) {
+    assert.equal(pinned(script.replace('@', 'gmx')), script.replace('@', 'gmx/2.5'))
+  }
+  assert.equal(pinned('cat <<E\nx\nE\nml gmx', 4), 'cat <<E\nx\nE\nml gmx/2.5')
+})
+
+t('[PLATFORM-9] a name that the line does not spell out is not replaced', () => {
+  for (const script of ['module load $M', 'module load gmx; ml $M', 'ml swap gmx gmx']) {
+    assert.equal(pinned(script), undefined, script)
+  }
+  assert.equal(pinned("cat >next.sh <<'END'\nmodule load gmx\nEND", 2), undefined)
+})
+
+t('[PLATFORM-9] a path or an option is not passed to the module system', () => {
+  const words = ['R/4.3-foss', 'gmx@2', '/home/ada/x.lua', './x', 'a/../../x', '-f', 'a b', 'a/*']
+  assert.equal(words.filter(isModuleName), ['R/4.3-foss', 'gmx@2'])
+})
+
+t('[PLATFORM-9] a full name matches no longer version, also at a released site', () => {
+  const { modules } = moduleListOf([{ name: 'gmx/2.5' }], { separators: '.', loaded: [] })
+  const sites: SiteFacts[] = [
+    { modules, attributes: {} },
+    { modules: 'unpublished', attributes: { software_gmx: '2.5' } },
+  ]
+  for (const site of sites) {
+    const fits = (name: string, more: { hasFullNames?: true }): boolean => {
+      const needs = { cpuFeatures: [], programs: [], shellModules: [], modules: [name], ...more }
+      return platformMismatch(platformOf(withPlatform(undefined, needs)!)!, site) === undefined
+    }
+    const full = { hasFullNames: true } as const
+    assert.equal(
+      [fits('gmx/2', {}), fits('gmx/2', full), fits('gmx/2.5', full)],
+      [true, false, true],
+    )
+  }
+})
