@@ -55,6 +55,8 @@ const withTemporary: readonly (Dialect | undefined)[] = ['pbs', 'torque', 'grid_
 const expansion = /\$\{?[#!]?([A-Za-z_]\w*)/g
 /** As in `getenv("X")`, `$ENV{X}`, `process.env.X` and `$(X)`, but not `environ["X"] = 1`. */
 const lookup = /(?:["']|ENV\{|env[.( ]|\$\()([A-Z_][A-Z\d_]*)\b(?!["']?[\]})]?\s*=(?!=))/g
+/** At the start of a line, or after other assignments there. An indented one may be conditional. */
+const assignment = /(?:export\s+)?(\w+)=[^;]*(?:; *|$)/gy
 const arithmetic = /\(\(.*\)\)|\blet\s.*/g
 const jobDirectory =
   /(?<=^|[\s="'])(\/[\w./-]+)[^\s;]*?\$\{?(?:SLURM_JOB_?ID|PBS_JOBID|JOB_ID|LSB_JOBID)\}?(?=$|[\s/"';])/g
@@ -67,10 +69,9 @@ export function jobUses({ scan, lines, dialect, own }: JobText): JobUses {
   const note = (found: Map<string, Origin>, key: string, { file, line }: Origin): void =>
     void (found.has(key) || found.set(key, { file, line }))
   const isOutside = (path: string): boolean => !own.some((one) => isInside(path, one))
-  // An indented assignment may be conditional.
   const assigned = new Set(
     scan.scripts.flatMap((script) =>
-      script.lines.flatMap(({ text }) => /^(?:export\s+)?(\w+)=/.exec(text)?.[1] ?? []),
+      script.lines.flatMap(({ text }) => [...text.matchAll(assignment)].map(([, name]) => name)),
     ),
   )
   const isInherited = (name: string): boolean =>

@@ -4,10 +4,11 @@
 const command =
   /(?<=^|[;&|({]|\b(?:if|then|else|do)\s)(\s*(?:module(?:\s+-[\w-]+)*\s+(?:try-)?(?:load|add)|ml(?:\s+(?:try-)?(?:load|add))?)\s)([^;&|<>()#]*)/g
 const documentStart = /(?<!<)<<-?\s*["'\\]?([A-Za-z_]\w*)/
+const ownCopy = /\b(cp|cat|rsync|tar|\w+sum)\s.{0,200}\$\{?(0|BASH_SOURCE)/
 
 /**
- * Returns undefined unless the command that starts at `line` spells the name out. The text of a
- * here-document is not changed, because it may be written to a file.
+ * Returns undefined unless the command that starts at `line` spells the name out. Text that may
+ * become part of the results is not changed: a here-document, and a script that copies itself.
  */
 export function withFullName(
   script: string,
@@ -18,7 +19,7 @@ export function withFullName(
   }: { readonly line: number; readonly name: string; readonly fullName: string },
 ): string | undefined {
   const lines = script.split('\n')
-  if (isInDocument(lines, line)) return undefined
+  if (isInDocument(lines, line) || ownCopy.test(script)) return undefined
   let end = line
   while (lines[end - 1]?.endsWith('\\')) end++
   const before = lines.slice(line - 1, end).join('\n')

@@ -28,7 +28,12 @@ t('[PLATFORM-9] only the operand of a module command is replaced', () => {
 })
 
 t('[PLATFORM-9] a name that the line does not spell out is not replaced', () => {
-  for (const script of ['module load $M', 'module load gmx; ml $M', 'ml swap gmx gmx']) {
+  for (const script of [
+    'module load $M',
+    'module load gmx; ml $M',
+    'ml swap gmx gmx',
+    'ml gmx; cp $0 run/',
+  ]) {
     assert.equal(pinned(script), undefined, script)
   }
   assert.equal(pinned("cat >next.sh <<'END'\nmodule load gmx\nEND", 2), undefined)

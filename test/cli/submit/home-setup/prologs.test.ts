@@ -61,6 +61,7 @@ t('[PLATFORM-10] a job stays if it reads a variable that the prolog sets', (ctx)
 t('[PLATFORM-10] other jobs leave a cluster whose prolog shows all that it does', (ctx) => {
   const stays = cluster(ctx, 'TaskProlog = prolog\nProlog[0] = (null)', { prolog })
   for (const script of [
+    'export A=1; DISK=$(mktemp -d); cd $DISK',
     'srun ./solver # uses $DISK',
     'export OMP_NUM_THREADS=$SLURM_CPUS_PER_TASK\n./solver -t $OMP_NUM_THREADS',
     `python3 -c 'import os; os.environ["OMP_NUM_THREADS"] = "1"'`,
