@@ -14,7 +14,7 @@ import {
   subtractRanges,
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
-import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { isPendingRow, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { sizeOf } from '../../../protocol/scripts/job-document.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
@@ -327,7 +327,7 @@ async function recallStalled(tending: Tending, { job, queuedAway }: NativeWork):
 /** [NATIVE-5] Releases the placeholders of tasks that the daemon does not have, or has returned. */
 async function takeBack(
   tending: Tending,
-  { dialect, shell, signal }: OwnerScheduler,
+  scheduler: OwnerScheduler,
   {
     job,
     held,
@@ -335,6 +335,7 @@ async function takeBack(
   }: { readonly job: string; readonly held: HeldTasks; readonly work: NativeWork | undefined },
 ): Promise<void> {
   const { context, records } = tending
+  const { dialect, shell, signal } = scheduler
   if (work?.waiting && context.terminal.nowEpochMs() - work.progressEpochMs > unplacedMsMax) {
     postpone(tending, job)
     return updateNative(context, job, { recall: 1 })
@@ -353,12 +354,31 @@ async function takeBack(
   const stillHeld = await dialect.control(shell, { ...target, verb: 'release', signal: '' }, signal)
   const error = stillHeld ?? stillDeferred
   if (error !== undefined) {
-    const text = `gridnode: job ${held.id} is held, and cannot be released: ${printable(error)}\n`
-    openRecords(context.terminal).addNotes(expiredJobs, text)
+    await noteUnreleased(context, scheduler, { job, held: { ...held, tasks: back }, error })
   }
   const tasks = subtractRanges(held.tasks, back)
   if (tasks.length > 0) records.held.put(job, { ...held, tasks })
   else records.held.remove(job)
+}
+
+/** A scheduler that forbids users to modify their jobs has also refused the hold. */
+async function noteUnreleased(
+  context: Context,
+  scheduler: OwnerScheduler,
+  { job, held, error }: { readonly job: string; readonly held: HeldTasks; readonly error: string },
+): Promise<void> {
+  const watched = { ...held, user: userName(context.terminal), submittedEpochMs: 0 }
+  const options = { readsHistory: false, signal: scheduler.signal }
+  const [seen] = await scheduler.observeJobs(scheduler, [watched], options)
+  const pending = seen!.rows
+    .filter(isPendingRow)
+    .filter(({ tasks }) => tasks === '' || commonRanges(taskRanges(tasks), held.tasks).length > 0)
+  if (pending.length === 0) return
+  const stays = asDetail(`the scheduler does not let its owner modify it: ${error}`)
+  await updateNative(context, job, { stays })
+  if (pending.every(({ state }) => state === 'ready' || state === 'new')) return
+  const text = `gridnode: job ${held.id} is held, and cannot be released: ${printable(error)}\n`
+  openRecords(context.terminal).addNotes(expiredJobs, text)
 }
 
 async function markDiscardedRuns(context: Context, job: string, tasks: Ranges): Promise<void> {
