@@ -13,6 +13,7 @@ import { assert, sampled, suite } from '../harness.ts'
 import { jobWith } from './actors/users.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkDefects, runsOf } from './checks/defects.ts'
+import { checkRefusals } from './checks/refusals.ts'
 import { noFaults, profileOf, type SiteProfile } from './profile.ts'
 import { enrolledMs, jobAt, rest, run } from './run.ts'
 import { faultyName, partlyFaultyName, type Cluster } from './site/defects.ts'
@@ -79,6 +80,7 @@ function finish(world: World, signed: SignedJob): Job {
   rest(world)
   checkBooks(world)
   checkDefects(world)
+  checkRefusals(world)
   return recordOf(world, signed)
 }
 
@@ -281,6 +283,40 @@ t(
     assert.equal(firstNodes, ['n1', 'n2', 'n1', 'n2'])
   },
 )
+
+for (const [name, host] of [
+  ['reject', { rejectsGuests: true }],
+  ['cannot launch', { defect: { kind: 'setup' } }],
+] as const) {
+  t(`[TRANCHE-10] jobs wait for their busy home if the other sites ${name} them`, () => {
+    const world = open([host, host], 300_000)
+    const work = { place: 'anywhere', walltime_seconds: 600, start_within_seconds: 86_400 } as const
+    const jobs = [{}, {}, {}, {}, { tasks: '1-8', array: 1 } as const].map((shape) =>
+      submit(world, { ...work, ...shape }),
+    )
+    const { view, name: home } = (finish(world, jobs[0]!), siteAt(world, 0))
+    const tasks = [...view.entries('homeTasks')].map(([, one]) => [one.state, one.attempts])
+    assert.equal(tasks, Array(12).fill(['done', 1]))
+    const hostsOf = (signed: SignedJob) =>
+      recordOf(world, signed)
+        .contracts.map((id) => view.get('homeContracts', id)!.host)
+        .filter((site) => site !== home)
+    const hosts = jobs.map(hostsOf)
+    assert.ok(hosts.flat().length > 0)
+    assert.equal(
+      hosts,
+      hosts.map((sites) => [...new Set(sites)]),
+    )
+  })
+}
+
+t('the check detects a task that refusals have ended although its home could run it', () => {
+  const world = open([{ rejectsGuests: true }])
+  const signed = submit(world, {})
+  assert.equal(finish(world, signed).failed, 1)
+  Object.assign(world.jobs.get(signed.id)!.signed.document, { place: 'anywhere' })
+  assert.throws(() => checkRefusals(world), /TRANCHE-10/)
+})
 
 t('the check detects a healthy site that is blamed', () => {
   const world = open([broken, {}], 2_000)

@@ -270,6 +270,7 @@ function withDefects(profile: Profile): Profile {
       cluster: {
         ...((defect.node !== undefined || random.bernoulli(500)) && { nodes }),
         ...(at === broken && { defect }),
+        ...(profile.seed % 3 === 0 && { rejectsGuests: true }),
       },
     })),
   }

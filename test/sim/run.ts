@@ -27,6 +27,7 @@ import { checkDefects } from './checks/defects.ts'
 import { checkInvariants } from './checks/invariants.ts'
 import { checkSite, requireThat } from './checks/oracle.ts'
 import { watchQueues } from './checks/queue.ts'
+import { checkRefusals } from './checks/refusals.ts'
 import { checkRentals, watchRentals } from './checks/rentals.ts'
 import { checkTokenPayments } from './checks/token-budgets.ts'
 import { planFaults } from './faults.ts'
@@ -84,6 +85,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     checkDeadlines(world)
     outcomes = checkCopies?.() ?? checkRentals(world) ?? queueCounts
     checkBooks(world)
+    checkRefusals(world)
     if (profile.name === 'defects') checkDefects(world)
     const left = remaining(world.machines)
     for (const one of left) checkSpent(one)

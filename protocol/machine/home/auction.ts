@@ -17,6 +17,7 @@ import { change, count, send, sendBehind, setTimer, type Turn } from '../model/t
 import { auctionRequestFor } from './auction-request.ts'
 import { award, openContractWith, setEntry } from './award.ts'
 import { placeFirstCopies } from './copies/place-copies.ts'
+import { reviewBars } from './failures/home-fallback.ts'
 import { bidEntry, refusalEntry } from './prices/bid-entry.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'
 import { classOf } from './queue/classes.ts'
@@ -250,6 +251,7 @@ export function closeAuction(turn: Turn, id: string): void {
     if (!closeRevision(turn, job, key)) notifyLosers(turn, key)
     return
   }
+  reviewBars(turn, job.id)
   let awarded = job.state.kind === 'open' ? award(turn, key, job) : 0
   if (awarded === 0 && auction.hasMoreSites) {
     // No bidder has a usable free slot, so the offers are unreliable. Queue slots are used instead.

@@ -20,6 +20,7 @@ import type { AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
 import { change, count, type Turn } from '../model/turn.ts'
 import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { queuesAtHome } from './copies/home-first.ts'
+import { withoutRefusers } from './failures/refusers.ts'
 import { completePlan, wantsPlan } from './job-plan.ts'
 import { lateBids, slowTransfer } from './locality/late-starters.ts'
 import { contractPrices } from './prices/contract-prices.ts'
@@ -34,7 +35,6 @@ import {
   openContracts,
   payableAt,
 } from './records.ts'
-import { withoutRefusers } from './refusals.ts'
 import { rankOf } from './shortlist.ts'
 import { withinSiteLimit } from './site-limit.ts'
 import { commitTasks } from './tranches.ts'

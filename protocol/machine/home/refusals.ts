@@ -1,33 +1,84 @@
-// Tracks the hosts that returned tasks of a job, and excludes them from later rounds while other
-// sites can run the job. This keeps a single misconfigured site from failing a job.
+// Handles tasks that a host returned without starting them. They cost nothing if the job can run at
+// its home [TRANCHE-10], and otherwise use up attempts once no other site is left [RUN-9].
 
-import { clip } from '../../base/clip.ts'
 import type { SiteName } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
+import { addRanges, commonRanges, rangesOf, rangesValues, type Ranges } from '../../base/ranges.ts'
 import { isRejection, refusalMeaning } from '../../rules/jobs/run.ts'
-import type { Auction, HomeTranche, Job } from '../model/home-records.ts'
+import type { Auction, HomeTranche } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
+import { mayRunAtHome, reviewBars } from './failures/home-fallback.ts'
+import { barHost, hasReturnedTasks, isBarred, noteReturnedTasks } from './failures/refusers.ts'
+import { changeNative } from './native/native-tasks.ts'
+import { endForwarded } from './native/proxy-end.ts'
 import { backOff } from './queue/classes.ts'
 import { isLastingReason } from './queue/parking.ts'
-import { changeJob, closeContract, openContracts, placeAgain } from './records.ts'
+import { changeJob, closeContract, isRecalled, placeAgain } from './records.ts'
 
-const excludedMs = 10 * 60_000
-const sitesMax = 64
-
-/** [ANNOUNCE-18] Excludes hosts that recently returned tasks, if the job has any other host. */
-export function withoutRefusers<T>(
-  turn: Turn,
-  job: Job,
-  all: readonly T[],
-  siteOf: (one: T) => SiteName,
-): readonly T[] {
-  const others = all.filter((one) => !hasReturnedTasks(turn, job, siteOf(one)))
-  return others.length > 0 || openContracts(turn, job).length > 0 ? others : all
+export interface Refusal {
+  readonly reason: string
+  /** The host may start the task if it gets it again. */
+  readonly isTemporary: boolean
 }
 
-export function hasReturnedTasks({ now }: Turn, { refusedBy = [] }: Job, host: SiteName): boolean {
-  return refusedBy.some(({ site, epochMs }) => site === host && epochMs + excludedMs > now)
+function refusalOf(reason: string): Refusal {
+  return { reason, isTemporary: refusalMeaning(reason) === 'later' }
+}
+
+/** Returns whether TRANCHE-10 applies to the tasks of the tranche. */
+export function hasFallback(turn: Turn, { host, job: id }: HomeTranche): boolean {
+  const job = turn.view.get('jobs', id)
+  return host !== turn.self.site && job?.state.kind === 'open' && mayRunAtHome(turn, job)
+}
+
+/**
+ * [TRANCHE-10] Requeues tasks that their host has not started, and bars the host. Returns false, and
+ * changes nothing, if the job cannot run at its home.
+ */
+export function fallBack(
+  turn: Turn,
+  tranche: HomeTranche,
+  tasks: Ranges,
+  refusal: Refusal,
+): boolean {
+  const { view } = turn
+  const { host, job: id } = tranche
+  if (tasks.length === 0 || !hasFallback(turn, tranche)) return false
+  const contract = view.get('homeContracts', tranche.contract)
+  if (contract) closeContract(turn, contract)
+  barHost(turn, view.get('jobs', id)!, host, refusal)
+  const why = `${host} did not start the task: ${refusal.reason}`
+  placeAgain(turn, id, tasks, why, { isAttempt: false })
+  // [JOB-7] The time that the host has wasted does not count.
+  const job = changeJob(turn, id, { lastProgressEpochMs: turn.now })!
+  // The job is not in its scheduler's queue meanwhile, so it waits only for a site that has bid.
+  if (otherBidders(turn, tranche).every((site) => isBarred(turn, job, site))) {
+    const returning = addRanges(job.native?.returning ?? [], commonRanges(tasks, job.waiting))
+    if (job.native) changeNative(turn, id, { returning })
+    // [FORWARD-5] The agent returns the job as one that lacks a slot after a temporary refusal.
+    else if (job.proxy && !refusal.isTemporary) endForwarded(turn, job, why)
+  }
+  backOff(turn, id)
+  turn.toPlace.add(id)
+  return true
+}
+
+/** Returns those of the tasks that the host has not reported as started, and was not asked to return. */
+export function unstartedTasks(turn: Turn, tranche: HomeTranche, tasks: Ranges): Ranges {
+  const control = turn.view.get('jobOrders', tranche.job)
+  return rangesOf(
+    [...rangesValues(tasks)].filter((task) => {
+      const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
+      const isQueued = known?.tranche === tranche.id && known.state === 'queued'
+      return isQueued && known.recall === undefined && !isRecalled(control, task)
+    }),
+  )
+}
+
+/** [TRANCHE-10] A host that refuses a copy would refuse the task itself. */
+export function noteRefusedCopy(turn: Turn, tranche: HomeTranche, reason: string): void {
+  if (!tranche.copy || !hasFallback(turn, tranche)) return
+  barHost(turn, turn.view.get('jobs', tranche.job)!, tranche.host, refusalOf(reason))
 }
 
 /**
@@ -45,6 +96,7 @@ export function placeRefused(
   const job = view.get('jobs', id)
   const first = tasks[0]?.[0]
   if (!job || first === undefined) return
+  if (fallBack(turn, tranche, tasks, refusalOf(detail))) return
   // The host cannot currently run what it bid for.
   const contract = view.get('homeContracts', tranche.contract)
   if (contract) closeContract(turn, contract)
@@ -63,7 +115,8 @@ export function placeRefused(
   const isAttempt =
     !isLater && otherBidders(turn, tranche).every((site) => hasReturnedTasks(turn, job, site))
   if (!isLater) {
-    noteReturnedTasks(turn, job, host, detail)
+    noteReturnedTasks(turn, job, host, detail, { isRefusal: true })
+    reviewBars(turn, id)
     const attempts = view.get('homeTasks', taskKey(id, first))?.attempts ?? 1
     // A job with no alternative site retries with backoff.
     if (isAttempt) changeJob(turn, id, { idleRounds: attempts })
@@ -90,13 +143,6 @@ function auctionOf({ view }: Turn, { contract }: HomeTranche): Auction | undefin
   const named = view.get('homeContracts', contract)?.auction
   const key = named === undefined ? undefined : view.get('auctionKeys', named)
   return key === undefined ? undefined : view.get('auctions', key)
-}
-
-/** [ANNOUNCE-18] Records that a host returned tasks of the job, and why. */
-export function noteReturnedTasks(turn: Turn, job: Job, host: SiteName, reason: string): void {
-  const others = (job.refusedBy ?? []).filter(({ site }) => site !== host)
-  const last = { site: host, epochMs: turn.now, words: clip(reason, 500) }
-  changeJob(turn, job.id, { refusedBy: [...others, last].slice(-sitesMax) })
 }
 
 /** Returns the other sites that bid in the auction that the tranche's host won. */

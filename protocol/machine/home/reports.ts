@@ -15,6 +15,7 @@ import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
 import { isReturnedForCopy, noteCededReport } from './copies/races.ts'
 import { noteSetupFailure } from './failures/outcomes.ts'
+import { noteReturnedTasks } from './failures/refusers.ts'
 import { notePreemption } from './interruptible/preemption.ts'
 import { leaseUntil } from './leases.ts'
 import { endOwnTranche } from './local-work.ts'
@@ -30,7 +31,13 @@ import {
   withoutTree,
   documentOf,
 } from './records.ts'
-import { noteReturnedTasks, placeRefused } from './refusals.ts'
+import {
+  fallBack,
+  noteRefusedCopy,
+  placeRefused,
+  unstartedTasks,
+  type Refusal,
+} from './refusals.ts'
 import { noteMachineReport } from './rentals/confirmation.ts'
 import { awaitsResult, countRun, fetchResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
@@ -144,6 +151,10 @@ export function onLeaseEnd(turn: Turn, id: TrancheId): void {
   if (kind === 'live' && !isStalled(turn, tranche)) changeJobProgress(turn, tranche.job)
   markLapsed(turn, tranche)
   requeueUnfetched(turn, tranche)
+  // A silent host may have started the tasks.
+  if (kind === 'live' && isUp(turn, tranche.host) && isStalled(turn, tranche)) {
+    recallUnstarted(turn, tranche, { reason: 'it stayed in the queue', isTemporary: false })
+  }
   const why =
     kind === 'awarded' ? 'did not respond to the award' : 'did not report before its lease expired'
   placeElsewhere(turn, turn.view.get('homeTranches', id)!, why)
@@ -224,15 +235,48 @@ export function onVoid(turn: Turn, from: SiteName, hold: Sid, reason: string): v
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold))
   if (tranche?.host !== from || tranche.state.kind === 'settled') return
   freeReservation(turn, tranche, 'void', zeroMicrocredits)
+  if (reason === nothingRan && tranche.state.kind === 'live') {
+    recallUnstarted(turn, tranche, withdrawal(turn, tranche, reason))
+  }
   const left = turn.view.get('homeTranches', tranche.id)?.open ?? []
   if (reason === nothingRan)
     recallTasks(turn, tranche, left, `${from} returned the task: ${reason}`)
   else {
     removeOpenTasks(turn, tranche.id, left)
+    noteRefusedCopy(turn, tranche, reason)
     placeRefused(turn, tranche, subtractRanges(left, tranche.ceded ?? []), reason)
   }
   requeueUnfetched(turn, tranche)
   turn.toPlace.add(tranche.job)
+}
+
+/** [TRANCHE-10] Leaves the other open tasks in the tranche, and all if the job cannot run at its home. */
+function recallUnstarted(turn: Turn, tranche: HomeTranche, refusal: Refusal): void {
+  const tasks = unstartedTasks(turn, tranche, subtractRanges(tranche.open, tranche.ceded ?? []))
+  if (fallBack(turn, tranche, tasks, refusal)) removeOpenTasks(turn, tranche.id, tasks)
+}
+
+/**
+ * A host withdraws tasks before their start when it drains, for example. Each proxy of a forwarded
+ * job submits a new job, so a temporary refusal of that could recur without end.
+ */
+function withdrawal({ view }: Turn, { job }: HomeTranche, reason: string): Refusal {
+  return { reason, isTemporary: !view.get('jobs', job)?.proxy }
+}
+
+/** Returns the refusal that a report amounts to, if the task has ended before its command began. */
+function failedLaunch(
+  turn: Turn,
+  tranche: HomeTranche,
+  report: TaskReport,
+  reason: string,
+): Refusal | undefined {
+  // [FAIL-11] The host tries another node next time.
+  if (report.setup_failed) return { reason, isTemporary: true }
+  const isQueued = unstartedTasks(turn, tranche, [[report.task, report.task]]).length > 0
+  if (!isQueued || report.started_ms > 0) return undefined
+  if (report.how === 'stopped') return withdrawal(turn, tranche, reason)
+  return report.how === 'lost' ? { reason, isTemporary: false } : undefined
 }
 
 export function onReports(turn: Turn, from: SiteName, message: MessageOf<'reports'>): void {
@@ -272,8 +316,10 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
     const task = isMultiNode && sent.state === 'ended' ? asMultiNode(sent) : sent
     if (!rangesHave(tranche.ceded ?? [], task.task)) {
       onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
-    } else if (task.state === 'ended') removeOpenTasks(turn, tranche.id, [[task.task, task.task]])
-    else if (isNewest) noteCededReport(turn, tranche, task)
+    } else if (task.state === 'ended') {
+      if (task.how === 'refused') noteRefusedCopy(turn, tranche, task.detail)
+      removeOpenTasks(turn, tranche.id, [[task.task, task.task]])
+    } else if (isNewest) noteCededReport(turn, tranche, task)
   }
   changeJob(turn, tranche.job, {})
   freeIfLocalDone(turn, tranche.id)
@@ -332,13 +378,15 @@ function onTaskReport(
     const isOurs = report.how === 'requeued' && wasRequeued(turn, known)
     const isTheirs = report.how === 'stopped' || (report.how === 'requeued' && !isOurs && !isSaved)
     if (isTheirs && contract) closeContract(turn, contract)
-    const job = turn.view.get('jobs', tranche.job)
-    if (report.how === 'stopped' && job) {
-      noteReturnedTasks(turn, job, tranche.host, verdict.detail)
-    }
     if (report.how === 'refused') {
       if (hasSourceFailure && placeAfterSourceFailure(turn, tranche, report)) return
       return placeRefused(turn, tranche, one, verdict.detail)
+    }
+    const refusal = isSaved ? undefined : failedLaunch(turn, tranche, report, verdict.detail)
+    if (refusal && fallBack(turn, tranche, one, refusal)) return
+    const job = turn.view.get('jobs', tranche.job)
+    if (report.how === 'stopped' && job) {
+      noteReturnedTasks(turn, job, tranche.host, verdict.detail)
     }
     // A run with a checkpoint is counted when the checkpoint arrives.
     if (preempted && !isSaved) countRun(turn, { ...known, report })

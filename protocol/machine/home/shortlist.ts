@@ -41,13 +41,13 @@ import { mismatchAt } from '../model/site-platforms.ts'
 import type { Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
 import { avoidanceOf } from './failures/avoidance.ts'
+import { isBarred, withoutRefusers } from './failures/refusers.ts'
 import { transferTo } from './locality/site-pieces.ts'
 import { homeSoftwareGap } from './prices/default-budget.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 import { firstExclusion, requirementOf } from './queue/site-checks.ts'
 import { atOnceLeft, grantFor, openContracts, payableFor } from './records.ts'
-import { withoutRefusers } from './refusals.ts'
 import { reputationOf } from './reputation.ts'
 import { whyAllocationSuspended } from './users/allocations.ts'
 import { allowanceFor } from './users/allowances.ts'
@@ -212,6 +212,11 @@ const alreadyCalled: Ineligibility = {
   detail: 'it was called in a preceding round; other sites are called first',
 }
 
+const barred: Ineligibility = {
+  reason: 'gave_back',
+  detail: 'it did not start tasks of this job, which can run at its home',
+}
+
 /** [ANNOUNCE-19] Quotes, plans and jobs with a site limit choose a few sites from the shortlist. */
 function tasksToSpread(turn: Turn, { job, document, tasks }: AuctionRequest): number {
   const isNarrow = document.sites_max || document.whole || document.rental
@@ -240,12 +245,17 @@ export function siteJudge(
   turn: Turn,
   auctionRequest: AuctionRequest,
 ): (cached: StoredOffer) => Judged | undefined {
+  const { job, document } = auctionRequest
   const judge = eligibilityJudge(turn, auctionRequest)
-  if (auctionRequest.document.rental) return judge
-  const whyAvoided = avoidanceOf(turn, auctionRequest.job, (one) => !!judge(one)?.candidate)
+  if (document.rental) return judge
+  const whyBarred = (site: SiteName): Ineligibility | undefined =>
+    job && isBarred(turn, job, site) ? barred : undefined
+  const isUsable = (one: StoredOffer): boolean =>
+    !whyBarred(one.offer.site) && !!judge(one)?.candidate
+  const whyAvoided = avoidanceOf(turn, job, isUsable)
   return (cached) => {
     const verdict = judge(cached)
-    const why = verdict?.candidate && whyAvoided(verdict.site)
+    const why = verdict?.candidate && (whyBarred(verdict.site) ?? whyAvoided(verdict.site))
     return why ? { site: verdict.site, why } : verdict
   }
 }

@@ -1,5 +1,6 @@
 // Handles tasks that a host returned because it could not fetch a source [DATA-6]. The cause may be
-// the host's network, so one other bidder is tried before the task fails. No attempt is counted.
+// the host's network, so the home or one other bidder is tried before the task fails. No attempt is
+// counted.
 
 import type { SiteName } from '../../base/ids.ts'
 import { emptyRanges, rangesHave, rangesSize, rangesValues } from '../../base/ranges.ts'
@@ -12,8 +13,9 @@ import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { HomeTask, HomeTranche, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, type Turn } from '../model/turn.ts'
+import { noteReturnedTasks } from './failures/refusers.ts'
 import { changeJob, closeContract, documentOf, openContracts, placeAgain } from './records.ts'
-import { noteReturnedTasks, otherBidders } from './refusals.ts'
+import { fallBack, otherBidders } from './refusals.ts'
 
 /** A task may return to the host that failed, if that is the only one with free slots. */
 const failuresMax = 3
@@ -53,8 +55,11 @@ export function placeAfterSourceFailure(
     placeAgain(turn, id, [[task, task]], why, { isAttempt: false })
     return true
   }
-  const hosts = [...(known.sourceFailedAt ?? []), host]
+  const hosts = [...(known.sourceFailedAt ?? []), host].slice(-failuresMax)
   change(turn, 'homeTasks', taskKey(id, task), { sourceFailedAt: hosts })
+  // The source of a single task says nothing about the job's other tasks.
+  const refusal = { reason: failure.message, isTemporary: !failure.isCommon }
+  if (fallBack(turn, tranche, [[task, task]], refusal)) return true
   const isFinal =
     new Set(hosts).size > 1 || hosts.length >= failuresMax || !hasOtherHost(turn, job, tranche)
   const contract = view.get('homeContracts', tranche.contract)

@@ -150,6 +150,10 @@ export interface ReturnedBy {
   readonly epochMs: number
   /** The reason given by the site; absent in old records. */
   readonly words?: string
+  /** Set if it refused them for a reason that is not temporary, and was not barred for that. */
+  readonly isRefusal?: true
+  /** [TRANCHE-10] For how long after `epochMs` it gets no task of the job. */
+  readonly barredMs?: number
 }
 
 export type JobState =

@@ -443,6 +443,7 @@ export function batchScheduler(options: {
       const refused =
         refusals.get(tag) ?? seededRandom(fates.seed, `refuse ${tag}`).bernoulli(mischief.refused)
       refusals.set(tag, refused)
+      if (cluster?.rejectsGuests && submission.guest) return 'refused'
       if (refused || submission.walltimeSeconds > size.walltimeSecondsMax) return 'refused'
       if (startsEpochMs !== undefined && !reserve(submission, startsEpochMs)) return 'busy'
       submitted.add(tag)

@@ -15,6 +15,8 @@ export interface Defect {
 export interface Cluster {
   readonly nodes?: number
   readonly defect?: Defect
+  /** The scheduler rejects the tasks of all other sites. */
+  readonly rejectsGuests?: true
 }
 
 /** A job with this name fails wherever it runs. */

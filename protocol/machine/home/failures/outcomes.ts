@@ -11,6 +11,7 @@ import { change, count, sendBehind, setTimer, type Turn } from '../../model/turn
 import { wakeAll } from '../queue/parking.ts'
 import { changeJob, closeContract, documentOf, openContracts } from '../records.ts'
 import { noteFaultyHost, noteWorkingHost } from './hosts.ts'
+import { shortenBar } from './refusers.ts'
 import {
   endedStreak,
   isAvoided,
@@ -155,6 +156,7 @@ export function noteSuccess(turn: Turn, task: HomeTask): void {
   const place = placeOf(task)
   const startedEpochMs = now - ranMsOf(task)
   noteWorkingHost(turn, task.host, startedEpochMs)
+  shortenBar(turn, job, task.host)
   proveSetupFailures(turn, job, task)
   const series = seriesOf(turn, job)
   // A task that started long before a streak may have preceded the fault.

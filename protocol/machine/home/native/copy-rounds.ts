@@ -20,6 +20,7 @@ import {
   openRaceOf,
 } from '../copies/eligibility.ts'
 import { reservedByCopies } from '../copies/races.ts'
+import { isBarred } from '../failures/refusers.ts'
 import { sizeOf } from '../queue/classes.ts'
 import { dispatcherOf } from '../queue/parking.ts'
 import { documentOf, runningAuction } from '../records.ts'
@@ -101,15 +102,17 @@ export function callForCopies(turn: Turn, id: JobId): void {
  * @param getsCopies false if the user's older jobs get the copies
  */
 export function uncertainSites(turn: Turn, job: Job, getsCopies: boolean): SiteName[] {
-  if (lastReadyTasks(job).length === 0) return []
+  const refusers = (job.refusedBy ?? []).map(({ site }) => site)
+  if (lastReadyTasks(job).length === 0) return refusers.filter((one) => isBarred(turn, job, one))
   const { hasStalled } = job.native!
   const races = nativeRaces(job)
   if (races.some(({ stage }) => stage.kind === 'holding')) return allSites(turn)
   const open =
     getsCopies && (job.inputBytes ?? 0) <= copyLimits.bytesPerUser ? openRaces(turn, job) : []
-  if (!hasStalled && races.length + open.length === 0) return []
+  if (!hasStalled && races.length + open.length === 0) return refusers
   return allSites(turn).filter(
     (site) =>
+      refusers.includes(site) ||
       races.some((race) => isQueuedAt(race, site)) ||
       (hasStalled && turn.view.get('offers', site)!.offer.cores_other !== 0) ||
       ((hasStalled ?? hasOtherLoad(turn, site)) && open.some((race) => mayTry(turn, race, site))),

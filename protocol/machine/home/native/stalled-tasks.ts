@@ -1,5 +1,5 @@
 // [NATIVE-5] Returns the tasks that have left for a free slot, and have not started, to the home's
-// scheduler. They are recalled first, so that none runs twice.
+// scheduler. Those that their host still has are recalled first, so that none runs twice.
 
 import type { JobId } from '../../../base/ids.ts'
 import {
@@ -14,6 +14,7 @@ import {
 import type { HomeTranche, Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { count, type Turn } from '../../model/turn.ts'
+import { barHost } from '../failures/refusers.ts'
 import { holdForRecall, recallableTasks } from '../queue/recalled-tasks.ts'
 import { tranchesWith } from '../task-control.ts'
 import { changeNative, takeHome } from './native-tasks.ts'
@@ -35,6 +36,8 @@ export function recallStalled(turn: Turn, id: JobId, named: Ranges): void {
     const stalled = commonRanges(tasks, named)
     if (stalled.length === 0) continue
     holdForRecall(turn, tranche, stalled)
+    const refusal = { reason: 'it stayed in the queue', isTemporary: true }
+    barHost(turn, turn.view.get('jobs', id)!, tranche.host, refusal)
     count(turn, 'native_recalls')
     returning = addRanges(returning, stalled)
   }

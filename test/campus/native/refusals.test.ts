@@ -1,0 +1,125 @@
+// Tests that jobs end as under plain Slurm while the only other site refuses to start them, and while
+// their home forbids users to modify them.
+
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus } from '../campus.ts'
+import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
+import { fill, free } from '../placement/full-clusters.ts'
+import type { SiteOptions } from '../site.ts'
+import { hasEnded, inPlace, nativeUser, type NativeUser } from './native-site.ts'
+
+let campus: Campus
+let ada: NativeUser
+const t = suite('campus: refusals')
+
+const submitFilter = `function slurm_job_submit() return slurm.SUCCESS end
+function slurm_job_modify(change, job, partitions, uid)
+  if uid == 0 or job.name ~= "fixed" then return slurm.SUCCESS end
+  slurm.log_user("jobs cannot be modified")
+  return slurm.ERROR
+end
+`
+
+t.before(async (ctx) => {
+  // Slurm delays a requeued job until its credential has expired.
+  const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
+  // A host cannot mount a job's directory over its own job files.
+  const embedded: SiteOptions = {
+    set: { 'staging.jobs': '"/home/ada/jobs/spool"' },
+    prepare: (site) => site.user('root').run('chmod 711 ~ada; install -d -o gridnode ~ada/jobs'),
+  }
+  const slurm = { slurm: { configuration, submitFilter } }
+  campus = await openCampus(ctx, { sites: { slurm, embedded }, set: inPlace })
+  ada = nativeUser(campus, 'slurm', 'slurm')
+  await ada.plain('mkdir results')
+})
+
+const script = `#!/bin/bash
+#SBATCH -t 2 --mem 100
+echo "$1$SLURM_ARRAY_TASK_ID" >>log
+hostname >~/results/host
+exit $2
+`
+
+/** Submits a single job, an array and their dependents to a full cluster, and returns the first two. */
+async function submitAll(directory: string, submit: (args: string) => Promise<string>) {
+  await ada.enter(directory)
+  ada.write('job.sh', script)
+  await fill(campus.site('slurm'))
+  const [single, array] = [await submit('job.sh single 3'), await submit('-a 1-3 job.sh task 0')]
+  await submit(`-d afternotok:${single} job.sh notok 0`)
+  await submit(`-d afterok:${array} job.sh ok 0`)
+  return { single, array }
+}
+
+async function requireOneRunEach(): Promise<void> {
+  await eventually(async () => /^notok$/m.test(ada.read('log')) && /^ok$/m.test(ada.read('log')))
+  assert.equal(await ada.plain('sort log | xargs'), 'notok ok single task1 task2 task3')
+  assert.match(await ada.plain('cat ~/results/host'), /^n[12]$/)
+}
+
+const exitOf = (job: string) =>
+  ada.plain(`scontrol show job ${job} | grep -oP '\\b(JobState|ExitCode)=\\K\\S+' | xargs`)
+
+async function untilRefused(job: string): Promise<void> {
+  const { givenBack } = await ada.until(job, (detail) => detail.givenBack)
+  assert.match(givenBack![0]!.words, "contains this site's job files")
+}
+
+t('[TRANCHE-10] jobs that have left the scheduler return to it, and run there', async () => {
+  const { single, array } = await submitAll('native', (args) =>
+    ada.run(`sbatch --parsable ${args}`),
+  )
+  for (const job of [single, array]) await untilRefused(job)
+  const reasons = () => ada.plain(`squeue -h -j ${single},${array} -o %r`)
+  await eventually(async () => !/Held|BeginTime/.test(await reasons()))
+  assert.match(await ada.run(`gridnode status ${single}`), 'returned by embedded.example')
+  await free(campus.site('slurm'))
+  await requireOneRunEach()
+  assert.equal(await exitOf(single), 'FAILED 3:0')
+  assert.equal((await ada.until(array, hasEnded)).state, 'done')
+})
+
+t('[NATIVE-4] jobs that their owner may not modify stay, with the reason', async () => {
+  const submit = (args: string) => ada.run(`sbatch --parsable -J fixed ${args}`)
+  const { single, array } = await submitAll('fixed', submit)
+  for (const job of [single, array]) await ada.until(job, ({ native }) => native?.staysBecause)
+  const { out, err } = await ada.attempt(`gridnode status ${single}`)
+  assert.match(
+    out.replaceAll(/\s+/g, ' '),
+    /does not let its owner modify it: .*cannot be modified/,
+  )
+  assert.equal(err, '')
+  await free(campus.site('slurm'))
+  await requireOneRunEach()
+  assert.equal(await exitOf(single), 'FAILED 3:0')
+})
+
+t('[TRANCHE-10] jobs of a home that runs them in copies run there', async () => {
+  const site = campus.site('slurm')
+  await site
+    .user('gridnode')
+    .run("sed -i 's/^in_place = true/in_place = false/' /srv/gridnode/gridnode.toml")
+  await site.restart()
+  const submit = (args: string) => ada.run(`sbatch --parsable ${args}`)
+  const { single, array } = await submitAll('copies', submit)
+  for (const job of [single, array]) await untilRefused(job)
+  await free(campus.site('slurm'))
+  await requireOneRunEach()
+  const { native, taskRows } = await ada.until(single, hasEnded)
+  assert.equal([native, taskRows[0]?.exitCode], [undefined, 3])
+})
+
+t('[TRANCHE-10] forwarded jobs return to their own partition, and run there', async () => {
+  await setUpOverflow(campus.site('slurm'))
+  const submit = (args: string) => ada.plain(`/usr/bin/sbatch --parsable -p main,grid ${args}`)
+  const { single, array } = await submitAll('forwarded', submit)
+  const places = () => ada.plain(`squeue -h -r -j ${single},${array} -o '%T %P %k'`)
+  await eventually(async () => {
+    assert.match(await places(), /^(PENDING main .*returned: .*did not start the task.*\n?){4}$/)
+    return true
+  })
+  await free(campus.site('slurm'))
+  await requireOneRunEach()
+  assert.equal(await exitOf(single), 'FAILED 3:0')
+})
