@@ -11,7 +11,7 @@ import { logOf, submit } from '../e2e/jobs.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { latest } from './versions.ts'
+import { lastBefore, latest } from './versions.ts'
 
 const t = suite('wrong clocks')
 const options = '--scheduler embedded --cores 2 --memory 4GiB --set scheduler.sandbox=none'.split(
@@ -108,7 +108,7 @@ t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ct
 })
 
 t('[CLOCK-7] a released site that has signed 400 days ahead hosts again', async (ctx) => {
-  const pair = await openPair(ctx, latest, { earlier: options, today: options })
+  const pair = await openPair(ctx, lastBefore('5'), { earlier: options, today: options })
   const { site, setError } = await withClock(ctx, pair.earlier)
   await site.start()
   await runsElsewhere(pair.today)

@@ -7,7 +7,7 @@ import { ended, settled, waitForLinks } from '../e2e/federation.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { addSite, bothVerify, openPair } from './pair.ts'
-import { allReleased } from './versions.ts'
+import { lastBefore } from './versions.ts'
 
 const t = suite('credit notes with released gridnode versions')
 const options = [
@@ -25,7 +25,7 @@ const options = [
 const period = '--period 2020-01-01..2999-12-31'
 
 t('credit notes reduce the invoice and return to the user once', async (ctx) => {
-  const version = allReleased.find(({ name }) => name === '4')!
+  const version = lastBefore('5')
   const pair = await openPair(ctx, version, { earlier: options, today: options })
   const { folder, earlier, today: home } = pair
   const host = await addSite(ctx, folder, { name: 'host', program, options, sponsor: earlier })

@@ -5,10 +5,10 @@ import { circumstancesOf } from '../differential/failure-text.ts'
 import { seedsWhere } from '../differential/generate.ts'
 import { runProgram } from '../differential/program.ts'
 import { assert, suite } from '../harness.ts'
-import { allReleased, programOf } from './versions.ts'
+import { lastBefore, programOf } from './versions.ts'
 
 const t = suite('the differential test at version 0.4.0')
-const version = allReleased.find(({ name }) => name === '4')!
+const version = lastBefore('5')
 const casesEach = 12
 const faults = {
   'single, limit': ['deletion'],

@@ -10,7 +10,7 @@ import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { auditExports } from '../verifiers/audit-exports.ts'
 import { addSite, bothVerify } from './pair.ts'
-import { allReleased, programOf } from './versions.ts'
+import { lastBefore, programOf } from './versions.ts'
 
 const t = suite('governance with a site of 0.4.0')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
@@ -25,14 +25,7 @@ async function openSites(ctx: Context) {
       ...(sponsor && { sponsor }),
     })
   const a = await add('a')
-  const old = await add(
-    'old',
-    a,
-    programOf(
-      ctx,
-      allReleased.find(({ name }) => name === '4')!,
-    ),
-  )
+  const old = await add('old', a, programOf(ctx, lastBefore('5')))
   const b = await add('b', a)
   const c = await add('c', a, program, '--set', 'credit.require_approval=true')
   await waitForLinks({ sites: [a, b, c, old] })

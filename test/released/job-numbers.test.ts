@@ -1,4 +1,5 @@
-// Tests the ids of a job array when the command, the home or the host is of the latest release.
+// Tests the ids of a job array when the command, the home or the host is of the last release without job
+// numbers.
 
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,13 +9,13 @@ import { run } from '../e2e/command.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { openPair } from './pair.ts'
-import { latest } from './versions.ts'
+import { lastBefore } from './versions.ts'
 
-const t = suite('job numbers with the latest release')
+const t = suite('job numbers with 0.4.0')
 
 t('[JOB-19] a task sees the id that sbatch printed, unless only its host is older', async (ctx) => {
   const options = ['--scheduler=embedded', '--cores=2', '--set=scheduler.sandbox=bubblewrap']
-  const { folder, earlier, today } = await openPair(ctx, latest, {
+  const { folder, earlier, today } = await openPair(ctx, lastBefore('5'), {
     earlier: options,
     today: options,
   })

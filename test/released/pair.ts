@@ -6,7 +6,7 @@ import { waitForLinks, untilExportsHold } from '../e2e/federation.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import { programOf, type Released } from './versions.ts'
+import { allReleased, predates, programOf, type Released } from './versions.ts'
 
 export interface Pair {
   readonly folder: string
@@ -46,9 +46,10 @@ export async function openPair(
   return { folder, earlier, today }
 }
 
-/** Returns the options of `init` with which jobs run in a copy at their home, as in released versions. */
+/** Returns the options of `init` with which jobs run in a copy at their home, as before 0.5.0. */
 export function copyOptions(own: string): string[] {
-  return own === program ? ['--set=accounts.in_place=false'] : []
+  const version = allReleased.find(({ commit }) => own.includes(commit))
+  return version && predates(version, '5') ? [] : ['--set=accounts.in_place=false']
 }
 
 /** Creates and starts the site `NAME.example` in `folder`. */

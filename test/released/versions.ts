@@ -18,13 +18,14 @@ export const allReleased: readonly Released[] = [
   { name: '3', commit: '6a1114ee348a5d1c626dcdba58af9b8978777828' },
   // Also represents a4255c5a, the first commit released as 0.4.0, which has the same stored format.
   { name: '4', commit: 'e4c2da05e298837761fd6c13367471cf83918801' },
+  { name: '5', commit: 'aa2f262ff38a4befe525f0767560da64dd80e558' },
 ]
 
 export const checkout = join(import.meta.dirname, '..', '..')
 export const latest = allReleased.at(-1)!
 
 /** The arguments of `lastBefore`: the versions that added a feature with a test of older peers. */
-const milestones = ['3', '4'] as const
+const milestones = ['3', '4', '5'] as const
 
 /**
  * The versions that this run tests: the latest in a sampled run, all before a release, and otherwise
