@@ -157,7 +157,7 @@ The data directory contains the following. Some entries exist only when they are
 
   gridnode.toml              the configuration, or a link to it
   gridnode.d/                further configuration files, unless gridnode.toml is a link
-  init-defaults.toml         the defaults of a site that was created from a deployed configuration
+  init-defaults.toml         the defaults that init chose for keys that the configuration omits
   membership.json            the site's name and federation, for a repeated init or join
   job-defaults               default options for all jobs, written by the administrator
   templates/                 job templates for all users (NAME.sh), written by the administrator

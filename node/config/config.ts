@@ -39,7 +39,13 @@ import {
 } from './files/sources.ts'
 import type { PlatformConfig } from './platform.ts'
 import { buildPolling, type Polling } from './polling.ts'
-import { buildGuests, buildPrices, priceIssues } from './prices.ts'
+import {
+  buildGuestQueue,
+  buildGuests,
+  buildPrices,
+  priceIssues,
+  type GuestQueue,
+} from './prices.ts'
 import { buildQueues, queueIssues } from './queues.ts'
 import { gatewayIssues, type ApiConfig, type RoutesConfig } from './remote.ts'
 import { buildRentals, rentalIssues } from './rentals.ts'
@@ -73,7 +79,7 @@ export interface Config {
   readonly tariff: Self['tariff']
   readonly polling: Polling
   readonly guests: GuestRules | undefined
-  readonly guestQueue: { readonly acceptsCopies: boolean; readonly yieldSeconds: number }
+  readonly guestQueue: GuestQueue
   /** Undefined if the site offers no rentals. */
   readonly rentals: RentalRules | undefined
   /** `rentals.address`, which also applies to rentals that remain after `cores` is set to 0. */
@@ -362,7 +368,7 @@ function build(read: ConfigRead): Config {
     },
     polling: buildPolling(read.scheduler),
     guests: buildGuests(read),
-    guestQueue: { acceptsCopies: read.guests.copies, yieldSeconds: read.guests.yield_for },
+    guestQueue: buildGuestQueue(read),
     rentals: buildRentals(read),
     rentalAddress: read.rentals.address,
     prices: buildPrices(read),

@@ -144,6 +144,8 @@ export const priceSections = {
   ),
 }
 
+export const yieldForDefault = `"${guestYieldSecondsDefault / 3_600}h"`
+
 export const guestsSection = v.object({
   hours: key(
     'Hours during which guest jobs may run, such as "mon-fri 18:00-08:00", in site.time_zone. ' +
@@ -157,22 +159,37 @@ export const guestsSection = v.object({
     fields.integer({ min: 0, max: 10_000_000 }),
     0,
   ),
-  yield_for: key(
+  yield_for: optionalKey(
     'Time for which a pending guest job yields to local jobs that are submitted after it. It then ' +
       'gets the priority of a local job, if the scheduler permits that.',
     fields.seconds({ min: 1, max: 365 * 86_400 }),
-    `${guestYieldSecondsDefault / 3_600}h`,
+    { otherwise: `${yieldForDefault}, with a note in health`, example: yieldForDefault },
   ),
-  copies: key(
+  copies: optionalKey(
     'Accept guest jobs that are also queued at other sites. Such a copy is cancelled without ' +
       'charge if another starts first, and may occupy its cores for up to a minute before that.',
     fields.flag(),
-    true,
+    { otherwise: 'true, with a note in health', example: 'true' },
   ),
 })
 
 interface GuestsRead extends ZoneRead {
   readonly guests: v.InferOutput<typeof guestsSection>
+}
+
+export interface GuestQueue {
+  readonly acceptsCopies: boolean
+  readonly yieldSeconds: number
+  /** The keys whose defaults apply. Those are not the behavior of 0.4.0, which lacks the keys. */
+  readonly unsetKeys: readonly ('yield_for' | 'copies')[]
+}
+
+export function buildGuestQueue({ guests }: GuestsRead): GuestQueue {
+  return {
+    acceptsCopies: guests.copies ?? true,
+    yieldSeconds: guests.yield_for ?? guestYieldSecondsDefault,
+    unsetKeys: (['yield_for', 'copies'] as const).filter((name) => guests[name] === undefined),
+  }
 }
 
 /** Returns undefined if guest jobs may run at any time on all cores. */

@@ -10,6 +10,7 @@ import { newKeys } from './downgrade/released-config.ts'
 import type { Machine } from './fields.ts'
 import { mergeSources, treeText, valuesByKey } from './files/merge.ts'
 import { initDefaultsName, type ConfigSource } from './files/sources.ts'
+import { yieldForDefault } from './prices.ts'
 import { configKeys } from './reference.ts'
 import { machineTimeZone } from './time-zone.ts'
 
@@ -98,8 +99,12 @@ export function stagingSizes(bytesFree: number): Record<string, string> {
 
 export function initDefaults(sizes: Readonly<Record<string, string>> = {}): ConfigSource {
   const entries = [...newSiteEntries(), ...embeddedEntries, ...Object.entries(sizes)]
-  const text = fileText(defaultsHead, entries)
-  return { file: initDefaultsName, text }
+  return { file: initDefaultsName, text: fileText(defaultsHead, [...entries, ...guestEntries]) }
+}
+
+/** Returns the defaults that accompany a generated config. */
+export function guestDefaults(): ConfigSource {
+  return { file: initDefaultsName, text: fileText(defaultsHead, guestEntries) }
 }
 
 /** Lists the values in `merged` that come from init's defaults, as `key = value`. */
@@ -122,6 +127,12 @@ function newSiteEntries(): Entry[] {
     ['limits.default_budget', '"5000 cr"'],
   ]
 }
+
+/** A generated config omits these, because scripts for 0.5.0 add them, and a key may be set only once. */
+const guestEntries: readonly Entry[] = [
+  ['guests.yield_for', yieldForDefault],
+  ['guests.copies', 'true'],
+]
 
 const embeddedEntries: readonly Entry[] = [
   ['scheduler.walltime_max', '"7d"'],

@@ -30,6 +30,7 @@ import { checkData, checkImages } from './data-findings.ts'
 import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import { governanceChecks } from './governance-findings.ts'
+import { checkGuestPolicy } from './guest-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
@@ -141,6 +142,7 @@ const checks: Readonly<Checks> = {
   data: checkData,
   images: checkImages,
   in_place: ({ lacksInPlace }) => (lacksInPlace ? inPlaceAdvice : undefined),
+  guest_policy: checkGuestPolicy,
   config_names: checkWrongNames,
   pending_names: checkPendingNames,
 

@@ -29,6 +29,7 @@ import {
   appliedDefaults,
   chosenText,
   configText,
+  guestDefaults,
   initDefaults,
   stagingSizes,
   type InitialConfig,
@@ -89,7 +90,10 @@ async function planGenerated(choices: ConfigChoices): Promise<PlannedConfig> {
     config,
     notes: detected?.notes ?? (await advice(config, machine)),
     deployed: [],
-    write: (building) => createFile(join(building, configFileName), text, 0o600),
+    write(building) {
+      createFile(join(building, configFileName), text, 0o600)
+      createFile(join(building, initDefaultsName), guestDefaults().text, 0o600)
+    },
   }
 }
 

@@ -55,7 +55,7 @@ t('init creates a private directory with the config and keys', async (ctx) => {
   const site = 'site-a.example'
   const made = await init({ directory, site, listen, cores: 3, memoryBytes: 2 ** 30 })
   assert.equal(made.federation, undefined)
-  assert.equal(readdirSync(directory).sort(), ['gridnode.toml', 'keys'])
+  assert.equal(readdirSync(directory).sort(), ['gridnode.toml', 'init-defaults.toml', 'keys'])
   assert.equal(statSync(directory).mode & 0o777, 0o700)
   assert.equal(statSync(made.configPath).mode & 0o777, 0o600)
   assert.ok(readKeys(directory, keyUses).root)
