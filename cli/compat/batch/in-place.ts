@@ -47,7 +47,6 @@ interface Batch extends BatchVariables {
   readonly args: readonly string[]
   readonly fallbackName: string
   readonly directory: string
-  readonly command: string
   readonly invocation?: Invocation
 }
 

@@ -6,6 +6,8 @@ import {
   isPlainName,
   isPossibleVariable,
   isSchedulerVariable,
+  slurmPathsVariable,
+  type SlurmPaths,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
@@ -31,6 +33,7 @@ export interface BatchVariables {
   readonly options: JobOptions
   readonly wholeEnvironment: boolean
   readonly streams: JobRecord['streams']
+  readonly command: string
 }
 
 interface Submitter {
@@ -60,12 +63,16 @@ export function variableOptions(
     joinsStreams: out !== '' && out !== '/dev/null' && (join || error === out),
     limits: process?.limits ?? (batch.dialect === 'slurm' ? propagatedLimits(propagate) : []),
   })
+  const paths: SlurmPaths = { command: batch.command, directory, out, error: join ? out : error }
   return {
     environment: [
       // The submission directory may differ from the share root.
       { name: whereVariables[batch.dialect], value: directory },
       ...named.filter(({ name }) => name !== propagateVariable),
       { name: processVariable, value: settings },
+      ...(batch.dialect === 'slurm'
+        ? [{ name: slurmPathsVariable, value: JSON.stringify(paths) }]
+        : []),
     ],
     ...(batch.wholeEnvironment && { wholeEnvironment: true }),
   }

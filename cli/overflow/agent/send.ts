@@ -38,6 +38,7 @@ import {
   submittersVariables,
   unsendableVariable,
   whyLocal,
+  withHomeId,
 } from './job-request.ts'
 import type { SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
@@ -142,8 +143,8 @@ async function snapshotOf(
   // Slurm's record does not show --signal.
   const { environment = [] } = understood('slurm', [], script).options
   const { job: read } = await readBatchScript(context, 'slurm', sbatchArguments(job, launch.env), {
-    script,
-    command: job.fields.Name,
+    script: withHomeId(script),
+    command: job.fields.Command || '(null)',
     options: {
       ...gridOptions(script),
       name: clip(printable(job.fields.Name), 120) || 'job',

@@ -36,6 +36,7 @@ import { workerKeys } from '../secrets/worker-keys.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { addCoordination } from './coordination.ts'
+import { mpiVariables } from './mpi-plugin.ts'
 import { openPathRules } from './path-rules.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
@@ -203,10 +204,9 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     const text = 'the job script or its arguments may contain credentials, which the host can read'
     draft.warnings.unshift({ text })
   }
+  const added = [...startup.variables, ...mpiVariables(request, policy, terminal.env)]
   const exported =
-    startup.variables.length > 0
-      ? { environment: [...(options.environment ?? []), ...startup.variables] }
-      : {}
+    added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}
   const variables = {
     ...exported,
     ...variablesFor(draft, arranged, { ...options, ...exported }, env),
