@@ -87,7 +87,9 @@ async function move(agent: Agent, one: Tracked, job: SlurmJob, proxy: Proxy | un
   )
   // A job without a limit has taken that of the proxy partition, which its own would not accept.
   const usual = Math.min(...targets.map((target) => target.minutes ?? Infinity))
-  const limit = minutes === undefined && usual < Infinity ? [`TimeLimit=${usual}`] : []
+  // Once Slurm has reset it, the job gets the limit of the partition in which it starts.
+  const isReset = targets.length > 1 && job.fields.TimeLimit === 'UNLIMITED'
+  const limit = minutes === undefined && usual < Infinity && !isReset ? [`TimeLimit=${usual}`] : []
   await requirePhase(agent, one, `returned: ${returning!.why}`)
   const names = own.length > 0 ? own.join(',') : targets[0]?.name
   const refusal =

@@ -8,7 +8,14 @@ import { failure, messageOf } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
 import { yearMinutes } from '../agent/slurm-job.ts'
 import { removeReservations } from '../service/gate.ts'
-import { nameOf, readJobs, setPartitions, updateJob, type QueuedJob } from '../service/slurm.ts'
+import {
+  nameOf,
+  readJobs,
+  setLimitAsOwner,
+  setPartitions,
+  updateJob,
+  type QueuedJob,
+} from '../service/slurm.ts'
 import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
 import { requireRoot } from './root-files.ts'
 import type { Fields } from './slurm-conf.ts'
@@ -118,7 +125,10 @@ async function move(
     const limit = ['defaulttime', 'maxtime']
       .map((key) => targets[0]!.get(key) ?? '')
       .find((text) => /^\d/.test(text))
-    if (limit) await updateJob(settings, job, `TimeLimit=${limit}`)
+    if (limit)
+      await setLimitAsOwner(settings, job, limit).catch(() =>
+        updateJob(settings, job, `TimeLimit=${limit}`),
+      )
   }
   await setPartitions(
     settings,
