@@ -65,7 +65,8 @@ export const consoleSchema = v.object({
   ),
   job_visibility: key(
     'Visibility of other users\' jobs, in the console and on a shared socket. "summary": name, ' +
-      'state, resources and cost. "all": also scripts, logs and results. "none": nothing.',
+      "state, resources and cost, unless Slurm's PrivateData hides jobs or usage. " +
+      '"all": also scripts, logs and results. "none": nothing.',
     fields.word('summary', 'none', 'all'),
     'summary',
   ),
