@@ -80,7 +80,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
       facts.document,
       own.map(([name]) => name),
     ),
-    unsetHostVariables(dialect, given),
+    unsetHostVariables(facts, given),
     slotsSetup(facts.document),
     ...brought,
     ...lines,
@@ -252,10 +252,13 @@ function setuidWarning({ script, seen_at: seenAt }: JobDocument): string[] {
       ]
 }
 
-/** [VAR-2] Removes the variables of the host's own scheduler. */
-function unsetHostVariables(dialect: Dialect, given: ReadonlySet<string>): string {
+/** Prologs name a job's scratch directory like a variable of the scheduler, such as SLURM_TMPDIR. */
+const scratchPatterns = ['*_*TMP*', '*SCRATCH*', '*JOBFS*']
+
+/** [VAR-2] Removes the variables of the host's own scheduler. A job may have stayed for its home's scratch. */
+function unsetHostVariables({ home, site }: TaskFacts, given: ReadonlySet<string>): string {
   const preserved = [...given].filter((name) => /^[A-Za-z_][A-Za-z0-9_]*$/.test(name))
-  const keep = [...settings, ...preserved].join('|')
+  const keep = [...settings, ...preserved, ...(home === site ? scratchPatterns : [])].join('|')
   return `for gn_name in $(env | sed -n -e 's/^\\(SLURMD*_[A-Za-z0-9_]*\\)=.*/\\1/p' \\
   -e 's/^\\(SBATCH_[A-Za-z0-9_]*\\)=.*/\\1/p' -e 's/^\\(PBS_[A-Za-z0-9_]*\\)=.*/\\1/p' \\
   -e 's/^\\(LSB_[A-Za-z0-9_]*\\)=.*/\\1/p' -e 's/^\\(SGE_[A-Za-z0-9_]*\\)=.*/\\1/p') \\
