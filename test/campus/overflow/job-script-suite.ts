@@ -34,9 +34,8 @@ export function testJobScripts(name: string, host: CampusPlan['sites']): void {
       ])
       assert.ok(script.writes in reference.changes, JSON.stringify(reference))
       assert.equal(faultOf(outcome, reference), undefined)
-      const expected = script.warned
-        ? /^(gridnode: returned: .*\n)+$/
-        : /^(gridnode: ran at .*\n)+$/
+      const returns = script.warned?.everywhere ?? script.warned?.[campus.sites[1]!.id]
+      const expected = returns ? /^(gridnode: returned: .*\n)+$/ : /^(gridnode: ran at .*\n)+$/
       assert.match(await commentsOf(campus, script), expected)
     })
   }
