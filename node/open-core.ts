@@ -159,7 +159,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.close(),
   )
   const measures = opened.add(openMeasurements(), (one) => one.stop())
-  const { driver, native, privacy } = await startDriver(parts, opened, measures)
+  const { driver, native } = await startDriver(parts, opened, measures)
+  const privacy = opened.add(await watchPrivacy(native, logger), (one) => one.stop())
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
   const writing = (writes: readonly Write[]): void => {
@@ -371,11 +372,7 @@ async function startDriver(
   { directory, config, current, logger, tables, self, store }: CoreParts,
   opened: Opened,
   measures: Measurements,
-): Promise<{
-  readonly driver: MeasuredDriver
-  readonly native: NativeScheduler | undefined
-  readonly privacy: PrivacyWatch
-}> {
+): Promise<{ readonly driver: MeasuredDriver; readonly native: NativeScheduler | undefined }> {
   const rentals = {
     siteId: `${self.federation} ${self.site}`,
     isOffered: () => current.config.rentals !== undefined,
@@ -400,9 +397,7 @@ async function startDriver(
   driver.trackQueues?.(queuesIn(config.prices))
   const why = checkConfigUsable(config, driver, directory)
   if (why !== undefined) throw new Problem('config', why)
-  const native = nativeSchedulerOf(plain)
-  const privacy = opened.add(await watchPrivacy(native, logger), (one) => one.stop())
-  return { driver, native, privacy }
+  return { driver, native: nativeSchedulerOf(plain) }
 }
 
 /** Raises the high-water mark, so that an older copy of the database is rejected. */
