@@ -2,6 +2,7 @@
 // in the home's scheduler, behind a proxy or in the daemon's queue.
 
 import { nativeJobsOf } from '../../../../node/views/jobs/native/native-view.ts'
+import type { JobId } from '../../../../protocol/base/ids.ts'
 import { minuteMs } from '../../../../protocol/base/units.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey, type CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
@@ -50,7 +51,7 @@ function scene(hostCount = 1, hostLoad: Partial<CapacityRecord> = {}) {
   const [world, first, ...hosts] = pair.federation(1 + hostCount)
   const home = first!
   let homeLoad: Partial<CapacityRecord> = busy
-  let id = ''
+  let id = '' as JobId
   const send = (site: pair.Site, event: object): void => {
     pair.dispatch(world, site, event as never)
     pair.carry(world)
