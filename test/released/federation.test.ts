@@ -185,8 +185,9 @@ mkdir out; sleep 1
       const both = [founder(), late()]
       const produce = `#SBATCH -J step\nhead -c ${size} /dev/urandom >result`
       const parent = await runAt([late()], produce, '--in', 'reference')
-      await runAt(both, 'test -s reference', '--in', 'reference')
       await runAt(both, '#SBATCH -J step\ntest -s result', '--after', `afterok:${parent}`)
+      // This comes last, because 0.5.0 creates its cache for it, which resets its `kept_since_ms`.
+      await runAt(both, 'test -s reference', '--in', 'reference')
     },
   )
 
