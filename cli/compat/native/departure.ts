@@ -220,8 +220,12 @@ export async function hold(departure: Departure, wanted: Ranges): Promise<Ranges
   await dialect.control(shell, { ...target, verb: 'hold', signal: '' }, signal)
   const confirmed = await inState(tasks, ['held'])
   if (confirmed.length === 0) return confirmed
-  // The hold suffices if the scheduler rejects this.
-  await dialect.defer?.(shell, { ...target, tasks: array ? confirmed : undefined }, true, signal)
+  const deferred = { ...target, tasks: array ? confirmed : undefined }
+  const refusal = await dialect.defer?.(shell, deferred, true, signal)
+  // Such a scheduler would not let the owner release the job's dependents either [NATIVE-7].
+  if (refusal !== undefined) {
+    throw failure('not_portable', `the scheduler does not let its owner modify it: ${refusal}`)
+  }
   await lowerThrottle(departure, rangesSize(confirmed))
   return confirmed
 }

@@ -14,7 +14,9 @@ const t = suite('campus: refusals')
 
 const submitFilter = `function slurm_job_submit() return slurm.SUCCESS end
 function slurm_job_modify(change, job, partitions, uid)
-  if uid == 0 or job.name ~= "fixed" then return slurm.SUCCESS end
+  local isHold = change.begin_time == 0 and change.dependency == nil
+  local isRefused = job.name == "fixed" or (job.name == "holdable" and not isHold)
+  if uid == 0 or not isRefused then return slurm.SUCCESS end
   slurm.log_user("jobs cannot be modified")
   return slurm.ERROR
 end
@@ -80,20 +82,22 @@ t('[TRANCHE-10] jobs that have left the scheduler return to it, and run there', 
   assert.equal((await ada.until(array, hasEnded)).state, 'done')
 })
 
-t('[NATIVE-4] jobs that their owner may not modify stay, with the reason', async () => {
-  const submit = (args: string) => ada.run(`sbatch --parsable -J fixed ${args}`)
-  const { single, array } = await submitAll('fixed', submit)
-  for (const job of [single, array]) await ada.until(job, ({ native }) => native?.staysBecause)
-  const { out, err } = await ada.attempt(`gridnode status ${single}`)
-  assert.match(
-    out.replaceAll(/\s+/g, ' '),
-    /does not let its owner modify it: .*cannot be modified/,
-  )
-  assert.equal(err, '')
-  await free(campus.site('slurm'))
-  await requireOneRunEach()
-  assert.equal(await exitOf(single), 'FAILED 3:0')
-})
+for (const name of ['fixed', 'holdable']) {
+  t(`[NATIVE-4] jobs that their owner may not modify stay, with the reason: ${name}`, async () => {
+    const submit = (args: string) => ada.run(`sbatch --parsable -J ${name} ${args}`)
+    const { single, array } = await submitAll(name, submit)
+    for (const job of [single, array]) await ada.until(job, ({ native }) => native?.staysBecause)
+    const { out, err } = await ada.attempt(`gridnode status ${single}`)
+    assert.match(
+      out.replaceAll(/\s+/g, ' '),
+      /does not let its owner modify it: .*cannot be modified/,
+    )
+    assert.equal(err, '')
+    await free(campus.site('slurm'))
+    await requireOneRunEach()
+    assert.equal(await exitOf(single), 'FAILED 3:0')
+  })
+}
 
 t('[TRANCHE-10] jobs of a home that runs them in copies run there', async () => {
   const site = campus.site('slurm')
