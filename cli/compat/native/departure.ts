@@ -161,22 +161,41 @@ async function isChanged({ context, scheduler, work }: Departure): Promise<boole
   return first !== undefined && current.some((one) => !first.includes(one))
 }
 
-function requestOf({ document, constraints }: PreparedBatch): Request {
+export function requestOf({ document, constraints }: PreparedBatch): Request {
   return { document: { ...document, script: '', args: [], environment: [] }, constraints }
 }
 
-async function slotsFor(
-  { context, work }: Departure,
-  request: Request,
-  ready: Ranges,
-): Promise<number> {
-  const job = unshape({ ...request.document, tasks: formatRanges(ready) })
-  const constraints = unshape(request.constraints ?? {})
-  const quote: QuoteResponse = await context
-    .client()
-    .call('POST /v1/quotes', { body: { job, wishes: constraints } })
+async function slotsFor(departure: Departure, request: Request, ready: Ranges): Promise<number> {
+  const quote = await quoteFor(departure, request, ready)
   if (quote.plans.length === 0 && rangesSize(ready) === 1) return 0
-  return freeSlots(quote, work.uncertainSites)
+  return freeSlots(quote, departure.work.uncertainSites)
+}
+
+/** @throws CommandFailure `not_portable` if every other site lacks the job's software */
+export async function quoteFor(
+  { context, plan }: PlannedJob,
+  request: Request,
+  tasks: Ranges,
+): Promise<QuoteResponse> {
+  const job = unshape({ ...request.document, tasks: formatRanges(tasks) })
+  const body = { job, wishes: unshape(request.constraints ?? {}) }
+  const quote = await context.client().call('POST /v1/quotes', { body })
+  const { site: home } = await context.client().call('GET /v1/info')
+  const others = quote.sites.filter(({ site }) => site !== home)
+  // The owner's own requirement may refer to free cores or prices, which change.
+  const isLasting =
+    !plan.batch.options.requirements?.length &&
+    !quote.unnamed &&
+    others.length > 0 &&
+    others.every(({ verdict, reason }) => verdict === 'unfit' && reason === 'requirements')
+  if (isLasting) throw failure('not_portable', `no other site can run it${siteDetails(others)}`)
+  return quote
+}
+
+/** Returns the responses of the first sites in parentheses, or '' if there is none. */
+export function siteDetails(sites: QuoteResponse['sites']): string {
+  const details = sites.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
+  return details.length === 0 ? '' : ` (${details.join('; ')})`
 }
 
 export function freeSlots({ sites }: QuoteResponse, excluded: readonly string[] = []): number {

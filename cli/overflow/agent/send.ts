@@ -20,7 +20,7 @@ import { readBatchScript } from '../../compat/batch/script.ts'
 import { prepareBatch, withRetries, type PreparedBatch } from '../../compat/batch/submission.ts'
 import { variableOptions } from '../../compat/batch/variables.ts'
 import { defaultedLimits, requireNoWarning } from '../../compat/native/copies/snapshot.ts'
-import { freeSlots } from '../../compat/native/departure.ts'
+import { freeSlots, siteDetails } from '../../compat/native/departure.ts'
 import { gridOptions, hasOwnOptions, understood } from '../../compat/native/native-job.ts'
 import { beginCopyBack } from '../../results/copy-back-helper.ts'
 import { openRecords } from '../../results/records.ts'
@@ -215,8 +215,7 @@ async function awaitSlot(
     if (!quote || (quote.plans.length > 0 && freeSlots(quote) > 0)) return undefined
     const { site: home } = await client().call('GET /v1/info')
     const others = quote.sites.filter(({ site }) => site !== home)
-    const details = others.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
-    const list = details.length === 0 ? '' : ` (${details.join('; ')})`
+    const list = siteDetails(others)
     if (others.length > 0 && others.every(isLasting)) {
       return { why: `no other site can run it${list}` }
     }

@@ -9,10 +9,19 @@ import {
   rangesValues,
   takeRanges,
 } from '../../../../protocol/base/ranges.ts'
+import { hasCode } from '../../../base/failure.ts'
 import { nativeJobs, updateNative } from '../../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../../jobs/task-rows.ts'
 import { openOutdated, type Outdated } from '../../../results/misses/outdated-files.ts'
-import { hold, requireMovable, tasksThatMayLeave, withHolds, type Departure } from '../departure.ts'
+import {
+  hold,
+  quoteFor,
+  requestOf,
+  requireMovable,
+  tasksThatMayLeave,
+  withHolds,
+  type Departure,
+} from '../departure.ts'
 import { openNativeRecords, type Snapshot } from '../native-records.ts'
 import { adoptSnapshot, compareSnapshot, storeSnapshot, uploadJob } from './snapshot.ts'
 
@@ -28,7 +37,14 @@ export async function reviewCopies(departure: Departure): Promise<void> {
     const isCurrent = await currentSnapshot(departure)
     if (isCurrent && work.copies.isDue) await updateNative(context, work.job, { copy: {} })
   } else if (work.copies.isDue) {
-    const { notes } = await storeSnapshot(departure, await uploadJob(departure))
+    const uploaded = await uploadJob(departure)
+    // A burst of jobs exceeds the limit on quotes, and their copies need none.
+    await quoteFor(departure, requestOf(uploaded), taskRanges(work.here)).catch(
+      (error: unknown) => {
+        if (!hasCode(error, 'busy')) throw error
+      },
+    )
+    const { notes } = await storeSnapshot(departure, uploaded)
     await updateNative(context, work.job, { copy: notes })
   }
 }
