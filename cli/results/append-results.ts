@@ -45,7 +45,7 @@ export async function planAppend(
   merge: Merge,
   candidate: Candidate,
 ): Promise<AppendResult | undefined> {
-  const { file, before, part, target } = candidate
+  const { before, part, target } = candidate
   // A step may write to the job's output file by its name, as submitit's `srun --output` does.
   const isJoined = merge.outputFiles.includes(target) && (statusOf(target)?.isFile() ?? false)
   if (isJoined && (await repeatsOutput(candidate))) return async () => undefined
