@@ -37,6 +37,7 @@ interface Candidate {
 }
 
 const holeBytesMax = 64 * 1024 * 1024
+const newline = 0x0a
 const headBytes = 64 * 1024
 const searchedBytesMax = 64 * 1024 * 1024
 
@@ -137,9 +138,16 @@ async function isAppended(merge: Merge, candidate: Candidate): Promise<boolean> 
   const isBegun = (): boolean => readReceipt(merge.records, decisionKey(merge, file)) !== undefined
   if (!isAppend(file.redirection) && !(local && isBegun())) return false
   if (before && !(await isExtension(candidate))) return false
-  if (isStated(file) || !local?.size || before?.sizeBytes || isBegun()) return true
-  // The record does not show whether a repeated first line is a header or a result.
-  return [0, file.sizeBytes].includes(await headerBytes(candidate))
+  if (isStated(file) || !local || isBegun()) return true
+  const start = before?.sizeBytes ?? 0
+  const own = firstLineOf(await readHead(candidate.part, start))
+  const isOneLine = start + own.length === file.sizeBytes && own.at(-1) === newline
+  // The record does not show whether a repeated start is a result, a header or a resumed copy.
+  return isOneLine || !own.equals(firstLineOf(await readHead(target, start)))
+}
+
+function firstLineOf(bytes: Buffer): Buffer {
+  return bytes.subarray(0, bytes.indexOf(newline) + 1 || bytes.length)
 }
 
 async function isExtension({ file, before, part }: Candidate): Promise<boolean> {
@@ -157,12 +165,12 @@ async function startsWith(
 /** Every task found the file missing and wrote its header, which only the first one would have. */
 async function headerBytes({ part, target }: Candidate): Promise<number> {
   const [own, local] = [await readHead(part), await readHead(target)]
-  const length = own.indexOf(0x0a) + 1
+  const length = own.indexOf(newline) + 1
   return own.subarray(0, length).equals(local.subarray(0, length)) ? length : 0
 }
 
-async function readHead(path: string): Promise<Buffer> {
+async function readHead(path: string, start = 0): Promise<Buffer> {
   await using handle = await open(path)
-  const { buffer, bytesRead } = await handle.read(Buffer.alloc(headBytes), 0, headBytes, 0)
+  const { buffer, bytesRead } = await handle.read(Buffer.alloc(headBytes), 0, headBytes, start)
   return buffer.subarray(0, bytesRead)
 }

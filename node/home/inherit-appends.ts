@@ -148,17 +148,18 @@ async function joinedText(
     const first = group[0]!
     const [sent, given] = [await textOf(store, first.sent), await textOf(store, first.given)]
     if (!given.startsWith(sent)) return undefined
-    const pieces = [given]
+    const [pieces, starts] = [[given], new Set<string>()]
     for (const one of group.filter(({ left }) => !isSame(first.given, left))) {
       const left = await textOf(store, one.left)
       if (!left.startsWith(given)) return undefined
       let start = given.length
-      const header = one.redirection === 'append' ? '' : left.slice(0, left.indexOf('\n') + 1)
-      if (given === '' && header !== '' && headers.has(header)) {
-        if (one.redirection === 'header') start = header.length
-        // The record does not show whether the repeated line is a header or a result.
-        else if (left !== header) return undefined
-      }
+      const line = left.slice(start, left.indexOf('\n', start) + 1 || undefined)
+      const isOneLine = line.endsWith('\n') && start + line.length === left.length
+      // The record does not show whether a repeated start is a result, a header or a resumed copy.
+      if (one.redirection === 'recorded' && starts.has(line) && !isOneLine) return undefined
+      if (one.redirection === 'recorded') starts.add(line)
+      const header = one.redirection === 'header' ? left.slice(0, left.indexOf('\n') + 1) : ''
+      if (given === '' && headers.has(header)) start = header.length
       if (given === '') headers.add(header)
       // A slice would keep the entire version in memory.
       pieces.push(Buffer.from(left.slice(start), 'latin1').toString('latin1'))

@@ -54,7 +54,7 @@ shift
 # strace stops a new thread at every call until that thread has made a traced one. The threads of
 # glibc start with set_robust_list, and those of Go with sigaltstack.
 gn_options='-D -f --seccomp-bpf -qq -y -e signal=none -e verbose=execve -e status=successful,failed
-  -e trace=%file,fchdir,ptrace,clone,/^getdents,set_robust_list,sigaltstack'
+  -e trace=%file,fchdir,ftruncate,ptrace,clone,/^getdents,set_robust_list,sigaltstack'
 # strace dies of SIGALRM unless it has attached within 3 s, which an overloaded node may exceed.
 gn_can_trace() {
   for _ in 1 2 3 4 5; do

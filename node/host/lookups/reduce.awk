@@ -76,11 +76,18 @@ function rewrite(name) {
   else if (writes < 20000 && !(name in written)) { written[name] = 1; writes++ }
 }
 
-# What is appended to a file that the task has read may depend on its content.
+# The task has queried the size or the existence of a file of this name.
+function query(name) {
+  sub(/.*\//, "", name)
+  if (!(name in queried)) { queried[name] = 1; queries++ }
+}
+
+# What is appended to a file that the task has read or queried may depend on its content.
 function append(path,  name) {
   name = path
   sub(/.*\//, "", name)
-  if ((path in read) || (name in written) || reads >= 20000 || writes >= 20000) return rewrite(name)
+  if ((path in read) || (name in written) || (name in queried)) return rewrite(name)
+  if (reads >= 20000 || writes >= 20000 || queries >= 20000) return rewrite(name)
   if (count["appended"] >= 1024) return
   appended[name] = 1
   note("appended", path)
@@ -128,6 +135,8 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
     times[$1] = isImport ? -1 : 0
   }
   if (error == "" && call ~ /^open/ && match(rest, /", O_[A-Z_|]*/)) use(substr(rest, RSTART, RLENGTH))
+  if (queries < 20000 && call ~ /stat|access/ && match(rest, /^"[^"]+"/)) query(substr(rest, 2, RLENGTH - 2))
+  if (call ~ /^ftruncate/) { rewrite(base); next }
   if (call ~ /^(creat|rename|truncate|unlink)/ && match(rest, /^"[^"]+"/)) {
     rewrite(substr(rest, 2, RLENGTH - 2))
     if (match(rest, /[^"]+"[^"]*$/)) rewrite(substr(rest, RSTART, index(substr(rest, RSTART), "\"") - 1))

@@ -4,7 +4,7 @@
 import type { JobEvent } from '../../../protocol/api/jobs.ts'
 import { fromBase64 } from '../../../protocol/base/crypto.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
-import { type Hash, type JobId } from '../../../protocol/base/ids.ts'
+import type { Hash, JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'

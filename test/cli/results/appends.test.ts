@@ -67,10 +67,20 @@ t('[INHERIT-7] recorded appends are joined, unless they may repeat a header', as
   )
 })
 
+t('[INHERIT-7] a copy that two tasks have resumed is not appended twice', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send('seq 2 >text; printf ab >binary')
+  for (const task of [0, 1]) {
+    await rig.run('seq 3 4 >>text; printf cd >>binary', task)
+    await rig.merge(task, recorded)
+  }
+  assert.equal(sh(rig.work, 'cat *'), 'abcd1\n2\n3\n4\n')
+})
+
 for (const kind of ['kill', 'full disk'] as const) {
   t(`after a ${kind} at any write, each byte is appended once`, async (ctx) => {
     const points = Array.from({ length: 200 }, (_, at) => at + 1)
-    for (const write of sampled(points, 3)) {
+    for (const write of sampled(points, 7)) {
       const rig = openMergeRig(ctx.tmp())
       rig.send('echo 0 >grown')
       const expected = await rig.run('seq 9 | tee -a grown >>new')

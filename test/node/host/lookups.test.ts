@@ -76,7 +76,8 @@ t('[INHERIT-7] the record shows the files to which a task has only appended', as
     mkdir d; add only only d/only2 counted; wc -l counted
     : >emptied; add emptied cut; : >cut; add checked; cat checked; add checked
     rm -f removed; add removed moved; mv moved elsewhere; echo >t; mv t d/renamed; add d/renamed
-    python3 -c 'open("both", "a+")'`,
+    [ -s probed ]; add probed; stat -c %s only
+    python3 -c 'open("both", "a+"); open("reset", "a").truncate(0)'`,
   )
   assert.equal(await code, 0)
   assert.equal(
