@@ -57,6 +57,8 @@ const expansion = /\$\{?[#!]?([A-Za-z_]\w*)/g
 const lookup = /(?:["']|ENV\{|env[.( ]|\$\()([A-Z_][A-Z\d_]*)\b(?!["']?[\]})]?\s*=(?!=))/g
 /** At the start of a line, or after other assignments there. An indented one may be conditional. */
 const assignment = /(?:export\s+)?(\w+)=[^;]*(?:; *|$)/gy
+const compound =
+  /(?:^|[;&|({]|\b(?:then|do|else)\s)\s*(?:(if|case|for|while|until)|fi|esac|done)\b/g
 const arithmetic = /\(\(.*\)\)|\blet\s.*/g
 const jobDirectory =
   /(?<=^|[\s="'])(\/[\w./-]+)[^\s;]*?\$\{?(?:SLURM_JOB_?ID|PBS_JOBID|JOB_ID|LSB_JOBID)\}?(?=$|[\s/"';])/g
@@ -69,11 +71,7 @@ export function jobUses({ scan, lines, dialect, own }: JobText): JobUses {
   const note = (found: Map<string, Origin>, key: string, { file, line }: Origin): void =>
     void (found.has(key) || found.set(key, { file, line }))
   const isOutside = (path: string): boolean => !own.some((one) => isInside(path, one))
-  const assigned = new Set(
-    scan.scripts.flatMap((script) =>
-      script.lines.flatMap(({ text }) => [...text.matchAll(assignment)].map(([, name]) => name)),
-    ),
-  )
+  const assigned = new Set(scan.scripts.flatMap((script) => certainAssignments(script.lines)))
   const isInherited = (name: string): boolean =>
     (scan.references.has(name) || !assigned.has(name)) &&
     ![schedulerNames, shellNames, searchPathNames].some((names) => names.test(name)) &&
@@ -94,6 +92,20 @@ export function jobUses({ scan, lines, dialect, own }: JobText): JobUses {
   }
   for (const one of scan.paths) if (isOutside(one.path)) note(paths, one.path, one)
   return { variables, jobDirectories, paths }
+}
+
+/** Omits the assignments in branches and loops, which may not run. */
+function certainAssignments(lines: readonly { readonly text: string }[]): string[] {
+  let [depth, isContinued] = [0, false]
+  return lines.flatMap(({ text }) => {
+    const found = depth > 0 || isContinued ? [] : [...text.matchAll(assignment)]
+    for (const [, opener] of text.slice(0, lineLengthMax).matchAll(compound)) {
+      depth = Math.max(0, depth + (opener ? 1 : -1))
+    }
+    isContinued = /(&&|\|\|) ?[{(]?$/.test(text.trimEnd())
+    if (isContinued && /[{(]$/.test(text.trimEnd())) depth++
+    return found.map(([, name]) => name!)
+  })
 }
 
 /** @param isDefined tells whether the submission or a module sets a variable */

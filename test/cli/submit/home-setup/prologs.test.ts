@@ -45,6 +45,10 @@ t('[PLATFORM-10] a job stays if it reads a variable that the prolog sets', (ctx)
     'cd $(printenv DISK)',
     'DISK=$DISK/mine; cd $DISK',
     'if [ -e x ]; then\n  DISK=.\nfi\ncd $DISK',
+    'if [ "$(hostname)" = laptop ]; then\nDISK=/tmp\nfi\ncd $DISK',
+    'case $(hostname) in\nlaptop)\nDISK=/tmp;;\nesac\ncd $DISK',
+    '[ -e x ] &&\nDISK=.\ncd $DISK',
+    '[ -e x ] || {\necho\nDISK=.\n}\ncd $DISK',
     `python3 -c 'import os; os.chdir(os.environ["DISK"])'`,
     `Rscript -e 'setwd(Sys.getenv("DISK"))'`,
     `perl -e 'chdir $ENV{DISK}'`,
@@ -62,6 +66,7 @@ t('[PLATFORM-10] other jobs leave a cluster whose prolog shows all that it does'
   const stays = cluster(ctx, 'TaskProlog = prolog\nProlog[0] = (null)', { prolog })
   for (const script of [
     'export A=1; DISK=$(mktemp -d); cd $DISK',
+    'if [ -e x ]; then rm x; fi\nDISK=.\ncd $DISK',
     'srun ./solver # uses $DISK',
     'export OMP_NUM_THREADS=$SLURM_CPUS_PER_TASK\n./solver -t $OMP_NUM_THREADS',
     `python3 -c 'import os; os.environ["OMP_NUM_THREADS"] = "1"'`,
