@@ -205,6 +205,11 @@ export function freeSlots({ sites }: QuoteResponse, excluded: readonly string[] 
     .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
 }
 
+/** Slurm repeats the cause in the lines after the first. */
+export function unmodifiableText(refusal: string): string {
+  return `the scheduler does not let its owner modify it: ${refusal.split('\n', 1)[0]}`
+}
+
 /** Returns those of the tasks that are now held and have not started. Call it in `withHolds`. */
 export async function hold(departure: Departure, wanted: Ranges): Promise<Ranges> {
   const { context, scheduler, work } = departure
@@ -243,7 +248,7 @@ export async function hold(departure: Departure, wanted: Ranges): Promise<Ranges
   const refusal = await dialect.defer?.(shell, deferred, true, signal)
   // Such a scheduler would not let the owner release the job's dependents either [NATIVE-7].
   if (refusal !== undefined) {
-    throw failure('not_portable', `the scheduler does not let its owner modify it: ${refusal}`)
+    throw failure('not_portable', unmodifiableText(refusal))
   }
   await lowerThrottle(departure, rangesSize(confirmed))
   return confirmed

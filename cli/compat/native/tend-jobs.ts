@@ -40,6 +40,7 @@ import {
   isTooEarly,
   queuedMsMax,
   tasksThatMayLeave,
+  unmodifiableText,
   unplacedMsMax,
   withHolds,
   type Request,
@@ -374,7 +375,7 @@ async function noteUnreleased(
     .filter(isPendingRow)
     .filter(({ tasks }) => tasks === '' || commonRanges(taskRanges(tasks), held.tasks).length > 0)
   if (pending.length === 0) return
-  const stays = asDetail(`the scheduler does not let its owner modify it: ${error}`)
+  const stays = asDetail(unmodifiableText(error))
   await updateNative(context, job, { stays })
   if (pending.every(({ state }) => state === 'ready' || state === 'new')) return
   const text = `gridnode: job ${held.id} is held, and cannot be released: ${printable(error)}\n`
