@@ -2,7 +2,7 @@
 // system they are in place by then, so the user can remove them and submit again.
 //
 // Invariant: results that miss the deadline are not merged once another job has been submitted from
-// their directory. They remain available to `gridnode fetch`.
+// their directory, or once one of their paths has changed here. They remain available to `gridnode fetch`.
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
@@ -43,7 +43,8 @@ export async function copyCancelledBack(
       .filter((task) => byJob.get(job)?.some(({ tasks }) => !tasks || rangesHave(tasks, task)))
       .filter((task) => !isCopiedBack(record, task))
   }
-  const untilEpochMs = terminal.nowEpochMs() + waitMsMax
+  const epochMs = terminal.nowEpochMs()
+  const untilEpochMs = epochMs + waitMsMax
   let rows: readonly BatchRow[] = []
   try {
     for (let [jobs, waitedMs] = [[...byJob.keys()], 0]; ; jobs = rows.map(({ job }) => job)) {
@@ -66,7 +67,7 @@ export async function copyCancelledBack(
     if (!isUnreachable(error)) throw error
   }
   for (const row of rows) {
-    records.markOverdue(row.job, outstanding(row))
+    records.markOverdue(row.job, outstanding(row), epochMs)
     await terminal.err.write(
       `gridnode: job ${shownId(row)}: its results have not been copied back yet; if the ` +
         `next job needs them, first run '${context.suggest('wait', jobLabel(row))}'\n`,

@@ -5,19 +5,20 @@
 // the home and the next batch command. A task's outcome is stored before it is reported, and the
 // home has the final report before the job's record is closed.
 
-import type { BatchRow } from '../../protocol/api/batch.ts'
+import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
+import { attempt } from '../submit/local-paths.ts'
 import { removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
-import type { JobRecord, Records, Totals } from './records.ts'
+import type { JobRecord, Overdue, Records, Totals } from './records.ts'
 import {
   appendToErrorFile,
   outcomeText,
@@ -25,6 +26,7 @@ import {
   reportToHome,
   totalsWith,
 } from './report-outcome.ts'
+import { localPath, statusOf } from './result-paths.ts'
 import { copyTaskBack, unchanged, type Task, type TaskOutcome } from './task-results.ts'
 import { markDiscardedRun, writeStreams, type BatchTask } from './write-streams.ts'
 
@@ -106,7 +108,7 @@ async function copyJobBack(
     .filter(({ state }) => finalStates.includes(state))
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
-  const superseded = new Set(records.supersededTasks(row.job))
+  const overdue = records.overdue(row.job)
   for (const taskRow of ended) {
     const { task } = taskRow
     if (record.brought.includes(task)) continue
@@ -118,7 +120,7 @@ async function copyJobBack(
     const copy =
       taskRow.inPlace || isDiscarded
         ? copyNothing
-        : superseded.has(task)
+        : overdue && (await isSuperseded(context, records, one, overdue))
           ? copyOnlyStreams
           : copyTaskBack
     const isMerged = copy === copyTaskBack
@@ -163,25 +165,50 @@ async function copyNothing(): Promise<TaskOutcome> {
   return unchanged([])
 }
 
-/** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */
-async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome> {
-  const { row, task } = one
-  const tree = await context
+/** The scheduler's own commands report no submission, so a later job is recognized by its files. */
+async function isSuperseded(
+  context: Context,
+  records: Records,
+  one: Task,
+  { tasks, superseded, epochMs = Infinity }: Overdue,
+): Promise<boolean> {
+  if (!tasks.includes(one.task)) return false
+  // An interrupted merge has changed the files itself.
+  const key = { ...one, key: 'late merge' }
+  if (lockedReceipt(records, key) !== undefined) return false
+  if (superseded.includes(one.task)) return true
+  const tree = await treeOf(context, one)
+  const paths = (tree ? changedFiles(one, tree) : []).map((path) => localPath(one.record, path))
+  if (paths.some((path) => (attempt(() => statusOf(path))?.ctimeMs ?? 0) > epochMs)) return true
+  writeReceipt(records, key, '')
+  return false
+}
+
+function treeOf(context: Context, { row, task }: Task): Promise<ResultTree | undefined> {
+  return context
     .client()
     .call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
-    .catch((error: unknown) => {
+    .catch((error: unknown): undefined => {
       if (!hasCode(error, 'not_found')) throw error
     })
+}
+
+function changedFiles(one: Task, tree: ResultTree): string[] {
+  const sent = new Map((tree.given ?? one.sent).files.map(([path, digest]) => [path, digest]))
+  return tree.files.flatMap(({ path, digest }) =>
+    streamNames.includes(path) || sent.get(path) === digest ? [] : path,
+  )
+}
+
+/** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */
+async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome> {
+  const tree = await treeOf(context, one)
   if (!tree) return copyTaskBack(context, one)
   await writeStreams(context, one, tree)
-  const sent = new Map((tree.given ?? one.sent).files.map(([path, digest]) => [path, digest]))
-  const unapplied = tree.files.filter(
-    ({ path, digest }) => !streamNames.includes(path) && sent.get(path) !== digest,
-  ).length
   const note =
     'its changes to files were not copied back, because they arrived after it was cancelled and ' +
-    `another job was submitted from its directory; download them with 'gridnode fetch ${jobLabel(row)}'`
-  return unchanged([note], unapplied)
+    `another job was submitted from its directory or has changed its files; download them with 'gridnode fetch ${jobLabel(one.row)}'`
+  return unchanged([note], changedFiles(one, tree).length)
 }
 
 async function warn(context: Context, text: string): Promise<void> {

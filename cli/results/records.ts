@@ -112,10 +112,12 @@ type Numbers = Omit<NumberedJob, 'taskIndices'>
 export type Totals = Omit<CopyBackReport, 'tasks' | 'complete' | 'blocked'>
 
 /** Cancelled tasks that were not copied back when the cancelling command returned. */
-interface Overdue {
+export interface Overdue {
   readonly tasks: readonly number[]
   /** Those after whose cancellation another job was submitted from the same directory. */
   readonly superseded: readonly number[]
+  /** The time of the first cancellation. Absent in a record of an earlier version. */
+  readonly epochMs?: number
 }
 
 /** A pending rescan of a job's directory before the job starts. */
@@ -158,9 +160,9 @@ export interface Records {
   awaitsRescan(job: string): boolean
   finishRescan(job: string): void
   /** See cancelled-jobs.ts. */
-  markOverdue(job: string, tasks: readonly number[]): void
+  markOverdue(job: string, tasks: readonly number[], epochMs: number): void
   supersedeOverdue(root: string): void
-  supersededTasks(job: string): readonly number[]
+  overdue(job: string): Overdue | undefined
   /** Stores messages about a job's results until a command prints them. */
   addNotes(job: string, text: string): void
   /** Returns and removes the messages for the given jobs, or for all jobs. */
@@ -303,10 +305,10 @@ export function openRecords(terminal: Terminal): Records {
         .filter(({ loginNode = loginNodeId() }) => loginNode === loginNodeId()),
     awaitsRescan: (job) => existsSync(join(rescanDirectory, job)),
     finishRescan: (job) => rmSync(join(rescanDirectory, job), { force: true }),
-    markOverdue(job, added) {
+    markOverdue(job, added, epochMs) {
       const known = overdueOf(job)
       const tasks = [...new Set([...known.tasks, ...added])]
-      write(join(overdueDirectory, job), JSON.stringify({ ...known, tasks }))
+      write(join(overdueDirectory, job), JSON.stringify({ epochMs, ...known, tasks }))
     },
     supersedeOverdue(root) {
       for (const job of readdirSync(overdueDirectory)) {
@@ -316,8 +318,7 @@ export function openRecords(terminal: Terminal): Records {
         write(join(overdueDirectory, job), JSON.stringify({ tasks, superseded: tasks }))
       }
     },
-    supersededTasks: (job) =>
-      readdirSync(overdueDirectory).includes(job) ? overdueOf(job).superseded : [],
+    overdue: (job) => (readdirSync(overdueDirectory).includes(job) ? overdueOf(job) : undefined),
     addNotes(job, text) {
       const file = join(notesDirectory, job)
       const size = statSync(file, { throwIfNoEntry: false })?.size
