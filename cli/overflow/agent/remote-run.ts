@@ -1,8 +1,10 @@
 // Follows a job at another site for its proxy: shows its phase, forwards signals, recalls it if it
 // does not start, and keeps Slurm from ending it early.
 
+import { existsSync } from 'node:fs'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
+import { provisionalDirectory } from '../../base/state-directory.ts'
 import { queuedMsMax, unplacedMsMax } from '../../compat/native/departure.ts'
 import { request, showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
 import { mayRunAgain } from './requeue.ts'
@@ -25,7 +27,7 @@ export async function followRun(agent: Agent, one: Tracked, proxy: Proxy, row: B
     if (one.isHeld) await request(agent, one, 'release')
     Object.assign(one, { isHeld: false, since: {} })
   }
-  await showPhase(agent, one, phaseOf(row) + limitNote(one))
+  await showPhase(agent, one, phaseOf(row) + limitNote(one) + filesNote(agent, row))
 }
 
 function phaseOf({ taskRows: [task], staging, copyBack }: BatchRow): string {
@@ -36,6 +38,12 @@ function phaseOf({ taskRows: [task], staging, copyBack }: BatchRow): string {
     return `copying results from ${task.site}`
   }
   return staging ? `sending files to ${task.site}` : `${task.state} at ${task.site}`
+}
+
+/** [EARLY-2] Slurm appends to the output files too, so they cannot have a temporary line. */
+function filesNote({ context }: Agent, { job }: BatchRow): string {
+  const directory = provisionalDirectory(context.terminal, job)
+  return existsSync(directory) ? `; files now in ${directory}` : ''
 }
 
 function limitNote({ seen, stored }: Tracked): string {

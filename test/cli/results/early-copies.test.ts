@@ -101,6 +101,19 @@ t('[EARLY-1] a visit is bounded, and the owner learns of a file that is too larg
   assert.match(rig.records.takeNotes(), /^gridnode: job 7: \S+big is too large to be updated.*\n$/)
 })
 
+t('[EARLY-2] the output file names the provisional files until the task ends', async (ctx) => {
+  const rig = await openEarlyRig(ctx.tmp(), ':')
+  await rig.startOutput()
+  for (const line of [1, 2]) {
+    await rig.run(`echo ${line} >>f`)
+    await rig.visit(2)
+  }
+  const line = `gridnode: until this job ends, its changed files are in ${rig.provisional}\n`
+  assert.equal(sh(rig.work, 'cat output'), line)
+  await rig.finishOutput()
+  assert.equal(sh(rig.work, 'cat output'), '')
+})
+
 t('[EARLY-2] provisional files follow deletions and changes of type', async (ctx) => {
   const rig = await openEarlyRig(ctx.tmp(), ':', { tasks: 2 })
   await rig.run('mkdir d; echo 1 | tee gone f >d/f', 0)

@@ -10,6 +10,7 @@ import { closeCopies, closeOutdated } from '../../../cli/results/early/close-cop
 import { openFileFollower } from '../../../cli/results/early/follow-files.ts'
 import { openRecords, type JobRecord } from '../../../cli/results/records.ts'
 import { listingOf } from '../../../cli/results/rescan.ts'
+import { outputFilesOf, writePieces, writeStreams } from '../../../cli/results/write-streams.ts'
 import { inspectPath } from '../../../node/staging/inspect.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { AskBody } from '../../../protocol/api/requests.ts'
@@ -85,6 +86,13 @@ export async function openEarlyRig(base: string, setup: string, options: Options
     },
     restartFollower: () => void (follower = openFileFollower(context, records)),
     provisional: provisionalDirectory(terminal, job),
+    /** Starts the output file, as the follower of the streams does. */
+    async startOutput(): Promise<void> {
+      const [file] = outputFilesOf({ record, row, task: 0 })
+      await writePieces(records, file!, { known: undefined, pieces: [], isRestart: true })
+    },
+    finishOutput: () =>
+      writeStreams(context, { record, row, task: 0 }, { files: [], directories: [] }),
     /** The home gives the task to its own scheduler. */
     endRun: () => void Object.assign(taskRows[0]!, { tranche: undefined, inPlace: true }),
     closeOutdated: () => closeOutdated(context, records, [row]),
