@@ -48,7 +48,8 @@ export async function restoreLimit(service: Service, job: QueuedJob): Promise<vo
   const rest = names.filter((name) => !short.includes(name))
   if (short.length > 0) {
     if (rest.length > 0) await setPartitions(settings, job, rest)
-    else await scontrol(settings, 'uhold', nameOf(job))
+    // `uhold` would let the owner release an administrator's hold.
+    else if (job.priority !== 0) await scontrol(settings, 'uhold', nameOf(job))
     const action = rest.length > 0 ? 'removed' : 'held in'
     log(`job ${nameOf(job)}: ${action} ${short.join()}, which does not allow ${minutes} minutes`)
   }
