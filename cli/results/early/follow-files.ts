@@ -50,7 +50,7 @@ const [msPerRequest, msPerListedEntry, bytesPerMs] = [250, 20, 100]
 
 /** Returns the part of a job's record that enables early copies, unless the user has turned them off. */
 export function earlyCopiesOf({ env }: Pick<Terminal, 'env'>): Pick<JobRecord, 'earlyNames'> {
-  const value = env['GRIDNODE_BATCH_EARLY']
+  const value = env['GRIDNODE_BATCH_EARLY']?.toLowerCase()
   return value === 'off' ? {} : { earlyNames: value === 'final' ? value : 'provisional' }
 }
 
