@@ -6,21 +6,11 @@ import type { JobName } from './jobs.ts'
 import { ways, type Way } from './rounds.ts'
 
 export const knownFaults: Readonly<Record<string, string>> = {
-  append: "a compiled program's appended lines go to conflict copies",
   claims: 'each task sees only its own claim of an item in a shared work list',
-  command: "the host's scontrol reports the path of the script's copy",
-  hold: "the home's filter refuses the hold, so the job cannot leave, and no reason is shown",
   locale: "the host lacks the home's locale, and sorts differently",
-  plugin: "srun uses the host's MpiDefault",
-  prolog: "the job lacks the variables of the home's prolog",
   renviron: 'R runs without ~/.Renviron',
-  restore: "the host lacks the user's module collection",
-  return: "the home's filter refuses the changes that return a job and show the reason",
-  silent: 'a job of the batch commands for which no site bids shows no reason',
-  srun: "the host's srun gets the job ID of the home",
   submits: 'a program cannot submit jobs at the host, and its job does not return',
   system: "the host lacks a program or library of the home's system",
-  version: "a module without a version is the host's default",
   zone: "the job has the host's time zone",
 }
 
@@ -28,33 +18,33 @@ export const knownFaults: Readonly<Record<string, string>> = {
 const table = `
                  normal              unfiltered          exchanged           refusing
                  overflow  batch     overflow  batch     overflow  batch     overflow  batch
-steps            srun      hold      srun      elsewhere srun      elsewhere stayed    stayed
-mpi              srun      hold      srun      elsewhere srun      elsewhere stayed    stayed
-mpi-default      srun      hold      srun      plugin    srun      plugin    stayed    stayed
-array-merge      elsewhere hold      elsewhere elsewhere elsewhere elsewhere stayed    stayed
-sweep-shell      elsewhere hold      elsewhere elsewhere elsewhere elsewhere stayed    stayed
-sweep-fopen      append    hold      append    append    append    append    stayed    stayed
-work-list        claims    hold      claims    claims    claims    claims    stayed    stayed
-resubmit         return    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-driver           submits   hold      submits   submits   submits   submits   stayed    stayed
-failure          elsewhere hold      elsewhere elsewhere elsewhere elsewhere stayed    stayed
-script-directory command   hold      command   command   command   command   stayed    stayed
-conda            elsewhere hold      elsewhere elsewhere elsewhere elsewhere stayed    stayed
-own-lammps       elsewhere hold      elsewhere elsewhere elsewhere elsewhere stayed    stayed
-own-r            renviron  hold      renviron  renviron  renviron  renviron  stayed    stayed
-gromacs          return    hold      stayed    silent    stayed    silent    stayed    stayed
-lammps           return    hold      stayed    silent    -         -         stayed    stayed
-espresso         return    hold      stayed    silent    -         -         stayed    stayed
-blast            return    hold      stayed    silent    stayed    silent    stayed    stayed
-bwa-samtools     return    hold      stayed    silent    -         -         stayed    stayed
-r                return    hold      stayed    silent    -         -         stayed    stayed
-default-module   version   hold      version   version   version   version   stayed    stayed
-collection       restore   hold      restore   restore   restore   restore   stayed    stayed
-node-scratch     prolog    hold      prolog    prolog    -         -         stayed    stayed
-bc               system    hold      system    system    -         -         stayed    stayed
-system-library   system    hold      system    system    -         -         stayed    stayed
-locale           locale    hold      locale    locale    elsewhere elsewhere stayed    stayed
-time-zone        zone      hold      zone      zone      zone      zone      stayed    stayed
+steps            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+mpi              elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+mpi-default      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+array-merge      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+sweep-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+sweep-fopen      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+work-list        claims    stayed    claims    claims    claims    claims    stayed    stayed
+resubmit         stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+driver           submits   stayed    submits   submits   submits   submits   stayed    stayed
+failure          elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+script-directory elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+conda            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+own-lammps       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+own-r            renviron  stayed    renviron  renviron  renviron  renviron  stayed    stayed
+gromacs          stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+lammps           stayed    stayed    stayed    stayed    -         -         stayed    stayed
+espresso         stayed    stayed    stayed    stayed    -         -         stayed    stayed
+blast            stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+bwa-samtools     stayed    stayed    stayed    stayed    -         -         stayed    stayed
+r                stayed    stayed    stayed    stayed    -         -         stayed    stayed
+default-module   stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+collection       stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+node-scratch     stayed    stayed    stayed    stayed    -         -         stayed    stayed
+bc               system    stayed    system    system    -         -         stayed    stayed
+system-library   system    stayed    system    system    -         -         stayed    stayed
+locale           locale    stayed    locale    locale    elsewhere elsewhere stayed    stayed
+time-zone        zone      stayed    zone      zone      zone      zone      stayed    stayed
 `
 
 export function expectedOf(variant: Variant, name: JobName, way: Way): string | undefined {
