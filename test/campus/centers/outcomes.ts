@@ -72,7 +72,8 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
   return {
     centers,
     async run(way) {
-      await centers.setHostBusy(way === 'batch' || busyHost)
+      // A refusal matters most where the job has given up its place, which it does for idle cores.
+      await centers.setHostBusy(variant !== 'refusing' && (way === 'batch' || busyHost))
       const runs = await runRound(centers, way, jobs)
       return new Map(
         jobs.map((name) => {
