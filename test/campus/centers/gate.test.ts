@@ -1,6 +1,11 @@
-// Sends three cheap ordinary jobs from one Slurm center to the other.
+// Sends three cheap ordinary jobs from one Slurm center to the other, through overflow.
 // tier: gate
 
 import { outcomeSuite } from './outcome-suite.ts'
 
-outcomeSuite('centers: three ordinary jobs', 'normal', ['mpi', 'array-merge', 'sweep-shell'])
+outcomeSuite(
+  'centers: three ordinary jobs',
+  'normal',
+  ['mpi', 'array-merge', 'sweep-shell'],
+  ['overflow'],
+)

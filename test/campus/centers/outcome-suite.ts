@@ -7,7 +7,12 @@ import type { JobName } from './jobs.ts'
 import { formatTable, openTrial, runnable, type Trial, type Verdicts } from './outcomes.ts'
 import { ways, type Way } from './rounds.ts'
 
-export function outcomeSuite(title: string, variant: Variant, selected: readonly JobName[]): void {
+export function outcomeSuite(
+  title: string,
+  variant: Variant,
+  selected: readonly JobName[],
+  testedWays: readonly Way[] = ways,
+): void {
   const t = suite(title)
   const jobs = runnable(variant, selected)
   const rounds = new Map<Way, Promise<Verdicts>>()
@@ -16,7 +21,7 @@ export function outcomeSuite(title: string, variant: Variant, selected: readonly
   t.before(async (ctx) => void (trial = await openTrial(ctx, { variant, jobs })))
   t.after(() => void (columns.size > 0 && process.stdout.write(`\n${formatTable(columns)}`)))
 
-  for (const way of ways) {
+  for (const way of testedWays) {
     for (const name of jobs) {
       t(`${name}, ${way}`, async () => {
         // The first test of a way runs all jobs.
