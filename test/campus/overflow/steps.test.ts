@@ -13,7 +13,7 @@ const mpich = `${softwarePrefix}/mpich`
 let campus: Campus
 const t = suite('campus: steps at another Slurm cluster')
 t.before(async (ctx) => {
-  if (!existsSync(mpich)) ctx.skip('needs test/campus/centers/install-software --basic')
+  if (!existsSync(mpich)) ctx.skip('needs test/campus/centers/install-software basic')
   const north = homeFrom(7_001, 'MpiDefault=pmi2')
   campus = await openCampus(ctx, {
     sites: { north, south: { slurmPrefix: '/usr' } },
