@@ -8,6 +8,7 @@ import { ways, type Way } from './rounds.ts'
 export const knownFaults: Readonly<Record<string, string>> = {
   claims: 'each task sees only its own claim of an item in a shared work list',
   locale: "the host lacks the home's locale, and sorts differently",
+  plugin: "srun uses the host's MpiDefault if the home's is none",
   renviron: 'R runs without ~/.Renviron',
   submits: 'a program cannot submit jobs at the host, and its job does not return',
   system: "the host lacks a program or library of the home's system",
@@ -20,7 +21,7 @@ const table = `
                  overflow  batch     overflow  batch     overflow  batch     overflow  batch
 steps            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 mpi              elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
-mpi-default      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+mpi-default      elsewhere stayed    elsewhere elsewhere plugin    plugin    stayed    stayed
 array-merge      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 sweep-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 sweep-fopen      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
