@@ -137,7 +137,7 @@ async function resumeCopyBack(name: string, context: Context): Promise<void> {
   if (!['status', 'logs', 'why', 'wait', 'fetch', 'cancel', 'submit', 'compat'].includes(name))
     return
   if (!hasOpenJobs(context.terminal) && !hasUnreadNotes(context.terminal)) return
-  const { resumeHelper } = await import('./results/copy-back-helper.ts')
+  const { resumeHelper } = await import('./results/start-agent.ts')
   // A state directory that cannot be written must not fail the command.
   await resumeHelper(context, { printsExpired: name !== 'compat' }).catch(() => undefined)
 }

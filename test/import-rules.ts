@@ -35,7 +35,7 @@ export const orders: Readonly<Record<string, string>> = {
     'build | main → command-table → ' +
     'completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes | overflow → ' +
-    'compat | demo → results → accounting | ' +
+    'agent → compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat':
     'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → native → batch → missed-files',
@@ -69,7 +69,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/staging/shared/overlay.ts',
       'cli/demo/',
       'cli/overflow/',
-      'cli/results/copy-back-helper.ts',
+      'cli/results/start-agent.ts',
       'cli/submit/share/pack-layer.ts',
       'cli/base/compile-library.ts',
       'cli/build/run-tool.ts',

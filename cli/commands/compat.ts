@@ -22,7 +22,8 @@ const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
 
 const internalSet: typeof ownSet = {
   ...ownSet,
-  forward: async () => (await import('../overflow/agent/run-agent.ts')).runAgent,
+  bring: async () => (await import('../agent/run-agent.ts')).runAgent,
+  forward: async () => (await import('../agent/overflow/run-agent.ts')).runAgent,
 }
 
 export const compat: Command = {

@@ -12,13 +12,6 @@ type CommandSet = Readonly<Record<string, () => Promise<Run>>>
 
 /** Internal processes that a command or library starts. `drmaa-posix` parses PBS qsub options. */
 export const ownSet: CommandSet = {
-  async bring() {
-    const { runCopyBackHelper } = await import('../results/copy-back-helper.ts')
-    const { nativeCompanion } = await import('./native/tend-jobs.ts')
-    const { checkCompanion } = await import('./missed-files/check.ts')
-    return (context) =>
-      runCopyBackHelper(context, [nativeCompanion(context), checkCompanion(context)])
-  },
   'drmaa-slurm': drmaaOf('slurm'),
   'drmaa-posix': drmaaOf('pbs'),
   'drmaa-torque': drmaaOf('torque'),

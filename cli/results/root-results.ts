@@ -6,11 +6,11 @@ import type { Context } from '../base/command.ts'
 import { CommandFailure } from '../base/failure.ts'
 import type { PreparedJob } from '../submit/prepared-job.ts'
 import { destinationOf } from '../submit/share/share.ts'
-import { beginCopyBack } from './copy-back-helper.ts'
 import { copyBack } from './copy-back.ts'
 import { rowsOf, withOpen } from './open-jobs.ts'
 import { openRecords } from './records.ts'
 import { listingOf } from './rescan.ts'
+import { beginCopyBack } from './start-agent.ts'
 
 type ReturningJob = NonNullable<PreparedJob['returning']> & {
   readonly job: string

@@ -1,9 +1,9 @@
 // Waits until all tasks of a job have finished and their results are copied back.
 
 import type { Context } from '../../base/command.ts'
-import { helperMayRun } from '../../results/copy-back-helper.ts'
 import { openFollower } from '../../results/follow-streams.ts'
 import { openRecords } from '../../results/records.ts'
+import { helperMayRun } from '../../results/start-agent.ts'
 import { findLines, hasEnded, type Line } from './rows.ts'
 
 const firstMs = 250

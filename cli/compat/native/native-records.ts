@@ -12,7 +12,7 @@ import { openTable, type Table } from '../../base/state-table.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { JobRecord, PendingRescan } from '../../results/records.ts'
 import type { BatchJob } from '../batch/submission.ts'
-import type { FileVersions } from './copies/file-versions.ts'
+import type { FileVersions } from './file-versions.ts'
 
 /** A job as it was submitted, so that it can be sent to another site later. */
 export interface TravelPlan {

@@ -5,7 +5,7 @@
 
 import { run } from '../../../node/scheduler/processes/exec.ts'
 import { codeOf, Failure, messageOf } from '../../../node/system/failure.ts'
-import { commentWith, yearMinutes } from '../agent/slurm-job.ts'
+import { commentWith, yearMinutes } from '../../agent/overflow/slurm-job.ts'
 import { slurmEnvironment } from '../settings.ts'
 import { readHomePartitions, readRequest, restoreLimit, setLimit } from './limits.ts'
 import { hasForfeited } from './place.ts'

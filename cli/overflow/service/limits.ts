@@ -5,7 +5,7 @@
 
 import { run } from '../../../node/scheduler/processes/exec.ts'
 import { codeOf, Failure } from '../../../node/system/failure.ts'
-import { minutesOf } from '../agent/slurm-job.ts'
+import { minutesOf } from '../../agent/overflow/slurm-job.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
 import { fieldsOf } from '../setup/slurm-conf.ts'
 import { nameOf, readJobs, scontrol, setPartitions, updateJob, type QueuedJob } from './slurm.ts'

@@ -15,8 +15,8 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { changeBytesMax } from '../../agent/overflow/changes.ts'
 import { readAtMost } from '../../base/bounded-read.ts'
-import { changeBytesMax } from '../agent/changes.ts'
 
 /** A directory that claims to belong to a proxy. Only Slurm can confirm that. */
 export interface SpoolEntry {

@@ -1,7 +1,7 @@
 // Clears what would block the proxy partition indefinitely: jobs that fit no site, and the drained
 // nodes and held jobs that a crash of slurmctld leaves.
 
-import { commentWith } from '../agent/slurm-job.ts'
+import { commentWith } from '../../agent/overflow/slurm-job.ts'
 import { readNodes } from './gate.ts'
 import { nameOf, scontrol, setPartitions, updateJob, type QueuedJob } from './slurm.ts'
 import type { Service } from './state.ts'

@@ -3,10 +3,10 @@
 
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { yearMinutes } from '../../agent/overflow/slurm-job.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
-import { yearMinutes } from '../agent/slurm-job.ts'
 import { removeReservations } from '../service/gate.ts'
 import {
   nameOf,

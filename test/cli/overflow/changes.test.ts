@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readReply, writeChange } from '../../../cli/overflow/agent/spool.ts'
+import { readReply, writeChange } from '../../../cli/agent/overflow/spool.ts'
 import { readChanges, replyTo } from '../../../cli/overflow/service/requests.ts'
 import { assert, suite } from '../../harness.ts'
 

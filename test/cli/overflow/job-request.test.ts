@@ -7,9 +7,9 @@ import {
   identityVariables,
   unsendableVariable,
   withHomeId,
-} from '../../../cli/overflow/agent/job-request.ts'
-import { parsePartitions } from '../../../cli/overflow/agent/partitions.ts'
-import { commentWith, parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
+} from '../../../cli/agent/overflow/job-request.ts'
+import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
+import { commentWith, parseJobs } from '../../../cli/agent/overflow/slurm-job.ts'
 import { proxyStates } from '../../../node/scheduler/native/slurm-proxies.ts'
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { sizeOf } from '../../../protocol/scripts/job-document.ts'

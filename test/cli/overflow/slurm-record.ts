@@ -1,6 +1,6 @@
 // Formats a running job as squeue does for the agent.
 
-import { jobFormat } from '../../../cli/overflow/agent/slurm-job.ts'
+import { jobFormat } from '../../../cli/agent/overflow/slurm-job.ts'
 
 const plain = {
   JobID: '7',

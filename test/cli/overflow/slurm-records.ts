@@ -1,9 +1,9 @@
 // Checks the meanings that gridnode infers from the output that real/overflow/capture-records.ts captures.
 
 import { join } from 'node:path'
-import { sbatchArguments, whyLocal } from '../../../cli/overflow/agent/job-request.ts'
-import { parsePartitions } from '../../../cli/overflow/agent/partitions.ts'
-import { parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
+import { sbatchArguments, whyLocal } from '../../../cli/agent/overflow/job-request.ts'
+import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
+import { parseJobs } from '../../../cli/agent/overflow/slurm-job.ts'
 import {
   parseNodes,
   parsePriorityRule,

@@ -1,8 +1,8 @@
 // Tests what a job gets because of the files that a task has missed, and how long that may take.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { checkCompanion } from '../../../cli/agent/missed-files/check.ts'
 import type { Context } from '../../../cli/base/command.ts'
-import { checkCompanion } from '../../../cli/compat/missed-files/check.ts'
 import { rememberMisses, scriptKey } from '../../../cli/compat/missed-files/memory.ts'
 import { assert, suite, type Context as TestContext } from '../../harness.ts'
 import { shareBench } from '../submit/share/share-bench.ts'

@@ -2,9 +2,9 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { sbatchArguments } from '../../../cli/overflow/agent/job-request.ts'
-import { parsePartitions } from '../../../cli/overflow/agent/partitions.ts'
-import { commentWith, parseJobs } from '../../../cli/overflow/agent/slurm-job.ts'
+import { sbatchArguments } from '../../../cli/agent/overflow/job-request.ts'
+import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
+import { commentWith, parseJobs } from '../../../cli/agent/overflow/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
 import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'

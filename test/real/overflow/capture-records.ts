@@ -6,7 +6,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { jobFormat } from '../../../cli/overflow/agent/slurm-job.ts'
+import { jobFormat } from '../../../cli/agent/overflow/slurm-job.ts'
 import { queueFormat } from '../../../cli/overflow/service/slurm.ts'
 import { separator } from '../../cli/overflow/queue-rows.ts'
 import { recordsDirectory, type Records } from '../../cli/overflow/slurm-records.ts'

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import type { Context } from '../../../../cli/base/command.ts'
-import { compareFiles, fileVersionsOf } from '../../../../cli/compat/native/copies/file-versions.ts'
+import { compareFiles, fileVersionsOf } from '../../../../cli/compat/native/file-versions.ts'
 import { planJobShare } from '../../../../cli/submit/share/job-share.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { assert, suite } from '../../../harness.ts'

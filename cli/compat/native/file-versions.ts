@@ -5,10 +5,10 @@
 // the file is the recent standard output or error of a job and the script does not name it.
 
 import { basename, relative } from 'node:path'
-import { watchedNameOf } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import type { Outdated } from '../../../results/misses/outdated-files.ts'
-import { resolveLinks } from '../../../submit/local-paths.ts'
-import type { JobShare } from '../../../submit/share/job-share.ts'
+import { watchedNameOf } from '../../../protocol/rules/jobs/data/lookups.ts'
+import type { Outdated } from '../../results/misses/outdated-files.ts'
+import { resolveLinks } from '../../submit/local-paths.ts'
+import type { JobShare } from '../../submit/share/job-share.ts'
 
 export interface FileVersions {
   /** By absolute path: the files, directories, links and layers. */

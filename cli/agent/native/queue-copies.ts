@@ -8,11 +8,12 @@ import {
   formatRanges,
   rangesValues,
   takeRanges,
-} from '../../../../protocol/base/ranges.ts'
-import { hasCode } from '../../../base/failure.ts'
-import { nativeJobs, updateNative } from '../../../jobs/native/owner-scheduler.ts'
-import { taskRanges } from '../../../jobs/task-rows.ts'
-import { openOutdated, type Outdated } from '../../../results/misses/outdated-files.ts'
+} from '../../../protocol/base/ranges.ts'
+import { hasCode } from '../../base/failure.ts'
+import { openNativeRecords, type Snapshot } from '../../compat/native/native-records.ts'
+import { nativeJobs, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
+import { openOutdated, type Outdated } from '../../results/misses/outdated-files.ts'
 import {
   hold,
   quoteFor,
@@ -21,8 +22,7 @@ import {
   tasksThatMayLeave,
   withHolds,
   type Departure,
-} from '../departure.ts'
-import { openNativeRecords, type Snapshot } from '../native-records.ts'
+} from './departure.ts'
 import { adoptSnapshot, compareSnapshot, storeSnapshot, uploadJob } from './snapshot.ts'
 
 /**

@@ -4,30 +4,34 @@
 // Invariant: a snapshot gives its job no copy-back record. Only `adoptSnapshot` does, when a task leaves.
 
 import { resolve } from 'node:path'
-import type { NativeWork } from '../../../../protocol/api/native/native-jobs.ts'
-import { withWatchedNames } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import type { DefaultedLimits } from '../../../../protocol/rules/jobs/native/native-job.ts'
-import type { JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
-import type { Context } from '../../../base/command.ts'
-import { failure } from '../../../base/failure.ts'
-import { openOutdated } from '../../../results/misses/outdated-files.ts'
-import { rowsOf } from '../../../results/open-jobs.ts'
-import { openRecords } from '../../../results/records.ts'
-import { streamFiles } from '../../../results/stream-files.ts'
-import { signedConstraints } from '../../../submit/constraints.ts'
-import { resolveLinks } from '../../../submit/local-paths.ts'
-import type { JobShare } from '../../../submit/share/job-share.ts'
-import { obstacleText } from '../../../submit/share/share-text.ts'
-import { withheldLines } from '../../../submit/variables.ts'
-import { planBatch, prepareBatch, type PreparedBatch } from '../../batch/submission.ts'
-import { openNativeRecords, type Snapshot, type TravelPlan } from '../native-records.ts'
+import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
+import { withWatchedNames } from '../../../protocol/rules/jobs/data/lookups.ts'
+import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
+import { planBatch, prepareBatch, type PreparedBatch } from '../../compat/batch/submission.ts'
 import {
   compareFiles,
   fileVersionsOf,
   type Comparison,
   type FileVersions,
   type Surroundings,
-} from './file-versions.ts'
+} from '../../compat/native/file-versions.ts'
+import {
+  openNativeRecords,
+  type Snapshot,
+  type TravelPlan,
+} from '../../compat/native/native-records.ts'
+import { openOutdated } from '../../results/misses/outdated-files.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
+import { openRecords } from '../../results/records.ts'
+import { streamFiles } from '../../results/stream-files.ts'
+import { signedConstraints } from '../../submit/constraints.ts'
+import { resolveLinks } from '../../submit/local-paths.ts'
+import type { JobShare } from '../../submit/share/job-share.ts'
+import { obstacleText } from '../../submit/share/share-text.ts'
+import { withheldLines } from '../../submit/variables.ts'
 
 export interface PlannedJob {
   readonly context: Context

@@ -20,6 +20,16 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
+import { reviewDependents } from '../../compat/native/awaited-parents.ts'
+import {
+  openNativeRecords,
+  type HeldTasks,
+  type NativeRecords,
+} from '../../compat/native/native-records.ts'
+import { serveOutput, storeOutputs } from '../../compat/native/outputs.ts'
+import { placeholderLock, unsuccessfulTasks } from '../../compat/native/parents-and-end.ts'
+import { register } from '../../compat/native/registration.ts'
+import { removeScript } from '../../compat/native/stored-script.ts'
 import {
   asDetail,
   executeCommands,
@@ -29,12 +39,10 @@ import {
   type OwnerScheduler,
 } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import type { Companion } from '../../results/copy-back-helper.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
-import { reviewDependents } from './awaited-parents.ts'
-import { leaveForCopy, reviewCopies } from './copies/queue-copies.ts'
+import type { Companion } from '../run-agent.ts'
 import {
   depart,
   isTooEarly,
@@ -45,11 +53,7 @@ import {
   withHolds,
   type Request,
 } from './departure.ts'
-import { openNativeRecords, type HeldTasks, type NativeRecords } from './native-records.ts'
-import { serveOutput, storeOutputs } from './outputs.ts'
-import { placeholderLock, unsuccessfulTasks } from './parents-and-end.ts'
-import { register } from './registration.ts'
-import { removeScript } from './stored-script.ts'
+import { leaveForCopy, reviewCopies } from './queue-copies.ts'
 
 const pauseMsMin = 1_000
 const pauseMsMax = 3_000

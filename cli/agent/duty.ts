@@ -1,0 +1,25 @@
+// Defines one kind of work that the agent does for its user. The agent's loop runs the rounds.
+//
+// Invariant: the rounds of one duty never overlap, and a slow duty does not delay another.
+
+export interface Round {
+  /** Is aborted when the agent stops. */
+  readonly signal: AbortSignal
+  /** Requests another round of this duty, for work that has finished in the background. */
+  wake(): void
+  /** Logs an event. */
+  note(text: string): void
+  /** Logs the failure of a part of the round, and shows it in `status` until `succeeded`. */
+  failed(subject: string, error: unknown): void
+  succeeded(subject: string): void
+}
+
+export interface Duty {
+  readonly name: string
+  /** Whether the agent must keep running for this duty. */
+  isNeeded(): boolean
+  /** A round follows each change of these jobs at the daemon, and each change of this list. */
+  jobs(): readonly string[]
+  /** Returns the longest time until the next round, in ms. A round that throws is repeated. */
+  round(round: Round): Promise<number>
+}
