@@ -41,6 +41,8 @@ export interface PlannedJob {
 
 export type Uploaded = PreparedBatch & { readonly files: FileVersions }
 
+/** The tasks of an array at home keep adding results, also before the first one has left. */
+const recentMsMax = 60_000
 const defaultOutputs = /\/(slurm-[\d_]+\.out|[^/]+\.p?[oe]\d+([.-]\d+)?)$/
 
 /** @throws CommandFailure if the job cannot run at another site */
@@ -56,15 +58,24 @@ export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
   return { ...prepared, files: files! }
 }
 
+/**
+ * Selects the job's files without reading them.
+ *
+ * @throws CommandFailure if the job cannot run at another site
+ */
+export async function planJob(job: PlannedJob): Promise<JobShare> {
+  const { context, batch, deferred } = asSubmitted(job)
+  return planBatch(context, batch, deferred)
+}
+
 /** @throws CommandFailure if the job can no longer run at another site */
 export async function compareSnapshot(job: PlannedJob, snapshot: Snapshot): Promise<Comparison> {
-  const { context, batch, deferred } = asSubmitted(job)
-  const isChecked = snapshot.record.snapshot !== undefined && job.work.copies.isChecked
-  const planned = await planBatch(context, batch, deferred)
-  return compareFiles(snapshot.files, planned, {
+  const { context, work } = job
+  const ageMs = context.terminal.nowEpochMs() - snapshot.record.submittedEpochMs
+  return compareFiles(snapshot.files, await planJob(job), {
     ...surroundingsOf(job),
-    isChecked,
-    isFixed: job.work.isSent,
+    isChecked: snapshot.record.snapshot !== undefined && work.copies.isChecked,
+    isFixed: work.isSent || (work.array && ageMs < recentMsMax),
   })
 }
 
@@ -99,7 +110,7 @@ export function adoptSnapshot(context: Context, { record, listing, rescan }: Sna
   openOutdated(context).remove(record.job)
 }
 
-function asSubmitted({ context, plan }: PlannedJob) {
+export function asSubmitted({ context, plan }: PlannedJob) {
   const { batch, env, cwd, variables } = plan
   const silent = { ...context.terminal.err, write: async () => undefined }
   const terminal = { ...context.terminal, env, cwd, err: silent }
@@ -130,6 +141,7 @@ function surroundingsOf({ context, work }: PlannedJob): Surroundings {
     .filter((name) => !filesOf(2).includes(name))
     .map((name) => forAnyJob(resolveLinks(resolve(names!.directory, name)).real))
   return {
+    isArray: work.array,
     hasSiblings: work.array || jobs.keys().length > 1,
     isOutput: (path) => defaultOutputs.test(path) || patterns.includes(forAnyJob(path)),
   }

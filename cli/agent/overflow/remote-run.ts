@@ -5,11 +5,15 @@ import { existsSync } from 'node:fs'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
 import { provisionalDirectory } from '../../base/state-directory.ts'
-import { queuedMsMax, unplacedMsMax } from '../native/departure.ts'
 import { request, showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
 import { mayRunAgain } from './requeue.ts'
 import { forwardSignal } from './signals.ts'
 import { requestLimit, type Proxy } from './spool.ts'
+
+/** An auction takes a few seconds. */
+const unplacedMsMax = 20_000
+/** Longer than two backfill cycles of Slurm. */
+const queuedMsMax = 75_000
 
 /** [FORWARD-6] An earlier extension would postpone the signal of `--signal`. */
 const extendBeforeMs = 30_000

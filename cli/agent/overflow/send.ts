@@ -29,7 +29,7 @@ import { limitsFromSlurm } from '../../submit/resource-limits.ts'
 import { scriptText } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withheldLines } from '../../submit/variables.ts'
-import { freeSlots, siteDetails } from '../native/departure.ts'
+import { freeSlots, siteDetails } from '../native/quote.ts'
 import { defaultedLimits, requireNoWarning } from '../native/snapshot.ts'
 import { store, waitedMs, type Agent, type Return, type Tracked } from './forwarded.ts'
 import {

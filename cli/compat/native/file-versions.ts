@@ -20,6 +20,7 @@ export interface FileVersions {
 }
 
 export interface Surroundings {
+  readonly isArray?: boolean
   readonly hasSiblings: boolean
   isOutput(path: string): boolean
 }
@@ -51,10 +52,20 @@ export function fileVersionsOf(
     .toSorted(([, a], [, b]) => Number(b.mtimeMs - a.mtimeMs))
     .map(([path]) => path)
   const hasSiblings = around.hasSiblings || recent.some((path) => around.isOutput(path))
-  const changing = [...namedPaths(planned).appended, ...recent]
+  // An array's inputs are fixed once a task has left, and its tasks may replace earlier results.
+  const results = around.isArray ? likelyResults(planned, around) : []
+  const changing = [...namedPaths(planned).appended, ...recent, ...results]
   const names = new Set(changing.flatMap((path) => watchedNameOf(basename(path)) ?? []))
   const watched = hasSiblings ? [...names].slice(0, watchedMax) : []
   return { versions: versionsOf(planned), watched, hasSiblings }
+}
+
+function likelyResults({ draft }: JobShare, around: Surroundings): string[] {
+  const paths = [...draft.selection.files.keys()].filter((path) => !bytecode.test(path))
+  return [
+    ...paths.filter((path) => around.isOutput(path)),
+    ...paths.filter((path) => /\d/.test(basename(path))),
+  ]
 }
 
 export function compareFiles(

@@ -1,10 +1,10 @@
-// Stores what the user's background process needs to know about the jobs that the user has submitted
+// Stores what the user's agent needs to know about the jobs that the user has submitted
 // to the home's scheduler. A plan contains the user's environment, so all files are private.
 //
 // Invariant: tasks are listed as held before the scheduler holds them, and until it no longer does.
 
+import type { Claim } from '../../../protocol/agent/hand-over-types.ts'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
 import type { NativeRegistration } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
@@ -57,14 +57,11 @@ export interface AwaitedParents {
   readonly refusedEpochMs?: number
 }
 
-export interface HeldTasks {
+export interface HeldTasks extends Claim {
   readonly id: number
   readonly array: boolean
   /** Set if the scheduler numbers these tasks by their positions. */
   readonly taskIndices?: string | undefined
-  readonly tasks: Ranges
-  /** The array's own limit on concurrent tasks, and the lower one that the scheduler has. */
-  readonly throttle?: { readonly own: number; readonly set: number }
 }
 
 /** What the names of a job's output files depend on. */

@@ -178,7 +178,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
     held: String(job.reserved),
     sites: sitesOf(tables, job),
     ...copyBackSummary(job, states),
-    ...nativeSummary(job),
+    ...nativeSummary(viewOf(tables), job),
     ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
     ...(job.lostCheckpoints && { checkpointsLost: job.lostCheckpoints.count }),
     ...(job.lostWork && { lostWork: job.lostWork }),

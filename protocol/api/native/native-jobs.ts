@@ -3,7 +3,7 @@
 import type { HostVerb } from '../../machine/model/control-records.ts'
 import type { TaskRow } from '../jobs.ts'
 
-/** A job that needs its owner's process. All tasks are ranges. */
+/** A job that needs its owner's agent. All tasks are ranges. */
 export interface NativeWork {
   readonly job: string
   /** The job's ID in the scheduler. */
@@ -16,17 +16,20 @@ export interface NativeWork {
   /** The unfinished tasks in the scheduler, and those of them that may leave now. */
   readonly here: string
   readonly ready: string
-  /** The tasks that have left, and those of them that no site has taken. */
+  /** The tasks that have left. */
   readonly away: string
-  readonly waiting: string
   /** The numbers of tasks that run in the scheduler, and that have left and not finished. */
   readonly running: number
   readonly unfinishedAway: number
   /** When tasks last left or made progress. */
   readonly progressEpochMs: number
-  /** The tasks that have left, and wait in the scheduler of another site. */
-  readonly queuedAway: string
-  /** [NATIVE-4] The sites for whose free slots the tasks do not leave. */
+  /** When the scheduler expects to start the job. */
+  readonly expectedEpochMs?: number
+  /** [NATIVE-13] */
+  readonly fence?: number
+  /** With these values, an agent of version 0.5.0 lets tasks leave only for their copies. */
+  readonly waiting: ''
+  readonly queuedAway: ''
   readonly uncertainSites: readonly string[]
   readonly copies: NativeCopies
   /** A task has left, so the job's inputs can no longer be replaced. */
@@ -47,6 +50,8 @@ export interface NativeCopies {
   readonly snapshot?: string
   /** The daemon would call for copies now. */
   readonly isDue: boolean
+  /** One of the sites that it would call has a free slot. */
+  readonly hasSlot?: boolean
   readonly isQueued: boolean
   /** The tasks with a copy that has cores, and will keep them long enough for a hold. */
   readonly atGate: string
@@ -71,6 +76,8 @@ export interface OutputRead {
 export interface NativeJobs {
   /** The value of `scheduler.kind`. */
   readonly scheduler: string
+  /** Absent in version 0.5.0, which rejects `fence`, `unheld`, `waits` and `tasks_max`. */
+  readonly hasFences?: true
   /** The ids of all unfinished native jobs of the owner. */
   readonly open: readonly string[]
   /** Oldest first. Only the first jobs that merely have `ready` tasks are included. */

@@ -15,7 +15,9 @@ export const nativeJob = named(
       idAtHosts: optional(string('The job id that its tasks have at other sites.')),
       isTranslated: flag('The script was written for another scheduler.'),
       isByPosition: flag('The scheduler numbers the tasks from 1, instead of by their indices.'),
-      staysBecause: optional(string('Why the job cannot run at another site, if that is known.')),
+      staysBecause: optional(
+        string('Why the job cannot run at another site at present, if that is known.'),
+      ),
     },
     "Present if the job was submitted to the home's scheduler under its owner's account.",
   ),

@@ -11,8 +11,8 @@ import { reviewRaces } from './copies/right-to-run.ts'
 import { enforceDeadlines } from './deadlines.ts'
 import { requestOwnResults } from './inherited-inputs.ts'
 import { whyNoPlan } from './job-plan.ts'
-import { reviewNativeCopies } from './native/copies.ts'
-import { returnStalled } from './native/stalled-tasks.ts'
+import { forgetIdleRaces, reviewNativeCopies } from './native/copies.ts'
+import { returnUnplaced } from './native/return-home.ts'
 import { wakeJob } from './queue/classes.ts'
 import {
   budgetLeft,
@@ -28,11 +28,12 @@ import { updateWaiting, wakeChildren } from './waiting.ts'
 
 export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
-    returnStalled(turn, id)
     reviewNativeCopies(turn, id)
     reviewRaces(turn, id)
     watchRental(turn, id)
     updateWaiting(turn, id)
+    returnUnplaced(turn, id)
+    forgetIdleRaces(turn, id)
     requestOwnResults(turn, id)
     enforceDeadlines(turn, id)
     endUnusedTokens(turn, id)

@@ -2,14 +2,13 @@
 // its home [TRANCHE-10], and otherwise use up attempts once no other site is left [RUN-9].
 
 import type { SiteName } from '../../base/ids.ts'
-import { addRanges, commonRanges, rangesOf, rangesValues, type Ranges } from '../../base/ranges.ts'
+import { rangesOf, rangesValues, type Ranges } from '../../base/ranges.ts'
 import { isRejection, refusalMeaning } from '../../rules/jobs/run.ts'
 import type { Auction, HomeTranche } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { mayRunAtHome, reviewBars } from './failures/home-fallback.ts'
 import { barHost, hasReturnedTasks, isBarred, noteReturnedTasks } from './failures/refusers.ts'
-import { changeNative } from './native/native-tasks.ts'
 import { endForwarded } from './native/proxy-end.ts'
 import { backOff } from './queue/classes.ts'
 import { isLastingReason } from './queue/parking.ts'
@@ -51,13 +50,10 @@ export function fallBack(
   placeAgain(turn, id, tasks, why, { isAttempt: false })
   // [JOB-7] The time that the host has wasted does not count.
   const job = changeJob(turn, id, { lastProgressEpochMs: turn.now })!
-  // The job is not in its scheduler's queue meanwhile, so it waits only for a site that has bid.
-  if (otherBidders(turn, tranche).every((site) => isBarred(turn, job, site))) {
-    const returning = addRanges(job.native?.returning ?? [], commonRanges(tasks, job.waiting))
-    if (job.native) changeNative(turn, id, { returning })
-    // [FORWARD-5] The agent returns the job as one that lacks a slot after a temporary refusal.
-    else if (job.proxy && !refusal.isTemporary) endForwarded(turn, job, why)
-  }
+  // [FORWARD-5] The job is not in Slurm's queue meanwhile, so it waits only for a site that has bid.
+  // After a temporary refusal, the agent returns it as one that lacks a slot.
+  const isStranded = otherBidders(turn, tranche).every((site) => isBarred(turn, job, site))
+  if (job.proxy && isStranded && !refusal.isTemporary) endForwarded(turn, job, why)
   backOff(turn, id)
   turn.toPlace.add(id)
   return true

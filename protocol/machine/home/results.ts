@@ -29,7 +29,7 @@ import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
 import { noteResultRate } from './locality/staging.ts'
-import { returnsHome } from './native/native-tasks.ts'
+import { returnsHome } from './native/return-home.ts'
 import { noteUsed } from './queue/priority.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
 import { isStalled } from './stall-timeout.ts'
@@ -66,7 +66,7 @@ function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'a
   if (repeatsForMiss(turn, task)) return
   const isOpen =
     verdict.kind === 'failed' &&
-    (returnsHome(turn, task, verdict.reason) || deferFailure(turn, task, verdict))
+    (returnsHome(turn, task, verdict) || deferFailure(turn, task, verdict))
   if (verdict.kind === 'done') noteSuccess(turn, task)
   if (!isOpen) conclude(turn, task, verdict)
 }

@@ -9,6 +9,15 @@ import type { DefaultedLimits } from '../../rules/jobs/native/native-job.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
 import type { ControlCommand } from './control-records.ts'
 
+export interface CopyRounds {
+  readonly count: number
+  /** The time of the last one, and how many tasks had started or finished elsewhere by then. */
+  readonly epochMs: number
+  readonly progress?: number
+  /** The most tasks that the agent would let leave. */
+  readonly tasksMax?: number
+}
+
 export interface NativeJob {
   /** The job's ID in the scheduler. */
   readonly id: number
@@ -36,11 +45,16 @@ export interface NativeJob {
   readonly isStale?: boolean
   /** The number of times that the job has received inputs. */
   readonly snapshots?: number
-  /** [NATIVE-12] The rounds for copies of these inputs, and the time of the last. */
-  readonly copyRounds?: { readonly count: number; readonly epochMs: number }
-  /** [NATIVE-5] The tasks that are being recalled to the scheduler, and whether any has returned. */
-  readonly returning?: Ranges
-  readonly hasStalled?: true
+  /** [NATIVE-12] The rounds for copies since the job's last progress elsewhere. */
+  readonly copyRounds?: CopyRounds
+  /** [NATIVE-12] Why the agent has asked for no copies yet. */
+  readonly waitsBecause?: string | undefined
+  /** When the scheduler expects to start the job. Absent for an array. */
+  readonly expectedEpochMs?: number | undefined
+  /** [NATIVE-13] A report of held tasks counts only with this number. */
+  readonly fence?: number
+  /** [NATIVE-6] The tasks that have failed elsewhere, and do not leave again. */
+  readonly kept?: Ranges
   /** [ALLOW-4] Absent if local work is free. `taskCap` is reserved for each task in `here`. */
   readonly price?: {
     readonly rates: Rates

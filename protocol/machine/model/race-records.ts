@@ -50,6 +50,8 @@ export interface CopyMark {
   readonly user: string
   /** The size of the inputs that its host had to fetch. */
   readonly bytes: number
+  /** The estimated time to fetch them. Absent up to version 0.5.0. */
+  readonly seconds?: number
   /** [COPY-3] It may pass its gate. */
   readonly isGranted?: true
 }

@@ -7,28 +7,22 @@ import type {
   NativeWork,
 } from '../../../../protocol/api/native/native-jobs.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
+import { formatRanges, rangesValues, subtractRanges } from '../../../../protocol/base/ranges.ts'
 import {
-  addRanges,
-  emptyRanges,
-  formatRanges,
-  rangesSize,
-  rangesValues,
-  subtractRanges,
-} from '../../../../protocol/base/ranges.ts'
-import { copyLimits } from '../../../../protocol/machine/home/copies/eligibility.ts'
+  copyLimits,
+  leavesTimeForGate,
+} from '../../../../protocol/machine/home/copies/eligibility.ts'
 import {
   hasFixedInputs,
-  lastReadyTasks,
   nativeRaces,
   snapshotOf,
   tasksAtGate,
 } from '../../../../protocol/machine/home/native/copies.ts'
+import { sitesForCopies } from '../../../../protocol/machine/home/native/copy-rounds.ts'
 import {
-  sitesForCopies,
-  uncertainSites,
-} from '../../../../protocol/machine/home/native/copy-rounds.ts'
-import { mayRunAgain } from '../../../../protocol/machine/home/native/native-tasks.ts'
-import { queuedAway } from '../../../../protocol/machine/home/native/stalled-tasks.ts'
+  mayRunAgain,
+  unfinishedAway,
+} from '../../../../protocol/machine/home/native/native-tasks.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
@@ -36,19 +30,26 @@ import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 const readyJobsMax = 256
 /** [NATIVE-12] This also bounds the snapshots for which no site takes a copy. */
 const copiedJobsMax = copyLimits.perUser / copyLimits.perTask
+/** Younger jobs get copies only for free slots, which this many may try at a time. */
+const slotJobsMax = 8
 /** The time to hold a task and to confirm that. */
 const holdMs = 10_000
+
+type Call = Required<Pick<NativeCopies, 'isDue' | 'hasSlot'>>
+type View = Turn['view']
 
 const userIfOpen = ({ native, state, user }: Job): string | undefined =>
   native && state.kind !== 'ended' ? user : undefined
 
-export function nativeSummary({ native, proxy }: Job): Pick<JobSummary, 'native' | 'proxy'> {
+export function nativeSummary(view: View, job: Job): Pick<JobSummary, 'native' | 'proxy'> {
+  const { native, proxy } = job
   if (proxy) {
     const { id, returnedBecause } = proxy
     return { proxy: { id: String(id), ...(returnedBecause !== undefined && { returnedBecause }) } }
   }
   if (!native) return {}
-  const { id, scheduler, away, idAtHosts, isTranslated, taskIndices, staysBecause } = native
+  const { id, scheduler, away, idAtHosts, isTranslated, taskIndices } = native
+  const staysBecause = native.staysBecause ?? whyNoCopies(view, job)
   return {
     native: {
       id: String(id),
@@ -60,6 +61,24 @@ export function nativeSummary({ native, proxy }: Job): Pick<JobSummary, 'native'
       ...(staysBecause !== undefined && { staysBecause }),
     },
   }
+}
+
+/** Returns what keeps a job at its home for the time being. */
+function whyNoCopies(view: View, job: Job): string | undefined {
+  const { site: home, waitsBecause } = job.native!
+  if (!mayLeave(job) || nativeRaces(job).some(({ copies }) => copies.length > 0)) return undefined
+  if (waitsBecause !== undefined) return waitsBecause
+  const refusal = job.refusedBy?.findLast(({ barredMs }) => barredMs !== undefined)
+  if (refusal) return `${refusal.site} could not run it: ${refusal.words}`
+  const others = [...view.entries('offers')].flatMap(([site, { offer }]) =>
+    site === home ? [] : offer,
+  )
+  const gated = others.filter(({ copies }) => copies === 1)
+  if (others.length === 0 || gated.some((offer) => leavesTimeForGate(view, job, offer)))
+    return undefined
+  return gated.length > 0
+    ? 'its time limit, and a minute for the hand-over, exceed the limits of the other sites'
+    : 'no other site accepts copies of waiting jobs'
 }
 
 /** Returns what a job waits for that only its owner's process can provide, or ''. */
@@ -94,12 +113,20 @@ export function nativeJobsOf(
       unseenEpochMs !== undefined
     )
   })
-  const copied = new Set(
-    [...ready].filter((job) => lastReadyTasks(job).length > 0).slice(0, copiedJobsMax),
-  )
+  const sites = [...turn.view.entries('offers')].map(([site]) => site)
+  const left = { queue: copiedJobsMax, slot: slotJobsMax }
+  const callFor = (job: Job): Call => {
+    const called = ready.has(job) && left.queue + left.slot > 0 ? sitesForCopies(turn, job) : []
+    const hasSlot = called.some((one) => one.hasSlot)
+    const mayQueue = left.queue > 0 && (called.length > 0 || nativeRaces(job).length > 0)
+    if (mayQueue) left.queue--
+    else if (hasSlot) left.slot--
+    return { isDue: hasSlot || (mayQueue && called.length > 0), hasSlot }
+  }
   return {
+    hasFences: true,
     open: jobs.map(({ id }) => id),
-    work: work.map((job) => workOf(turn, job, copied.has(job))),
+    work: work.map((job) => ({ ...workOf(turn, job, callFor(job)), uncertainSites: sites })),
   }
 }
 
@@ -107,13 +134,13 @@ function mayLeave({ native, state }: Job): boolean {
   return state.kind === 'open' && native!.ready.length > 0 && native!.staysBecause === undefined
 }
 
-function copiesOf(turn: Turn, job: Job, getsCopies: boolean): NativeCopies {
+function copiesOf(turn: Turn, job: Job, call: Call): NativeCopies {
   const { view } = turn
   const [races, snapshot] = [nativeRaces(job), snapshotOf(job)]
   const copies = races.flatMap((race) => race.copies)
   return {
     ...(snapshot && { snapshot }),
-    isDue: getsCopies && sitesForCopies(turn, job).length > 0,
+    ...call,
     isQueued: copies.length > 0,
     atGate: job.native!.commands.length > 0 ? '' : formatRanges(tasksAtGate(turn, job, holdMs)),
     isChecked:
@@ -122,8 +149,9 @@ function copiesOf(turn: Turn, job: Job, getsCopies: boolean): NativeCopies {
   }
 }
 
-function workOf(turn: Turn, job: Job, getsCopies: boolean): NativeWork {
+function workOf(turn: Turn, job: Job, call: Call): Omit<NativeWork, 'uncertainSites'> {
   const { id, here, ready, away, commands, unseenEpochMs, taskIndices } = job.native!
+  const { fence = 0, expectedEpochMs } = job.native!
   const isRunning = (task: number): boolean =>
     turn.view.get('homeTasks', taskKey(job.id, task))!.state === 'running'
   const nativeRunning = [...rangesValues(subtractRanges(here, ready))].filter(isRunning).length
@@ -137,15 +165,14 @@ function workOf(turn: Turn, job: Job, getsCopies: boolean): NativeWork {
     here: formatRanges(here),
     ready: mayLeave(job) ? formatRanges(ready) : '',
     away: formatRanges(away),
-    waiting: formatRanges(job.waiting),
     running: nativeRunning,
-    unfinishedAway: job.total - job.done - job.failed - job.cancelled - rangesSize(here),
+    unfinishedAway: unfinishedAway(job),
     progressEpochMs: job.lastProgressEpochMs,
-    queuedAway: formatRanges(
-      queuedAway(turn, job).reduce((all, { tasks }) => addRanges(all, tasks), emptyRanges),
-    ),
-    uncertainSites: uncertainSites(turn, job, getsCopies),
-    copies: copiesOf(turn, job, getsCopies),
+    ...(expectedEpochMs !== undefined && { expectedEpochMs }),
+    fence,
+    waiting: '',
+    queuedAway: '',
+    copies: copiesOf(turn, job, call),
     isSent: hasFixedInputs(turn, job),
     isHidden: unseenEpochMs !== undefined,
     commands,

@@ -6,6 +6,8 @@ import { zeroMicrocredits, clampMicrocredits } from '../../../base/units.ts'
 import { traitsOf } from '../../../rules/jobs/platform/scheduler-traits.ts'
 import { gateSeconds } from '../../../rules/jobs/run.ts'
 import type { RankedBid } from '../../../rules/market/award.ts'
+import type { ClusterOffer } from '../../../rules/market/offer.ts'
+import { documentNow } from '../../model/current-job.ts'
 import type { HomeTask, HomeTranche, Job } from '../../model/home-records.ts'
 import type { QueuedTranche } from '../../model/queue-records.ts'
 import type { Race } from '../../model/race-records.ts'
@@ -18,12 +20,16 @@ import { isActive, raceOf } from './races.ts'
 /** [RACE-6] */
 export const copyLimits = {
   tasksPerJob: 4,
+  /** [NATIVE-12] The tasks of an array in the home's scheduler that have copies at a time. */
+  windowMax: 64,
   perTask: 2,
   /** These two include the copies that have ended. */
   triesPerTask: 6,
   triesPerHost: 2,
+  /** Twice as many may go to free slots, which the user's queued copies must not keep idle. */
   perUser: 64,
-  bytesPerUser: 8 * 2 ** 30,
+  /** The time that the transfers for a user's waiting copies take in all. */
+  transferSecondsPerUser: 3_600,
   perSite: 2_048,
 } as const
 
@@ -33,12 +39,15 @@ export function acceptsCopies({ view, self }: Turn, site: SiteName): boolean {
     : view.get('offers', site)?.offer.copies === 1
 }
 
-/** A cluster's time limit must also cover the wait at the gate. */
 export function acceptsCopyOf(turn: Turn, job: Job, site: SiteName): boolean {
   const offer = turn.view.get('offers', site)?.offer
-  if (!offer || !acceptsCopies(turn, site)) return false
+  return !!offer && acceptsCopies(turn, site) && leavesTimeForGate(turn.view, job, offer)
+}
+
+/** A cluster's time limit must also cover the wait at the gate. */
+export function leavesTimeForGate(view: Turn['view'], job: Job, offer: ClusterOffer): boolean {
   const margin = traitsOf(offer.scheduler).tasksRun === 'cluster' ? gateSeconds : 0
-  return documentOf(turn, job.id).walltime_seconds + margin <= offer.walltime_seconds_max
+  return documentNow(view, job.id)!.walltime_seconds + margin <= offer.walltime_seconds_max
 }
 
 /** Returns whether the site has jobs that its bids cannot account for. */
@@ -82,7 +91,7 @@ export function openRaceOf(turn: Turn, job: Job, task: number): Race | undefined
     const isCurrent = race.stage.kind === 'queued' && race.original.tranche === known.tranche
     return hasTries && isCurrent ? race : undefined
   }
-  if ((job.races?.length ?? 0) >= copyLimits.tasksPerJob) return undefined
+  if (!known.isNative && (job.races?.length ?? 0) >= copyLimits.tasksPerJob) return undefined
   const tranche = view.get('homeTranches', known.tranche)
   // A site that has gates can also hold the original.
   const isHoldable = isActive(tranche) && !tranche!.copy && acceptsCopies(turn, known.host)
@@ -112,7 +121,16 @@ const jobOfQueued = ({ job }: QueuedTranche): string => job
 /** Returns whether a round could give the task a copy without replacing another. */
 export function wantsCopies(turn: Turn, job: Job, task: number): boolean {
   const race = openRaceOf(turn, job, task)
-  return !!race && race.copies.length < copyLimits.perTask && isWithinBounds(turn, job.user, 0)
+  return !!race && race.copies.length < copyLimits.perTask && isWithinBounds(turn, job.user)
+}
+
+/** [NATIVE-12] The tasks of a larger array spread over the queues, and take half of a user's share. */
+export function wantsQueueSlot({ native, races = [] }: Job, { copies }: Race): boolean {
+  if (rangesSize(native?.ready ?? []) <= copyLimits.tasksPerJob) {
+    return copies.length < copyLimits.perTask
+  }
+  const queued = races.filter((one) => one.copies.length > 0 && one.stage.kind === 'queued')
+  return copies.length === 0 && queued.length < copyLimits.perUser / 2
 }
 
 export function isQueuedAt({ original, copies }: Race, site: SiteName): boolean {
@@ -122,11 +140,6 @@ export function isQueuedAt({ original, copies }: Race, site: SiteName): boolean 
 export function mayTry(turn: Turn, race: Race, site: SiteName): boolean {
   const tries = race.tried.filter((host) => host === site).length
   return acceptsCopies(turn, site) && !isQueuedAt(race, site) && tries < copyLimits.triesPerHost
-}
-
-/** Returns the bytes that a copy at the bidder stages in vain if it does not run. */
-export function bytesAtRisk({ transfer }: Pick<RankedBid, 'transfer'>): number {
-  return transfer?.bytes ?? 0
 }
 
 function isWaitingCopy(tranche: HomeTranche): boolean {
@@ -170,10 +183,15 @@ export function leavesFunds(
   )
 }
 
-/** [RACE-6] Returns whether the user may have one more copy, which stages this many bytes. */
-export function isWithinBounds({ view }: Pick<Turn, 'view'>, user: string, bytes: number): boolean {
+/** [RACE-6] Returns whether the user may have one more copy. A single transfer may take any time. */
+export function isWithinBounds(
+  { view }: Pick<Turn, 'view'>,
+  user: string,
+  { hasSlot = false, seconds = 0 }: { hasSlot?: boolean; seconds?: number | undefined } = {},
+): boolean {
   const own = view.having('homeTranches', userOfCopy, user)
-  const staged = own.reduce((sum, [, { copy }]) => sum + copy!.bytes, bytes)
+  const spent = own.reduce((sum, [, { copy }]) => sum + (copy!.seconds ?? 0), 0)
+  const isAffordable = !spent || !seconds || spent + seconds <= copyLimits.transferSecondsPerUser
   const left = copyLimits.perSite - view.countWhere('homeTranches', isWaitingCopy)
-  return own.length < Math.min(copyLimits.perUser, left) && staged <= copyLimits.bytesPerUser
+  return own.length < Math.min(copyLimits.perUser * (hasSlot ? 2 : 1), left) && isAffordable
 }

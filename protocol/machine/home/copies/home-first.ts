@@ -8,7 +8,6 @@ import { budgetLeft, documentOf } from '../records.ts'
 import {
   acceptsCopies,
   allowsCopies,
-  bytesAtRisk,
   hasOtherLoad,
   isWithinBounds,
   acceptsCopyOf,
@@ -33,6 +32,7 @@ export function queuesAtHome(
     return isDoubtful && own.taskCap <= winner.taskCap
   if (isDoubtful) return true
   const getsCopy =
-    acceptsCopyOf(turn, job, host) && isWithinBounds(turn, job.user, bytesAtRisk(winner))
+    acceptsCopyOf(turn, job, host) &&
+    isWithinBounds(turn, job.user, { seconds: winner.transfer?.seconds })
   return slots > 0 ? getsCopy && hasOtherLoad(turn, host) : getsCopy || winner.rank <= own.rank
 }

@@ -3,6 +3,7 @@
 import type { JobId } from '../../../base/ids.ts'
 import { rangesValues, type Ranges } from '../../../base/ranges.ts'
 import { zeroMicrocredits } from '../../../base/units.ts'
+import { arrivesLate } from '../../../rules/jobs/native/native-job.ts'
 import { rankBids, type RankedBid } from '../../../rules/market/award.ts'
 import { isFrozen } from '../../ledger/evidence.ts'
 import type { AuctionEntry, HomeContract, Job } from '../../model/home-records.ts'
@@ -17,7 +18,6 @@ import { budgetLeft, closeContract, documentOf } from '../records.ts'
 import { paceOf } from '../sharing.ts'
 import { commitCopy } from '../tranches.ts'
 import {
-  bytesAtRisk,
   copyLimits,
   hasOtherLoad,
   isWithinBounds,
@@ -25,8 +25,9 @@ import {
   openRaceOf,
   acceptsCopyOf,
   leavesFunds,
+  wantsQueueSlot,
 } from './eligibility.ts'
-import { reservedByCopies, reserveOnce, setRace, withoutCopies } from './races.ts'
+import { raceOf, reservedByCopies, reserveOnce, setRace, withoutCopies } from './races.ts'
 
 type BidEntry = Extract<AuctionEntry, { kind: 'bid' }>
 
@@ -83,21 +84,29 @@ function placeAt(
   let contract: HomeContract | undefined
   let placed = 0
   // The last tasks would start last.
-  for (const task of [...rangesValues(tasks)].toReversed()) {
+  const copiesOf = (task: number): number =>
+    raceOf(turn.view.get('jobs', id)!, task)?.copies.length ?? 0
+  const ordered = [...rangesValues(tasks)].toReversed().sort((a, b) => copiesOf(a) - copiesOf(b))
+  for (const task of ordered) {
     if (placed >= Math.min(affordable, bid.slots + bid.queue_slots)) break
     const job = turn.view.get('jobs', id)!
     const race = openRaceOf(turn, job, task)
-    if (!race || !isWorthwhile(turn, job, race, bidder)) continue
+    const hasSlot = placed < bid.slots
+    if (!race || !(hasSlot || wantsQueueSlot(job, race))) continue
+    // The host fetches the inputs once for all tasks.
+    const { bytes = 0, seconds = 0 } = (placed === 0 && bidder.transfer) || {}
+    if (!isWorthwhile(turn, job, race, bidder)) continue
+    if (!isWithinBounds(turn, job.user, { hasSlot: hasSlot && !!job.native, seconds })) break
     const isFull = race.copies.length >= copyLimits.perTask
-    const replaced = isFull && placed < bid.slots ? leastPromising(turn, race) : []
+    const replaced = isFull ? leastPromising(turn, race) : []
     if (isFull && replaced.length === 0) continue
     contract ??= openContractWith(turn, id, { ...bidder, bid: entry.bid }, { hasOnlyCopies: true })
-    const mark = { user: job.user, bytes: bytesAtRisk(bidder) }
+    const mark = { user: job.user, bytes, seconds }
     const tranche = contract && commitCopy(turn, contract.id, task, mark)
     if (!tranche) break
     const copy: Copy = { tranche, host: bid.host, taskCap, reserved: zeroMicrocredits }
     const copies = [...withoutCopies(turn, race, replaced).copies, copy]
-    const tried = [...race.tried, bid.host]
+    const tried = job.native ? [] : [...race.tried, bid.host]
     setRace(turn, id, task, reserveOnce(turn, { ...race, copies, tried }))
     count(turn, 'copies_queued')
     placed++
@@ -115,7 +124,6 @@ function isWorthwhile(turn: Turn, job: Job, race: Race, bidder: RankedBid): bool
     added <= budgetLeft(turn, job) + reservedByCopies(turn, race) &&
     (bidder.bid.slots > 0 ||
       leavesFunds(turn, job, bidder, added - reservedByCopies(turn, race))) &&
-    isWithinBounds(turn, job.user, bytesAtRisk(bidder)) &&
     !finishesLater(turn, job, race, bidder)
   )
 }
@@ -124,6 +132,7 @@ function isWorthwhile(turn: Turn, job: Job, race: Race, bidder: RankedBid): bool
 function finishesLater(turn: Turn, job: Job, race: Race, { bid, transfer }: RankedBid): boolean {
   const { view, now } = turn
   const { tranche } = race.original
+  if (job.native) return arrivesLate(job.native, transfer?.seconds, now)
   const queued = view.get('queuedTranches', tranche)
   if (!queued || queued.dueEpochMs <= now) return false
   const contract = view.get('homeContracts', view.get('homeTranches', tranche)!.contract)!

@@ -2,7 +2,14 @@
 // copy-rounds.ts calls for them.
 
 import type { JobId } from '../../../base/ids.ts'
-import { emptyRanges, rangesOf, rangesSize, type Ranges } from '../../../base/ranges.ts'
+import {
+  emptyRanges,
+  rangesOf,
+  rangesSize,
+  subtractRanges,
+  takeRanges,
+  type Ranges,
+} from '../../../base/ranges.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { Race } from '../../model/race-records.ts'
 import { taskKey } from '../../model/tables.ts'
@@ -11,6 +18,9 @@ import { copyLimits } from '../copies/eligibility.ts'
 import { setRace } from '../copies/races.ts'
 import { dropCopies } from '../copies/right-to-run.ts'
 import { changeNative } from './native-tasks.ts'
+
+/** Each further snapshot waits twice as long as the one before. */
+export const promptSnapshots = 6
 
 /** The results of all tasks at other sites are compared with the same inputs. */
 export function hasFixedInputs({ view }: Pick<Turn, 'view'>, { id, native }: Job): boolean {
@@ -22,10 +32,16 @@ export function nativeRaces({ races = [] }: Job): Race[] {
   return races.filter(({ original, stage }) => original.tranche === '' && stage.kind !== 'granted')
 }
 
-/** Returns the tasks that wait only for resources, if they are few and may leave. */
-export function lastReadyTasks({ native }: Job): Ranges {
+/**
+ * Returns the last of the tasks that wait only for resources and may leave. The scheduler starts the
+ * first ones next. The window grows with each task that starts elsewhere.
+ */
+export function lastReadyTasks({ native }: Job, tasksMax = Infinity): Ranges {
   if (!native || native.staysBecause !== undefined || native.commands.length > 0) return emptyRanges
-  return rangesSize(native.ready) <= copyLimits.tasksPerJob ? native.ready : emptyRanges
+  const free = subtractRanges(native.ready, native.kept ?? emptyRanges)
+  const grown = copyLimits.tasksPerJob + rangesSize(native.away)
+  const window = Math.min(grown, copyLimits.windowMax, tasksMax)
+  return takeRanges(free, Math.max(0, rangesSize(free) - window)).rest
 }
 
 /** Returns the id of the signed job, if copies may get it. */
@@ -33,9 +49,9 @@ export function snapshotOf({ native }: Job): JobId | undefined {
   return native?.isStale ? undefined : native?.idAtHosts
 }
 
-/** Returns the tasks that a round may give copies. */
+/** Returns the tasks that the latest round may give copies. */
 export function copiedTasks(job: Job): Ranges {
-  return snapshotOf(job) ? lastReadyTasks(job) : emptyRanges
+  return snapshotOf(job) ? lastReadyTasks(job, job.native!.copyRounds?.tasksMax) : emptyRanges
 }
 
 /** Returns the tasks whose copies will wait at their gates for at least this long. */
@@ -52,8 +68,19 @@ export function withdrawCopies(turn: Turn, id: JobId): void {
 /** [NATIVE-14] Cancels the copies of the present inputs. Their hosts may get copies of the next. */
 export function discardSnapshot(turn: Turn, id: JobId): void {
   withdrawCopies(turn, id)
-  for (const { task } of nativeRaces(turn.view.get('jobs', id)!)) setRace(turn, id, task, undefined)
-  changeNative(turn, id, { isStale: true, copyRounds: { count: 0, epochMs: 0 } })
+  const job = turn.view.get('jobs', id)!
+  for (const { task } of nativeRaces(job)) setRace(turn, id, task, undefined)
+  const count = Math.max(0, (job.native!.snapshots ?? 0) - promptSnapshots + 1)
+  const copyRounds = { count, epochMs: count > 0 ? turn.now : 0 }
+  changeNative(turn, id, { isStale: true, copyRounds, fence: (job.native!.fence ?? 0) + 1 })
+}
+
+/** The pause between rounds bounds the copies of a native task, so its race needs no history. */
+export function forgetIdleRaces(turn: Turn, id: JobId): void {
+  const job = turn.view.get('jobs', id)
+  for (const { task, copies, stage } of job?.native ? nativeRaces(job) : []) {
+    if (copies.length === 0 && stage.kind === 'queued') setRace(turn, id, task, undefined)
+  }
 }
 
 /** Cancels the copies of the tasks that their owner has held, or that must stay. Idempotent. */

@@ -14,7 +14,7 @@ import {
 import { clampMicrocredits } from '../../../base/units.ts'
 import { noteHeld } from '../../ledger/spending.ts'
 import type { EventOf } from '../../model/events.ts'
-import type { HomeTask } from '../../model/home-records.ts'
+import type { HomeTask, Job } from '../../model/home-records.ts'
 import type { NativeJob } from '../../model/native-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -89,17 +89,9 @@ export function mayRunAgain(turn: Turn, task: HomeTask): boolean {
   return isOpen && !isDropped && isRepeatable(turn, task)
 }
 
-/**
- * [NATIVE-6] Returns a task to the scheduler if another site has killed it at a limit that its owner
- * did not set. Returns false if the failure stands.
- */
-export function returnsHome(turn: Turn, task: HomeTask, limit: string): boolean {
-  const { native, proxy } = turn.view.get('jobs', task.job) ?? {}
-  if (!(native ?? proxy)?.defaulted?.some((one) => one === limit) || !mayRunAgain(turn, task))
-    return false
-  const why = `${task.host} killed it at the default ${limit} limit; request that limit in the script`
-  returnTask(turn, task, why)
-  return true
+/** Returns the number of tasks that have left and not finished. */
+export function unfinishedAway({ total, done, failed, cancelled, native }: Job): number {
+  return total - done - failed - cancelled - rangesSize(native!.here)
 }
 
 /** Discards the results of a task, and keeps it and the rest of its job in the scheduler. */

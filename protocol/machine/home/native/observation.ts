@@ -54,6 +54,7 @@ export function onNativeObserved(turn: Turn, event: EventOf<'nativeObserved'>): 
 
 export function applyRows(turn: Turn, id: JobId, rows: readonly NativeRow[]): void {
   const { here, away, ready: wasReady } = turn.view.get('jobs', id)!.native!
+  const expectedEpochMs = rows.find(({ state }) => state === 'ready')?.expected_ms
   const isArray = documentOf(turn, id).array === 1
   let left = addRanges(here, away)
   let [ready, ended, withdrawn]: [Ranges, Ranges, Ranges] = [wasReady, emptyRanges, emptyRanges]
@@ -74,7 +75,7 @@ export function applyRows(turn: Turn, id: JobId, rows: readonly NativeRow[]): vo
       else updateTask(turn, known, row)
     }
   }
-  changeNative(turn, id, { here: subtractRanges(here, ended), ready })
+  changeNative(turn, id, { here: subtractRanges(here, ended), ready, expectedEpochMs })
   dropCommands(turn, id)
   cancelWithdrawn(turn, id, withdrawn)
   turn.toPlace.add(id)

@@ -1,5 +1,5 @@
-// Handles the reports of the process that looks after a user's native jobs: tasks get copies, leave
-// the home's scheduler for other sites, return to it, or have been controlled.
+// Handles the reports of a user's agent about native jobs: tasks get copies, leave the home's
+// scheduler for them, or have been controlled.
 
 import { limits } from '../../../base/limits.ts'
 import {
@@ -20,17 +20,15 @@ import { checkCheckpoint, checkSubmitConstraints } from '../constraints.ts'
 import { dropCopies } from '../copies/right-to-run.ts'
 import { acceptsMiss, noteOwnerAbsent } from '../failures/file-check.ts'
 import { setJobPieces } from '../locality/site-pieces.ts'
-import { wakeJob } from '../queue/classes.ts'
 import { changeJob, documentOf, tasksOf } from '../records.ts'
 import { onChecked } from '../results.ts'
 import { countQueues } from '../users/queues.ts'
 import { noteExecuted } from './commands.ts'
 import { discardSnapshot, hasFixedInputs, tasksAtGate, withdrawCopies } from './copies.ts'
 import { callForCopies } from './copy-rounds.ts'
-import { changeNative, takeHome } from './native-tasks.ts'
+import { changeNative } from './native-tasks.ts'
 import { applyRows } from './observation.ts'
 import { endForwarded } from './proxy-end.ts'
-import { recallStalled } from './stalled-tasks.ts'
 
 type Update = EventOf<'nativeUpdated'>
 
@@ -48,17 +46,14 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   const error = (update.leave ?? update.copy) && whyNoDeparture(turn, job, event)
   if (error !== undefined) return refuse('state', error)
   if (update.withdraw === 'stale') discardSnapshot(turn, job.id)
-  if (update.withdraw ?? update.stays) withdrawCopies(turn, job.id)
+  if (update.withdraw === 'unheld') raiseFence(turn, job, update.unheld)
+  if (update.stays !== undefined) withdrawCopies(turn, job.id)
+  if (update.waits !== undefined) changeNative(turn, job.id, { waitsBecause: update.waits })
   if (update.leave ?? update.copy) applyNotes(turn, job, event)
   if (update.leave) depart(turn, job, update.leave)
-  else if (update.copy) callForCopies(turn, job.id)
-  if (update.stalled && job.state.kind === 'open')
-    recallStalled(turn, job.id, tasksIn(update.stalled))
+  else if (update.copy) callForCopies(turn, job.id, update.copy.tasks_max)
   if (update.executed) noteExecuted(turn, job.id, update.executed)
   if (update.stays !== undefined) changeNative(turn, job.id, { staysBecause: update.stays })
-  if (update.recall && job.state.kind === 'open') {
-    takeHome(turn, job.id, turn.view.get('jobs', job.id)!.waiting)
-  }
   for (const { task, tree, bytes } of event.trees ?? []) {
     const { report } = turn.view.get('homeTasks', taskKey(job.id, task))!
     change(turn, 'homeTasks', taskKey(job.id, task), {
@@ -125,22 +120,34 @@ function applyNotes(
     view.put('jobNotes', id, { note, document })
     changeJob(turn, id, { sid, inputBytes: document.inputs_bytes })
     const snapshots = (native!.snapshots ?? 0) + 1
-    changeNative(turn, id, { idAtHosts: signed.id, defaulted, snapshots, isStale: false })
+    const copyRounds = { count: 0, epochMs: 0 }
+    changeNative(turn, id, {
+      idAtHosts: signed.id,
+      defaulted,
+      snapshots,
+      copyRounds,
+      isStale: false,
+    })
     setJobPieces(turn, id, pieces)
     // The size of the signed job counts toward its owner's share.
     countQueues(turn)
   }
 }
 
-/** [NATIVE-4] [NATIVE-13] The owner's process releases the tasks that do not leave. */
+/** [NATIVE-13] The agent may release the tasks afterward: no earlier `leave` can still count. */
+function raiseFence(turn: Turn, { id, native }: Job, unheld: string | undefined): void {
+  if (unheld === undefined) withdrawCopies(turn, id)
+  else dropCopies(turn, id, tasksIn(unheld))
+  changeNative(turn, id, { fence: (native!.fence ?? 0) + 1 })
+}
+
+/** [NATIVE-13] The agent releases the tasks that do not leave. */
 function depart(turn: Turn, { id }: Job, leave: NonNullable<Update['update']['leave']>): void {
   const { view } = turn
-  const held = tasksIn(leave.tasks)
-  // The files of their copies have not been compared.
-  if (!leave.at_gate) dropCopies(turn, id, held)
   const job = view.get('jobs', id)!
   const { native, waiting } = job
-  const named = leave.at_gate ? commonRanges(held, tasksAtGate(turn, job)) : held
+  if (!leave.at_gate || (leave.fence !== undefined && leave.fence !== (native!.fence ?? 0))) return
+  const named = commonRanges(tasksIn(leave.tasks), tasksAtGate(turn, job))
   // A command that is on its way to the scheduler would miss the tasks.
   const tasks = native!.commands.length > 0 ? [] : commonRanges(native!.here, named)
   if (tasks.length === 0) return
@@ -152,12 +159,6 @@ function depart(turn: Turn, { id }: Job, leave: NonNullable<Update['update']['le
     here: subtractRanges(native!.here, tasks),
     away: addRanges(native!.away, tasks),
   })
-  changeJob(turn, id, {
-    waiting: addRanges(waiting, tasks),
-    lastProgressEpochMs: turn.now,
-    note: 'waiting for an auction',
-    wait: { reason: 'auction' },
-  })
-  wakeJob(turn, id)
+  changeJob(turn, id, { waiting: addRanges(waiting, tasks), lastProgressEpochMs: turn.now })
   turn.toPlace.add(id)
 }

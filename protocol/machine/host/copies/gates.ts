@@ -13,7 +13,28 @@ export function whyNoGate(turn: Turn, tranche: HostTranche): string | undefined 
   const gates = turn.view.get('capacity', 'own')?.gates
   const isAccepted = gates === 'all' || (gates === 'own' && tranche.home === site)
   const isValid = rangesSize(tranche.tasks) === 1 && !rentedTime(turn, tranche)
-  return isAccepted && isValid ? undefined : `full: ${site} does not accept this copy`
+  if (!isAccepted || !isValid) return `full: ${site} does not accept this copy`
+  return fitsInSpool(turn, tranche)
+    ? undefined
+    : `full: the user's other waiting copies fill their share of the spool of ${site}`
+}
+
+/** [RACE-6] The inputs of a user's waiting copies take at most half of what others leave. */
+function fitsInSpool({ view }: Turn, { home, contract }: HostTranche): boolean {
+  const own = view.get('hostJobs', contract)?.document
+  if (!own) return true
+  const trees = new Map<string, number>()
+  for (const [, other] of view.having('hostTranches', homeOfCopy, home)) {
+    const {
+      key,
+      inputs = '',
+      inputs_bytes: bytes = 0,
+    } = view.get('hostJobs', other.contract)?.document ?? {}
+    if (key === own.key && inputs !== own.inputs) trees.set(inputs, bytes)
+  }
+  const taken = [...trees.values()].reduce((sum, bytes) => sum + bytes, 0)
+  const free = view.get('capacity', 'own')?.spoolBytesFree ?? 0
+  return taken === 0 || 2 * (taken + own.inputs_bytes) <= free + taken
 }
 
 export function isAtGate({ view }: Turn, { id, gate, tasks, directive }: HostTranche): boolean {

@@ -40,6 +40,7 @@ export const nativeRowShape = record({
   exit_code: optional(integer({ min: 0, max: 255 })),
   started_ms: optional(count),
   ended_ms: optional(count),
+  expected_ms: optional(count),
   cpu_ms: optional(count),
   memory_kib: optional(count),
   /** 1: a proxy node forwarded the finished task, so another job has its usage. */
@@ -107,22 +108,30 @@ const snapshotFields = {
 
 /** What the owner's process reports. The fields are independent of each other. */
 export const nativeUpdateShape = record({
-  /** [NATIVE-4] These tasks are held in the scheduler, and may run at other sites. */
+  /** [NATIVE-13] These tasks are held in the scheduler, and their copies may start. */
   leave: optional(
     record({
       tasks: ranges,
+      /** That of the job before the hold. */
+      fence: optional(count),
+      /** An agent of version 0.5.0 sends these. */
       ...snapshotFields,
-      /** [NATIVE-13] 1: they leave only for their copies. */
       at_gate: optional(integer({ min: 1, max: 1 })),
     }),
   ),
-  /** [NATIVE-12] Asks for copies of the pending tasks. It is ignored with `leave`. */
-  copy: optional(record(snapshotFields)),
-  /** Cancels the copies. `stale`: the files have changed. `unheld`: the tasks could not be held. */
+  /** [NATIVE-12] Asks for copies of up to `tasks_max` pending tasks. It is ignored with `leave`. */
+  copy: optional(record({ ...snapshotFields, tasks_max: optional(count) })),
+  /**
+   * Cancels the copies. `stale`: the files have changed. `unheld`: the tasks are not held, or will be
+   * released; this raises the fence.
+   */
   withdraw: optional(oneOf('stale', 'unheld')),
-  /** [NATIVE-5] These tasks return to the scheduler, unless they have started. */
+  /** Restricts `unheld` to these tasks. */
+  unheld: optional(ranges),
+  /** Why the job gets no copies for the time being. */
+  waits: optional(detail),
+  /** An agent of version 0.5.0 sends these. They are ignored. */
   stalled: optional(ranges),
-  /** [NATIVE-5] 1: the tasks that no site has taken return to the scheduler. */
   recall: optional(integer({ min: 1, max: 1 })),
   /** For a forwarded job, this also cancels it and discards its results [FORWARD-5]. */
   stays: optional(detail),
@@ -146,3 +155,13 @@ export const awaitingEpochMs = 4_000_000_000_000
  * interval of Grid Engine, which is 15 s by default.
  */
 export const newMsMax = 20_000
+
+/** [NATIVE-12] Returns whether the home is expected to start a job before its transfer would end. */
+export function arrivesLate(
+  { expectedEpochMs = 0 }: { readonly expectedEpochMs?: number | undefined },
+  transferSeconds: number | undefined,
+  nowEpochMs: number,
+): boolean {
+  const leftMs = expectedEpochMs - nowEpochMs
+  return leftMs > 0 && leftMs <= (transferSeconds ?? 0) * 1_000
+}

@@ -1,0 +1,283 @@
+// Performs the actions of one native job's hand-over, and collects what it observes.
+
+import type { Action, Observation, Outcome } from '../../../protocol/agent/hand-over-types.ts'
+import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native-jobs.ts'
+import { formatRanges, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
+import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, failure, isUnreachable, messageOf } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { knownMisses, scriptKey } from '../../compat/missed-files/memory.ts'
+import type { NativeRecords, Snapshot } from '../../compat/native/native-records.ts'
+import { storeOutputs } from '../../compat/native/outputs.ts'
+import { placeholderLock, unsuccessfulTasks } from '../../compat/native/parents-and-end.ts'
+import { register } from '../../compat/native/registration.ts'
+import { removeScript } from '../../compat/native/stored-script.ts'
+import { nativeJobs, openOwnerScheduler, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { openOutdated, type Outdated } from '../../results/misses/outdated-files.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
+import { expiredJobs, openRecords } from '../../results/records.ts'
+import { markDiscardedRun } from '../../results/write-streams.ts'
+import type { Placeholder } from '../placeholder.ts'
+import { heldJob, type JobName } from './held-job.ts'
+import { requireMovable, throttleOf } from './movable.ts'
+import type { openPreparer } from './prepare.ts'
+import { adoptSnapshot, compareSnapshot, type PlannedJob } from './snapshot.ts'
+
+/** What the hand-overs of all jobs share. */
+export interface Shared {
+  readonly context: Context
+  readonly records: NativeRecords
+  readonly prepare: ReturnType<typeof openPreparer>
+}
+
+/** One job while its actions follow each other. */
+export interface Acting extends Shared {
+  readonly job: string
+  listed: NativeJobs
+  /** The result of the latest comparison. */
+  current?: { readonly snapshot: Snapshot; readonly outdated: Outdated }
+  unlock?: (() => void) | undefined
+  readonly stop: AbortController
+}
+
+/** An agent of version 0.5.0 takes the same lock. */
+const holdsLock = 'holds'
+const done: Outcome = { kind: 'done' }
+
+/** Most rounds need little of this, so files are read on demand. */
+export function observe(
+  { context, records }: Shared,
+  job: string,
+  listed: NativeJobs,
+): Observation {
+  let plan: Observation['plan'] | null = null
+  const readPlan = (): Observation['plan'] => {
+    const { plan: stored, isChanged = false } = records.jobs.get(job) ?? {}
+    return (
+      stored && {
+        beginEpochMs: stored.beginEpochMs,
+        throttle: throttleOf(stored),
+        isChanged,
+        get isUntried() {
+          const isChecked = stored.env['GRIDNODE_BATCH_CHECK'] !== 'off'
+          return isChecked && !knownMisses(context, scriptKey(stored.batch))
+        },
+      }
+    )
+  }
+  return {
+    isOpen: listed.open.includes(job),
+    work: listed.work.find((one) => one.job === job),
+    get plan() {
+      return plan === null ? (plan = readPlan()) : plan
+    },
+    get isDelivered() {
+      return openRecords(context.terminal).get(job)?.whole !== false
+    },
+  }
+}
+
+export function nameOf({
+  records,
+  job,
+  listed,
+}: Pick<Acting, 'records' | 'job' | 'listed'>): JobName {
+  const known = records.held.get(job) ?? listed.work.find((one) => one.job === job)
+  const { id, array, taskIndices } = known!
+  return { id, array, taskIndices }
+}
+
+export async function perform(acting: Acting, action: Action): Promise<Outcome> {
+  const { context } = acting
+  switch (action.kind) {
+    case 'lock': {
+      const release = await lock(context, holdsLock)
+      await refresh(acting).catch((error: unknown) => {
+        release()
+        throw error
+      })
+      acting.unlock = release
+      return done
+    }
+    case 'unlock':
+      acting.unlock?.()
+      acting.unlock = undefined
+      return done
+    case 'prepare':
+      return acting.prepare(plannedJob(acting), {
+        scheduler: await schedulerOf(acting),
+        signal: acting.stop.signal,
+        ask: (notes) => report(acting, { copy: { ...notes, tasks_max: action.tasksMax } }),
+      })
+    case 'compare':
+      return compare(acting, action)
+    case 'report':
+      await report(acting, action.update)
+      return done
+    case 'observe':
+      return { kind: 'done', tasks: await (await placeholderOf(acting)).observe(action.tasks) }
+    case 'claim': {
+      // The claim is stored, so a dependent job that is submitted after this check sees it.
+      const release = await lock(context, placeholderLock)
+      await requireMovable(plannedJob(acting), await schedulerOf(acting)).finally(release)
+      return { kind: 'done', tasks: await (await placeholderOf(acting)).claim(action.tasks) }
+    }
+    case 'leave':
+      return leave(acting, action)
+    case 'release':
+      return release(acting, action.tasks)
+    case 'throttle':
+      await (await placeholderOf(acting)).throttle(action.tasks)
+      return done
+    case 'finish':
+      return finish(acting, action.tasks)
+    case 'close':
+      await close(acting)
+      return done
+    case 'abort':
+      acting.stop.abort()
+      return done
+  }
+}
+
+async function lock({ terminal }: Context, name: string): Promise<() => void> {
+  const release = await openRecords(terminal).lock(name)
+  if (!release) throw failure('busy', `another process of yours keeps the lock '${name}'`)
+  return release
+}
+
+async function refresh(acting: Acting): Promise<void> {
+  acting.listed = await nativeJobs(acting.context)
+}
+
+function schedulerOf({ context, listed }: Acting) {
+  return openOwnerScheduler(context, listed.scheduler)
+}
+
+async function placeholderOf(acting: Acting): Promise<Placeholder> {
+  return heldJob(acting.context, await schedulerOf(acting), nameOf(acting))
+}
+
+function workOf({ job, listed }: Acting): NativeWork {
+  return listed.work.find((one) => one.job === job)!
+}
+
+function plannedJob(acting: Acting): PlannedJob {
+  const plan = acting.records.jobs.get(acting.job)?.plan
+  if (!plan) throw failure('not_portable', 'its record in your state directory is gone')
+  return { context: acting.context, work: workOf(acting), plan }
+}
+
+async function report(acting: Acting, update: NativeUpdate): Promise<void> {
+  const body = acting.listed.hasFences ? update : forReleasedDaemon(update)
+  await updateNative(acting.context, acting.job, body)
+  await refresh(acting)
+}
+
+/** The daemon may be upgraded after the login nodes. */
+function forReleasedDaemon({ unheld: _, waits: __, copy, ...update }: NativeUpdate): NativeUpdate {
+  const { tasks_max: ___, ...notes } = copy ?? {}
+  return { ...update, ...(copy && { copy: notes }) }
+}
+
+async function compare(
+  acting: Acting,
+  { snapshot: id, isReview }: Extract<Action, { kind: 'compare' }>,
+): Promise<Outcome> {
+  const job = plannedJob(acting)
+  if (isReview) await requireMovable(job, await schedulerOf(acting))
+  const snapshot = acting.records.snapshots.get(acting.job)
+  if (snapshot?.idAtHosts !== id) return { kind: 'stale', path: 'its snapshot' }
+  const epochMs =
+    (job.work.isSent && snapshot.record.snapshot?.epochMs) || job.context.terminal.nowEpochMs()
+  const found = await compareSnapshot(job, snapshot)
+  if (found.kind === 'stale') return { kind: 'stale', path: printable(found.path) }
+  acting.current = { snapshot, outdated: { epochMs, ...found.changes } }
+  return done
+}
+
+async function leave(
+  acting: Acting,
+  { tasks, fence }: Extract<Action, { kind: 'leave' }>,
+): Promise<Outcome> {
+  const { context, job } = acting
+  const { snapshot, outdated } = acting.current!
+  if (!workOf(acting).isSent) adoptSnapshot(context, snapshot)
+  const table = openOutdated(context)
+  const delivered = new Set(openRecords(context.terminal).get(job)?.brought)
+  const kept = Object.entries(table.get(job) ?? {}).filter(([task]) => !delivered.has(Number(task)))
+  const added = [...rangesValues(tasks)].map((task) => [task, outdated] as const)
+  table.put(job, Object.fromEntries([...kept, ...added]))
+  const held = { tasks: formatRanges(tasks), at_gate: 1, ...(fence !== undefined && { fence }) }
+  await report(acting, { leave: held })
+  return done
+}
+
+/** An output file that cannot be written must not keep the task held. */
+async function release(acting: Acting, tasks: Ranges): Promise<Outcome> {
+  const { context, job } = acting
+  const records = openRecords(context.terminal)
+  const record = records.get(job)
+  try {
+    const [row] = record ? await rowsOf(context, [job]) : []
+    for (const task of row ? rangesValues(tasks) : []) {
+      await markDiscardedRun(records, { record: record!, row: row!, task })
+    }
+  } catch (error) {
+    const what = `the output of job ${nameOf(acting).id} has lines of a discarded run`
+    records.addNotes(expiredJobs, `gridnode: ${what}: ${printable(messageOf(error))}\n`)
+  }
+  await (await placeholderOf(acting)).release(tasks)
+  return done
+}
+
+async function finish(acting: Acting, tasks: Ranges): Promise<Outcome> {
+  const { context, records, job } = acting
+  const unlock = await lock(context, placeholderLock)
+  try {
+    const held = records.held.get(job)
+    const [row] = held ? await rowsOf(context, [job]) : []
+    // The daemon still lists a job that has become known to it since the last round.
+    if (row && row.endedEpochMs === undefined) return { kind: 'failed' }
+    if (row)
+      await (await placeholderOf(acting)).finish(tasks, { unsuccessful: unsuccessfulTasks(row) })
+    else if (held) {
+      // The ID may belong to another job by now.
+      const what = `the site no longer has job ${held.id}; if the scheduler still holds it, cancel it`
+      openRecords(context.terminal).addNotes(expiredJobs, `gridnode: ${what}\n`)
+    }
+    // A dependent job that is submitted next must not wait for this placeholder.
+    records.held.remove(job)
+    return done
+  } finally {
+    unlock()
+  }
+}
+
+/** Handles a job that the daemon does not list as unfinished. */
+async function close({ context, records, job }: Acting): Promise<void> {
+  const record = records.jobs.get(job)
+  if (record?.registration) {
+    const { id } = record.registration
+    return void (await register(context, job, record).catch((error: unknown) => {
+      if (isUnreachable(error)) throw error
+      const text = `gridnode: job ${id} is not known to gridnode: ${printable(messageOf(error))}\n`
+      openRecords(context.terminal).addNotes(expiredJobs, text)
+    }))
+  }
+  const [row] = await rowsOf(context, [job])
+  if (row && row.endedEpochMs === undefined) return
+  // A job that the daemon has lost may still need its script.
+  if (row) {
+    // The output stays in its files if the daemon has no space for it.
+    await storeOutputs(context, row).catch((error: unknown) => {
+      if (!(error instanceof CommandFailure) || isUnreachable(error)) throw error
+    })
+    removeScript(record?.scriptPath)
+    records.awaiting.remove(job)
+  }
+  records.snapshots.remove(job)
+  records.settings.remove(job)
+  records.jobs.remove(job)
+}

@@ -1,0 +1,157 @@
+// Runs the hand-over of each of the user's native jobs. The actions of one job follow each other, and
+// those of different jobs run side by side.
+//
+// Invariant: the claim is read before each step, and stored before the step's action.
+
+import type { Action, HandOver, Outcome, Step } from '../../../protocol/agent/hand-over-types.ts'
+import { handOver, stateOf } from '../../../protocol/agent/hand-over.ts'
+import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
+import { formatRanges } from '../../../protocol/base/ranges.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure } from '../../base/failure.ts'
+import type { NativeRecords } from '../../compat/native/native-records.ts'
+import { asDetail } from '../../jobs/native/owner-scheduler.ts'
+import type { Round } from '../duty.ts'
+import { nameOf, observe, perform, type Acting, type Shared } from './actions.ts'
+import { openPreparer } from './prepare.ts'
+
+interface Tracked {
+  record: HandOver
+  /** Set while its actions run. */
+  acting?: Acting | undefined
+}
+
+/** After these failures, the next attempt may succeed. */
+const passingCodes = [
+  'unreachable',
+  'busy',
+  'inputs_changed',
+  'conflict',
+  'state',
+  'spool_full',
+  'not_run',
+]
+/** The failure of any other action says nothing about the job. */
+const judgingActions: readonly Action['kind'][] = ['prepare', 'compare', 'claim', 'throttle']
+/** Many jobs can end at once, and each then runs commands of the scheduler. */
+const closingMax = 4
+const brokenPauseMs = 5_000
+
+/**
+ * Returns a function that advances all jobs, and returns when it is due again.
+ *
+ * Its argument `known` must be read before `listed`, or a new job would look finished.
+ */
+export function openHandOvers(context: Context, records: NativeRecords) {
+  const shared: Shared = { context, records, prepare: openPreparer() }
+  const all = new Map<string, Tracked>()
+  return (round: Round, known: readonly string[], listed: NativeJobs): number => {
+    const open = new Set(listed.open)
+    const ended = known.filter((job) => !open.has(job))
+    const jobs = new Set([...listed.work.map(({ job }) => job), ...records.held.keys(), ...ended])
+    for (const [job, { acting }] of all) {
+      if (acting) jobs.add(job)
+      else if (!jobs.has(job)) all.delete(job)
+    }
+    let closing = ended.filter((job) => all.get(job)?.acting).length
+    let dueEpochMs = Infinity
+    for (const job of jobs) {
+      const tracked = all.get(job) ?? { record: {} }
+      all.set(job, tracked)
+      if (!open.has(job) && !tracked.acting && closing >= closingMax) continue
+      const { record, action, ...step } = handOver(
+        { ...tracked.record, claim: records.held.get(job) },
+        observe(shared, job, listed),
+        context.terminal.nowEpochMs(),
+      )
+      dueEpochMs = Math.min(dueEpochMs, step.dueEpochMs ?? Infinity)
+      if (tracked.acting) {
+        if (action?.kind === 'abort') void perform(tracked.acting, action)
+      } else if (!action) tracked.record = record
+      else {
+        if (!open.has(job)) closing++
+        tracked.acting = { ...shared, job, listed, stop: new AbortController() }
+        void follow(tracked, round)
+      }
+    }
+    return dueEpochMs
+  }
+}
+
+async function follow(tracked: Tracked, round: Round): Promise<void> {
+  const acting = tracked.acting!
+  const { job, stop } = acting
+  const abort = (): void => stop.abort()
+  round.signal.addEventListener('abort', abort)
+  const subject = `job ${job}`
+  let hasFailed = false
+  try {
+    for (let step = advance(tracked, undefined, round); step.action;) {
+      const { action } = step
+      const outcome = await perform(acting, action).catch((error: unknown): Outcome => {
+        const failed = outcomeOf(action, error)
+        if (failed.kind === 'failed' && !(stop.signal.aborted && action.kind === 'prepare')) {
+          hasFailed = true
+          round.failed(subject, error)
+        }
+        return failed
+      })
+      step = advance(tracked, outcome, round)
+    }
+    if (!hasFailed) round.succeeded(subject)
+  } catch (error) {
+    // The state directory cannot be used. The stored claim is enough to continue later.
+    tracked.record = {}
+    round.failed(subject, error)
+    acting.unlock?.()
+    await acting.context.terminal.sleep(brokenPauseMs)
+  } finally {
+    tracked.acting = undefined
+    round.signal.removeEventListener('abort', abort)
+    round.wake()
+  }
+}
+
+function advance(tracked: Tracked, outcome: Outcome | undefined, round: Round): Step {
+  const acting = tracked.acting!
+  const { context, records, job, listed } = acting
+  const stored = records.held.get(job)
+  const seen = Object.assign(observe(acting, job, listed), { outcome })
+  const step = handOver({ ...tracked.record, claim: stored }, seen, context.terminal.nowEpochMs())
+  const { record, action } = step
+  if (!record.claim) {
+    if (stored) records.held.remove(job)
+  } else if (record.claim !== stored) records.held.put(job, { ...nameOf(acting), ...record.claim })
+  tracked.record = record
+  const text = action && logText(action)
+  if (text)
+    round.note(`job ${seen.work?.id ?? stored?.id ?? job} (${stateOf(record, seen)}): ${text}`)
+  return step
+}
+
+function outcomeOf({ kind }: Action, error: unknown): Outcome {
+  const isLasting = error instanceof CommandFailure && !passingCodes.includes(error.code)
+  return isLasting && judgingActions.includes(kind)
+    ? { kind: 'stays', reason: asDetail(error.message) }
+    : { kind: 'failed' }
+}
+
+/** Returns '' for an action that changes nothing. */
+function logText(action: Action): string {
+  switch (action.kind) {
+    case 'prepare':
+      return 'preparing copies'
+    case 'claim':
+    case 'release':
+    case 'finish':
+      return `${action.kind} of tasks ${formatRanges(action.tasks)}`
+    case 'report': {
+      const { stays, waits, withdraw } = action.update
+      const why = stays ?? waits
+      if (why !== undefined) return `stays at home: ${why}`
+      return withdraw === 'stale' ? 'its files have changed' : ''
+    }
+    default:
+      return ''
+  }
+}

@@ -1,0 +1,94 @@
+// [NATIVE-4] The placeholder of a native job: its own entry in the scheduler, held and deferred.
+
+import {
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  subtractRanges,
+  type Ranges,
+} from '../../../protocol/base/ranges.ts'
+import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { Context } from '../../base/command.ts'
+import { failure, messageOf } from '../../base/failure.ts'
+import { userName } from '../../base/user-key.ts'
+import type { HeldTasks } from '../../compat/native/native-records.ts'
+import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
+import { expiredJobs, openRecords } from '../../results/records.ts'
+import type { Placeholder } from '../placeholder.ts'
+
+export type JobName = Pick<HeldTasks, 'id' | 'array' | 'taskIndices'>
+
+export function heldJob(
+  context: Context,
+  scheduler: OwnerScheduler,
+  { id, array, taskIndices }: JobName,
+): Placeholder {
+  const { dialect, shell, signal, observeJobs } = scheduler
+  const user = userName(context.terminal)
+  const targetOf = (tasks: Ranges) => ({ id, taskIndices, tasks: array ? tasks : undefined })
+  const control = (verb: 'hold' | 'release', tasks: Ranges): Promise<string | undefined> =>
+    dialect.control(shell, { ...targetOf(tasks), verb, signal: '' }, signal)
+
+  /** Returns a function that selects those of the tasks that are in the given states. */
+  async function statesOf(tasks: Ranges): Promise<(...states: NativeRow['state'][]) => Ranges> {
+    const watched = [{ id, user, tasks, taskIndices, submittedEpochMs: 0 }]
+    const [seen] = await observeJobs(scheduler, watched, { readsHistory: false, signal })
+    return (...states) => {
+      let [left, found] = [tasks, emptyRanges]
+      for (const row of seen!.rows) {
+        const own = array && row.tasks !== '' ? commonRanges(left, taskRanges(row.tasks)) : left
+        if (states.includes(row.state)) found = addRanges(found, own)
+        left = subtractRanges(left, own)
+      }
+      return found
+    }
+  }
+
+  return {
+    observe: async (tasks) => (await statesOf(tasks))('ready', 'new'),
+    async claim(tasks) {
+      const error = await control('hold', tasks)
+      const inState = await statesOf(tasks)
+      const held = inState('held')
+      if (held.length === 0) {
+        if (error !== undefined && inState('ready', 'new').length > 0) throw unmodifiable(error)
+        return held
+      }
+      const refusal = await dialect.defer?.(shell, targetOf(held), true, signal)
+      // Such a scheduler would not let the owner release the job's dependents either [NATIVE-7].
+      if (refusal !== undefined) throw unmodifiable(refusal)
+      return held
+    },
+    async release(tasks) {
+      // A deferred task is `blocked` after a release by hand. Any change resets a task's age in Slurm.
+      const claimed = (await statesOf(tasks))('held', 'blocked')
+      if (claimed.length === 0) return
+      const stillDeferred = await dialect.defer?.(shell, targetOf(claimed), false, signal)
+      const error = (await control('release', claimed)) ?? stillDeferred
+      if (error === undefined || (await statesOf(claimed))('held', 'blocked').length === 0) return
+      throw new Error(`job ${id} is held, and cannot be released: ${error}`)
+    },
+    throttle: (tasks) =>
+      dialect.throttle!(shell, id, tasks, signal).catch((error: unknown) => {
+        // Only the failure of a command that got no response has a code.
+        throw error instanceof Error && 'code' in error ? error : unmodifiable(messageOf(error))
+      }),
+    async finish(tasks, { unsuccessful }) {
+      const finished = { ...targetOf(tasks), user, unsuccessful }
+      const dependent = await dialect.dependentOf?.(shell, finished, signal)
+      if (dependent === undefined) return dialect.settle(shell, finished, signal)
+      // [NATIVE-10] Cancelling the placeholder could delete that job, or start it wrongly.
+      const text =
+        `gridnode: job ${id} has ended at another site, but job ${dependent} still waits for ` +
+        `it; submit that job again, and cancel both with the scheduler's own command\n`
+      openRecords(context.terminal).addNotes(expiredJobs, text)
+    },
+  }
+}
+
+/** Slurm repeats the cause in the lines after the first. */
+function unmodifiable(refusal: string): Error {
+  const cause = refusal.split('\n', 1)[0]
+  return failure('not_portable', `the scheduler does not let its owner modify it: ${cause}`)
+}

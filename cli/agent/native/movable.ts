@@ -1,0 +1,43 @@
+// [NATIVE-10] [NATIVE-12] Checks in the home's scheduler that a job may still leave it.
+
+import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { failure } from '../../base/failure.ts'
+import { openNativeRecords, type TravelPlan } from '../../compat/native/native-records.ts'
+import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import type { PlannedJob } from './snapshot.ts'
+
+/** Returns the array's limit on concurrent tasks, unless that has no effect. */
+export function throttleOf({ batch }: TravelPlan): number | undefined {
+  const { array } = batch.options
+  return array?.atOnce && array.atOnce < rangesSize(array.tasks) ? array.atOnce : undefined
+}
+
+/** @throws CommandFailure `not_portable` */
+export async function requireMovable(job: PlannedJob, scheduler: OwnerScheduler): Promise<void> {
+  const { work, plan } = job
+  const { dialect, shell, signal } = scheduler
+  if (await isChanged(job, scheduler)) {
+    throw failure('not_portable', 'it was changed in the scheduler after its submission')
+  }
+  if (throttleOf(plan) !== undefined && !dialect.throttle) {
+    throw failure('not_portable', 'the array limits its concurrent tasks')
+  }
+  if (work.array && dialect.whyArraysStay) throw failure('not_portable', dialect.whyArraysStay)
+  const dependent = await dialect.dependentOf?.(shell, work, signal)
+  if (dependent === undefined) return
+  const why = 'and the scheduler would not learn the outcome from another site'
+  throw failure('not_portable', `job ${dependent} depends on it, ${why}`)
+}
+
+/** gridnode's commands mark a job that they change. The scheduler's own do not. */
+async function isChanged(
+  { context, work }: PlannedJob,
+  { dialect, shell, signal }: OwnerScheduler,
+): Promise<boolean> {
+  const { jobs, settings } = openNativeRecords(context)
+  if (jobs.get(work.job)?.isChanged) return true
+  const current = [...new Set(await dialect.settings?.(shell, work, signal))]
+  const first = settings.get(work.job)
+  if (!first && current.length > 0) settings.put(work.job, current)
+  return first !== undefined && current.some((one) => !first.includes(one))
+}

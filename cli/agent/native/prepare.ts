@@ -1,0 +1,71 @@
+// [NATIVE-12] Takes the snapshots of a user's jobs side by side, and asks for their first copies.
+//
+// Invariant: a small job never waits for a large one.
+
+import type { Outcome } from '../../../protocol/agent/hand-over-types.ts'
+import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { SiteClient } from '../../base/client.ts'
+import type { Context } from '../../base/command.ts'
+import { asDetail, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import { requireMovable } from './movable.ts'
+import { quoteJob } from './quote.ts'
+import { storeSnapshot, uploadJob, type PlannedJob } from './snapshot.ts'
+
+export interface Preparation {
+  readonly scheduler: OwnerScheduler
+  /** Ends the upload. */
+  readonly signal: AbortSignal
+  ask(notes: NonNullable<NativeUpdate['copy']>): Promise<void>
+}
+
+/** Each lane takes two jobs at a time, because the login node is shared. */
+const jobsPerLane = 2
+const smallBytesMax = 64 * 2 ** 20
+
+export function openPreparer(): (job: PlannedJob, preparation: Preparation) => Promise<Outcome> {
+  const [quotes, small, large] = [openLane(), openLane(), openLane()]
+  return async (planned, { scheduler, signal, ask }) => {
+    const job = { ...planned, context: withSignal(planned.context, signal) }
+    const verdict = await quotes(signal, async () => {
+      await requireMovable(job, scheduler)
+      return quoteJob(job)
+    })
+    if (verdict.kind === 'waits')
+      return { ...verdict, reason: verdict.reason && asDetail(verdict.reason) }
+    const lane = verdict.newBytes > smallBytesMax ? large : small
+    const { notes } = await storeSnapshot(job, await lane(signal, () => uploadJob(job)))
+    await ask(notes)
+    return { kind: 'done' }
+  }
+}
+
+function openLane() {
+  let active = 0
+  const waiting: (() => void)[] = []
+  return async <Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> => {
+    while (active >= jobsPerLane && !signal.aborted) {
+      await new Promise<void>((resume) => {
+        waiting.push(resume)
+        signal.addEventListener('abort', () => resume(), { once: true })
+      })
+    }
+    signal.throwIfAborted()
+    active++
+    try {
+      return await work()
+    } finally {
+      active--
+      for (const resume of waiting.splice(0)) resume()
+    }
+  }
+}
+
+/** Packing streams into the upload, so it ends with the next request. */
+function withSignal(context: Context, signal: AbortSignal): Context {
+  const client = context.client()
+  const call = async (route: never, args?: object): Promise<unknown> => {
+    signal.throwIfAborted()
+    return (client.call as typeof call)(route, { ...args, signal })
+  }
+  return { ...context, client: () => ({ ...client, call }) as SiteClient }
+}

@@ -1,0 +1,99 @@
+// [NATIVE-12] Asks the other sites whether a job is worth a snapshot, before any of its files is read.
+
+import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
+import { toHex } from '../../../protocol/base/crypto.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
+import { formatBytes, formatDuration } from '../../../protocol/base/units.ts'
+import { arrivesLate } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { largeBytesMin } from '../../../protocol/rules/market/locality/staged.ts'
+import { failure, hasCode } from '../../base/failure.ts'
+import { openUser } from '../../base/user-key.ts'
+import { constraintsOf } from '../../submit/constraints.ts'
+import { totalBytes } from '../../submit/inputs.ts'
+import { jobDocument } from '../../submit/job-request.ts'
+import { preflight } from '../../submit/preflight.ts'
+import { sendLayers } from '../../submit/share/send-layers.ts'
+import { asSubmitted, planJob, type PlannedJob } from './snapshot.ts'
+
+type Sites = QuoteResponse['sites']
+
+export type Verdict =
+  /** `newBytes` estimates what the snapshot has to read. */
+  | { readonly kind: 'useful'; readonly newBytes: number }
+  | { readonly kind: 'waits'; readonly reason?: string }
+
+/** These refusals pass by themselves, so they are no reason to show to the owner. */
+const passingReasons = ['busy', 'too_many_bids', 'scheduler_unknown']
+
+/** @throws CommandFailure if the job cannot run at another site */
+export async function quoteJob(job: PlannedJob): Promise<Verdict> {
+  const { work, plan } = job
+  const { context, batch } = asSubmitted(job)
+  const { terminal } = context
+  const planned = await planJob(job)
+  const { options, roots, archives, unpackedBytes } = await sendLayers(context, planned)
+  const newBytes = planned.draft.selection.bytes + unpackedBytes
+  const sizeBytes = newBytes + totalBytes(archives)
+  const user = openUser(terminal)
+  const draft = jobDocument({
+    options,
+    fallbackName: batch.fallbackName,
+    script: '',
+    args: [],
+    inputs: { treeHash: '', sizeBytes },
+    user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
+    nonce: '00'.repeat(16),
+    env: terminal.env,
+    dialect: batch.dialect,
+    ...(!batch.hasNoDirectory && { seenAt: planned.share.root, roots }),
+  })
+  const { document } = await preflight(context, draft, options)
+  const body = {
+    job: unshape({ ...document, environment: [], tasks: work.ready }),
+    wishes: unshape(constraintsOf(options, terminal.nowEpochMs()) ?? {}),
+  }
+  const client = context.client()
+  const quote = await client.call('POST /v1/quotes', { body }).catch((error: unknown) => {
+    if (!hasCode(error, 'busy')) throw error
+  })
+  // A burst of jobs exceeds the limit on quotes, and a small snapshot costs no more than a quote.
+  if (!quote) return newBytes < largeBytesMin ? { kind: 'useful', newBytes } : { kind: 'waits' }
+  const { site: home } = await client.call('GET /v1/info')
+  const others = quote.sites.filter(({ site }) => site !== home)
+  const bids = others.filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
+  if (bids.length === 0) {
+    // The owner's own requirement may refer to free cores or prices, which change.
+    const mayChange = !!plan.batch.options.requirements?.length || !!quote.unnamed
+    return withoutBids(others, mayChange)
+  }
+  // A host may have the layers that were packed before. The round knows that, and decides again.
+  const seconds = Math.min(...bids.map(({ transferSeconds = 0 }) => transferSeconds))
+  const ownSeconds = Math.floor((seconds * newBytes) / Math.max(1, sizeBytes))
+  if (!arrivesLate(work, ownSeconds, terminal.nowEpochMs())) return { kind: 'useful', newBytes }
+  const transfer = `${formatBytes(newBytes)} would take ${formatDuration(ownSeconds)} to transfer`
+  return { kind: 'waits', reason: `its ${transfer}, and it is expected to start here before that` }
+}
+
+function withoutBids(others: Sites, mayChange: boolean): Verdict {
+  const isPassing = ({ verdict, reason = '' }: Sites[number]): boolean =>
+    verdict === 'silent' || passingReasons.includes(reason)
+  if (others.length === 0 || others.some(isPassing)) return { kind: 'waits' }
+  const reason = `no other site can run it${siteDetails(others)}`
+  const lacksSoftware = others.every(
+    (one) => one.verdict === 'unfit' && one.reason === 'requirements',
+  )
+  if (lacksSoftware && !mayChange) throw failure('not_portable', reason)
+  return { kind: 'waits', reason }
+}
+
+/** Returns the responses of the first sites in parentheses, or '' if there is none. */
+export function siteDetails(sites: Sites): string {
+  const details = sites.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
+  return details.length === 0 ? '' : ` (${details.join('; ')})`
+}
+
+export function freeSlots({ sites }: QuoteResponse): number {
+  return sites
+    .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
+    .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
+}
