@@ -16,6 +16,8 @@ export interface Round {
 
 export interface Duty {
   readonly name: string
+  /** Rounds are expensive, so they are 250 ms to 1 s apart while the jobs keep changing. */
+  readonly isPaced?: true
   /** Whether the agent must keep running for this duty. */
   isNeeded(): boolean
   /** A round follows each change of these jobs at the daemon, and each change of this list. */

@@ -4,88 +4,39 @@
 // stores its record before it checks for the agent, and the agent checks for records again after
 // it releases its lock.
 
-import type { BatchRow } from '../../protocol/api/batch.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, exitCodes } from '../base/failure.ts'
-import { openFileFollower } from '../results/early/follow-files.ts'
-import { followRoundMs, openFollower, type Follower } from '../results/follow-streams.ts'
-import { repeatOnChanges } from '../results/job-changes.ts'
-import { copyBackOpen } from '../results/open-jobs.ts'
-import { openRecords, type Records } from '../results/records.ts'
-import { rescanDue } from '../results/rescan.ts'
-import { checkCompanion } from './missed-files/check.ts'
+import { exitCodes, messageOf } from '../base/failure.ts'
+import { openRecords } from '../results/records.ts'
+import type { Duty } from './duty.ts'
+import { runDuties, type Reporter } from './loop.ts'
 import { nativeCompanion } from './native/tend-jobs.ts'
+import { resultDuties } from './result-duties.ts'
 
-/** Interval between checks for job directories that are due for a rescan. */
-const rescanPollMs = 200
-
-/** Further work of the helper. */
 export interface Companion {
   isNeeded(): boolean
-  /** Receives the jobs whose copy-back is not complete. */
-  track?(rows: readonly BatchRow[]): void
   run(signal: AbortSignal): Promise<void>
 }
 
-/** Runs the helper until all jobs submitted to this daemon have been copied back. */
+/** Runs the agent until no job that was submitted to this daemon needs it. */
 export async function runAgent(context: Context): Promise<number> {
-  const companions = [nativeCompanion(context), checkCompanion(context)]
-  const { terminal, directory } = context
-  const records = openRecords(terminal)
-  const jobs = (): string[] =>
-    records.open().flatMap(({ job, node }) => (node === directory ? job : []))
-  const isNeeded = (): boolean => companions.some((one) => one.isNeeded())
-  const isOpen = (): boolean => isNeeded() || jobs().length > 0
-  while (isOpen()) {
-    const release = await records.helperLock(directory)
-    if (!release) return exitCodes.done
-    const stop = new AbortController()
-    context.client().awaitJob(stop.signal)
-    const late = listLateFiles(context, records, stop.signal)
-    const followers = [openFollower(context, records), openFileFollower(context, records)]
-    const following = followers.map((one) => follow(context, one, stop.signal))
-    const track: Follower['track'] = (rows) =>
-      [...followers, ...companions].forEach((one) => one.track?.(rows))
-    const accompanying = Promise.all(companions.map((one) => one.run(stop.signal)))
-    try {
-      await repeatOnChanges(context, {
-        jobs,
-        version: () => `${isNeeded()} ${records.openIds().join()}`,
-        round: async () => (isOpen() ? copyBackOpen(context, records, track) : undefined),
-      })
-    } finally {
-      stop.abort()
-      await Promise.all([late, ...following, accompanying])
-      release()
-    }
+  const records = openRecords(context.terminal)
+  const note = (text: string): void => void context.terminal.err.write(`${text}\n`)
+  const reporter: Reporter = {
+    note,
+    failed: (subject, error) => note(`${subject}: ${messageOf(error)}`),
+    succeeded() {},
+  }
+  const duties = [...resultDuties(context, records), ...nativeDuties(context)]
+  while (duties.some((duty) => duty.isNeeded())) {
+    const release = await records.helperLock(context.directory)
+    if (!release) break
+    await runDuties(context, duties, { reporter }).finally(release)
   }
   return exitCodes.done
 }
 
-async function follow(
-  { terminal }: Context,
-  follower: Follower,
-  signal: AbortSignal,
-): Promise<void> {
-  while (!signal.aborted) {
-    await follower.poll(signal)
-    await terminal.sleep(followRoundMs)
-  }
-}
-
-/** Rescans job directories concurrently with the copy-back, which may be slow. */
-async function listLateFiles(
-  context: Context,
-  records: Records,
-  signal: AbortSignal,
-): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      await rescanDue(context, records)
-    } catch (error) {
-      // If the directory is unreadable now, the job still starts after its delay.
-      if (!(error instanceof CommandFailure)) throw error
-    }
-    await context.terminal.sleep(rescanPollMs)
-  }
+function nativeDuties(context: Context): Duty[] {
+  const companion = nativeCompanion(context)
+  const round: Duty['round'] = ({ signal }) => companion.run(signal).then(() => 0)
+  return [{ name: 'native jobs', isNeeded: companion.isNeeded, jobs: () => [], round }]
 }

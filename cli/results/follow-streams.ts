@@ -27,6 +27,8 @@ export interface Follower {
   track(rows: readonly BatchRow[]): void
   /** Creates the files of tasks that have started, and polls the tasks that are due. */
   poll(signal?: AbortSignal): Promise<void>
+  /** Returns the time at which `poll` has work, or Infinity. */
+  dueEpochMs(): number
 }
 
 interface Followed {
@@ -36,8 +38,8 @@ interface Followed {
   pauseMs: number
 }
 
-/** The interval at which `poll` is to be called. */
-export const followRoundMs = 500
+/** The shortest interval between two polls. */
+const roundMs = 500
 const createdPerRound = 250
 const polledPerRound = 8
 /** The pause of a task grows while it writes nothing. */
@@ -49,6 +51,7 @@ const requestMsMax = 10_000
 export function openFollower(context: Context, records: Records): Follower {
   const { terminal } = context
   let followed = new Map<string, Followed>()
+  let nextEpochMs = 0
   const visit = async (task: Followed, signal: AbortSignal | undefined): Promise<void> => {
     let hasGrown = false
     for (const file of outputFilesOf(task.one)) {
@@ -88,6 +91,7 @@ export function openFollower(context: Context, records: Records): Follower {
       }
       followed = running
     },
+    dueEpochMs: () => Math.max(nextEpochMs, earliest(followed.values())),
     async poll(signal) {
       const all = [...followed.values()]
       for (const task of all.filter(({ isStarted }) => !isStarted).slice(0, createdPerRound)) {
@@ -97,8 +101,13 @@ export function openFollower(context: Context, records: Records): Follower {
         .filter(({ isStarted, dueEpochMs }) => isStarted && dueEpochMs <= terminal.nowEpochMs())
         .toSorted((a, b) => a.dueEpochMs - b.dueEpochMs)
       await Promise.all(due.slice(0, polledPerRound).map((task) => visit(task, signal)))
+      nextEpochMs = terminal.nowEpochMs() + roundMs
     },
   }
+}
+
+export function earliest(all: Iterable<{ readonly dueEpochMs: number }>): number {
+  return [...all].reduce((first, { dueEpochMs }) => Math.min(first, dueEpochMs), Infinity)
 }
 
 interface Source {

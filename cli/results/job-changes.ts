@@ -1,75 +1,64 @@
-// Tells the helper when the next round of copy-back is due: when one of its jobs changes at the
-// daemon, or the set of its jobs changes here. It polls a daemon that cannot report changes.
+// Waits until jobs change at the daemon. It polls a daemon that cannot report changes.
 //
-// Invariant: the position in the daemon's changes is taken before a round, so a change during the
-// round starts another.
+// Invariant: no change is missed. The first call returns at once, and each later one reports what
+// has changed since the previous response.
 
 import type { Context } from '../base/command.ts'
-import { CommandFailure, hasCode } from '../base/failure.ts'
+import { hasCode } from '../base/failure.ts'
 import { idsMax } from './open-jobs.ts'
 
-interface Round {
-  readonly hasProgress: boolean
-  /** Whether results wait for something that the daemon does not report, such as a lock. */
-  readonly needsRetry: boolean
-}
+/** Resolves to the jobs that have changed, possibly none, or to undefined if any may have. */
+export type NextChange = (
+  jobs: readonly string[],
+  signal?: AbortSignal,
+) => Promise<readonly string[] | undefined>
 
-interface Work {
-  /** The jobs to watch. */
-  jobs(): readonly string[]
-  /** Is cheap, and changes whenever `jobs` or the need for the helper does. */
-  version(): string
-  /** Returns undefined if nothing is left to do. */
-  round(): Promise<Round | undefined>
-}
-
-/** The intervals of polling. The first also bounds the pause between the rounds of a busy job. */
-const [firstMs, lastMs] = [1_000, 5_000]
-const pauseMsMin = 250
-const versionPollMs = 250
+const pollMs = 1_000
 /** Shorter than the idle timeout of common proxies. */
 const waitSeconds = 25
 
-export async function repeatOnChanges(context: Context, work: Work): Promise<void> {
-  const { terminal } = context
+/** @param agent the user, if the caller is their agent */
+export function openChanges(context: Context, agent?: string): NextChange {
   let since: string | undefined
-  let isSupported = true
-  /** Returns false if the daemon has not responded to the request. */
-  const awaitChange = async (version: string): Promise<boolean> => {
-    const jobs = work.jobs()
-    if (!isSupported || jobs.length > idsMax) return false
-    const stop = new AbortController()
-    const { signal } = stop
-    const query = { ...(jobs.length > 0 && { jobs: jobs.join(',') }), since, wait: waitSeconds }
-    const atDaemon = async (): Promise<void> => {
-      since = (await context.client().call('GET /v1/batch/changes', { query, signal })).at
+  let hasRoute = true
+  return async function next(jobs, signal) {
+    const fits = jobs.length <= idsMax
+    if (!hasRoute || (!fits && agent === undefined)) {
+      return void (await context.terminal.sleep(pollMs, signal))
     }
-    const here = async (): Promise<void> => {
-      do await terminal.sleep(versionPollMs, signal)
-      while (!signal.aborted && work.version() === version)
-    }
+    const named = fits && jobs.length > 0 ? jobs.join(',') : undefined
+    const query = { jobs: named, agent, since, wait: waitSeconds }
     try {
-      await Promise.race([atDaemon(), here()])
-      return true
+      const response = await context.client().call('GET /v1/batch/changes', { query, signal })
+      since = response.at
+      return response.jobs
     } catch (error) {
-      if (!(error instanceof CommandFailure) || hasCode(error, 'unreachable')) throw error
-      // Version 0.4.0 lacks the route.
-      isSupported = !hasCode(error, 'not_found')
-      return false
-    } finally {
-      stop.abort()
+      // Version 0.4.0 lacks the route, and 0.5.0 the parameter.
+      if (hasCode(error, 'not_found')) hasRoute = false
+      else if (hasCode(error, 'malformed') && agent !== undefined) agent = undefined
+      else throw error
+      return undefined
     }
   }
-  // Without a position, the daemon responds at once.
-  await awaitChange(work.version())
-  for (let pollMs = firstMs; ; pollMs = Math.min(lastMs, pollMs * 1.2)) {
-    const [version, startedEpochMs] = [work.version(), terminal.nowEpochMs()]
-    const round = await work.round()
-    if (!round) return
-    if (round.hasProgress) pollMs = firstMs
-    const roundMs = terminal.nowEpochMs() - startedEpochMs
-    const pauseMs = Math.min(firstMs, Math.max(pauseMsMin, 4 * roundMs))
-    await terminal.sleep(pauseMs)
-    if (round.needsRetry || !(await awaitChange(version))) await terminal.sleep(pollMs - pauseMs)
+}
+
+interface Work {
+  jobs(): readonly string[]
+  /** Changes whenever `jobs` does. */
+  version(): string
+  /** Returns undefined if nothing is left to do. */
+  round(): Promise<unknown>
+}
+
+/** Runs the rounds of overflow's agent. */
+export async function repeatOnChanges(context: Context, work: Work): Promise<void> {
+  const next = openChanges(context)
+  for (let version = work.version(); await work.round(); version = work.version()) {
+    await context.terminal.sleep(pollMs / 4)
+    const stop = new AbortController()
+    const here = async (): Promise<void> => {
+      while (work.version() === version) await context.terminal.sleep(pollMs / 4, stop.signal)
+    }
+    await Promise.race([next(work.jobs(), stop.signal), here()]).finally(() => stop.abort())
   }
 }

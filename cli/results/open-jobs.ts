@@ -6,7 +6,6 @@ import { rangesOf, subtractRanges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
 import { printable } from '../base/output.ts'
 import { taskRanges } from '../jobs/task-rows.ts'
-import { copyBack } from './copy-back.ts'
 import { expiredJobs, type JobRecord, type Records } from './records.ts'
 import { appendToErrorFile } from './report-outcome.ts'
 import { rowOfRecord } from './stream-files.ts'
@@ -14,22 +13,6 @@ import { rowOfRecord } from './stream-files.ts'
 export const idsMax = 1_000
 /** Minimum age of a job to count as purged. A newer one may not have reached the daemon yet. */
 const purgedAgeMs = 3_600_000
-
-/** Copies back the outstanding results of all jobs. */
-export async function copyBackOpen(
-  context: Context,
-  records: Records,
-  onRows: (rows: readonly BatchRow[]) => void,
-): Promise<{ readonly hasProgress: boolean; readonly needsRetry: boolean }> {
-  const before = JSON.stringify(records.open())
-  const rows = await withOpen(context, records, [])
-  onRows(rows)
-  const outcome = await copyBack(context, records, rows)
-  return {
-    hasProgress: JSON.stringify(records.open()) !== before,
-    needsRetry: outcome !== 'copied',
-  }
-}
 
 /** Adds the jobs whose copy-back is not complete, querying them by id. */
 export async function withOpen(

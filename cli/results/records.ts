@@ -157,6 +157,8 @@ export interface Records {
   /** Returns undefined if the job's directory cannot be rescanned. */
   rescanOf(job: string): PendingRescan | undefined
   pendingRescans(node: string): readonly PendingRescan[]
+  /** Lists the jobs of `pendingRescans`, for all daemons, without reading their records. */
+  rescanIds(): readonly string[]
   awaitsRescan(job: string): boolean
   finishRescan(job: string): void
   /** See cancelled-jobs.ts. */
@@ -303,6 +305,7 @@ export function openRecords(terminal: Terminal): Records {
         .flatMap((job) => read<PendingRescan>(join(rescanDirectory, job)) ?? [])
         .filter((rescan) => rescan.node === node)
         .filter(({ loginNode = loginNodeId() }) => loginNode === loginNodeId()),
+    rescanIds: () => readdirSync(rescanDirectory),
     awaitsRescan: (job) => existsSync(join(rescanDirectory, job)),
     finishRescan: (job) => rmSync(join(rescanDirectory, job), { force: true }),
     markOverdue(job, added, epochMs) {

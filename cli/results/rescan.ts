@@ -27,7 +27,7 @@ const rescanDelayMsMax = 2_000
 export const startDelayMs = 10_000
 /** A job with `afterJobs` would lack their files, so it does not start without its rescan. */
 export const afterJobsDelayMs = 365 * 86_400_000
-const parentsPollMs = 2_000
+export const parentsPollMs = 2_000
 const concurrentRequests = 8
 const staleText = 'does not see the changes to its directory since it was sent'
 

@@ -1,5 +1,5 @@
 // Long polling for the console: reports which jobs have changed since a page's last request, so
-// that the page reloads only those. The copy-back process waits here for changes of its jobs.
+// that the page reloads only those. A user's agent waits here for changes of its jobs.
 
 import type { ChangedJobs, ChangesResponse } from '../../protocol/api/console.ts'
 import type { JobId } from '../../protocol/base/ids.ts'
@@ -63,7 +63,7 @@ export async function nextChanges(
   return { at: changeCursor(parts), ...(jobs && { jobs }) }
 }
 
-/** Waits until one of `jobs` has changed after `since`, and returns the new position. */
+/** Waits until one of `jobs`, or without them any visible job, has changed after `since`. */
 export async function nextChangeOf(
   parts: Pick<Parts, 'watchers' | 'info'>,
   {
@@ -72,20 +72,23 @@ export async function nextChangeOf(
     isVisible,
     waitSeconds,
   }: {
-    readonly jobs: readonly JobId[]
+    readonly jobs: readonly JobId[] | undefined
     readonly since: string | undefined
     isVisible(job: JobId): boolean
     readonly waitSeconds: number
   },
   signal: AbortSignal,
-): Promise<string> {
+): Promise<{ readonly at: string; readonly jobs?: readonly JobId[] }> {
   const missed = changedAfter(parts, since)
-  if (missed && !signal.aborted && !missed.some((job) => jobs.includes(job) && isVisible(job))) {
+  if (!missed) return { at: changeCursor(parts) }
+  const changed = new Set(missed.filter((job) => (!jobs || jobs.includes(job)) && isVisible(job)))
+  if (changed.size === 0 && !signal.aborted) {
     const { promise, resolve } = Promise.withResolvers<void>()
     const finish = (): void => resolve()
-    const stops = jobs.map((job) =>
-      parts.watchers.watch(job, (progress) => void (!progress && isVisible(job) && finish())),
-    )
+    const onChange = (job: JobId): void => void (isVisible(job) && changed.add(job) && finish())
+    const stops = jobs?.map((job) =>
+      parts.watchers.watch(job, (progress) => void (progress || onChange(job))),
+    ) ?? [parts.watchers.watchAll(onChange)]
     const timer = systemClock.after(waitSeconds * 1_000, finish)
     signal.addEventListener('abort', finish)
     await promise
@@ -93,7 +96,7 @@ export async function nextChangeOf(
     signal.removeEventListener('abort', finish)
     for (const stop of stops) stop()
   }
-  return changeCursor(parts)
+  return { at: changeCursor(parts), jobs: [...changed] }
 }
 
 /** Returns undefined if the position is not of this run of the daemon, or is too old. */

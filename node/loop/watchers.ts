@@ -24,6 +24,7 @@ export interface Watchers {
   publish(job: JobId, event: JobEvent): void
   /** Calls `wake` on each change. Returns a function that unsubscribes. */
   watch(job: JobId, wake: (event?: JobEvent) => void): () => void
+  watchAll(wake: (job: JobId) => void): () => void
   /** Returns the number of job changes since the daemon started. */
   changes(): number
   /**
@@ -44,7 +45,7 @@ const latestMax = 256
 export function openWatchers(): Watchers {
   const pending = new Map<string, (response: MachineResponse) => void>()
   const watching = new Map<JobId, Set<(event?: JobEvent) => void>>()
-  const waiting = new Set<() => void>()
+  const waiting = new Set<(job: JobId) => void>()
   let next = 1
   let changes = 0
   /** The number of each job's last change, in ascending order. */
@@ -97,11 +98,15 @@ export function openWatchers(): Watchers {
         latest.delete(oldest)
         evictedUpTo = at
       }
-      for (const done of waiting) done()
+      for (const done of waiting) done(job)
       for (const wake of watching.get(job) ?? []) wake()
     },
     publish(job, event) {
       for (const wake of watching.get(job) ?? []) wake(event)
+    },
+    watchAll(wake) {
+      waiting.add(wake)
+      return () => void waiting.delete(wake)
     },
     watch(job, wake) {
       const all = watching.get(job) ?? new Set()

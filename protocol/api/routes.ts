@@ -278,8 +278,9 @@ export interface Routes {
     response: readonly JobSummary[]
   }
   'GET /v1/batch/changes': {
-    query: { jobs?: List; since?: string; wait?: number }
-    response: { readonly at: string }
+    query: { jobs?: List; agent?: string; since?: string; wait?: number }
+    /** `jobs` have changed. It is absent if they cannot be listed, and up to version 0.5.0. */
+    response: { readonly at: string; readonly jobs?: readonly string[] }
   }
   'GET /v1/batch': {
     query: {

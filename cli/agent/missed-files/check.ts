@@ -1,4 +1,4 @@
-// [MISS-2] Checks the lookups of the user's tasks, from the background process, and has a task run
+// [MISS-2] Checks the lookups of the user's tasks, from the agent, and has a task run
 // again if it lacked a file.
 
 import type { BatchRow, TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
@@ -10,13 +10,15 @@ import { CommandFailure, isUnreachable } from '../../base/failure.ts'
 import { rememberMisses } from '../../compat/missed-files/memory.ts'
 import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
+import { earliest } from '../../results/follow-streams.ts'
 import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
 import { openOutdated } from '../../results/misses/outdated-files.ts'
 import { expiredJobs, openRecords, type JobRecord } from '../../results/records.ts'
 import { markDiscardedRun, outputFilesOf } from '../../results/write-streams.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
-import type { Companion } from '../run-agent.ts'
+import type { Round } from '../duty.ts'
+import type { TaskWork } from '../result-duties.ts'
 import { sendMissed } from './repair.ts'
 
 interface Watch {
@@ -49,20 +51,23 @@ const failuresMax = 2
 /** The daemon waits 30 s for the check of a job without a home, but an upload can take longer. */
 const delayNoticeMs = 5_000
 
-export function checkCompanion(context: Context): Companion {
+/** The notice of a delay is separate work, because it is due while a check is still running. */
+export function openChecks(context: Context): Record<'checks' | 'delays', TaskWork> {
   const { terminal } = context
   const records = openRecords(terminal)
   let watches = new Map<string, Watch>()
   const repairs = new Map<string, TreeListing>()
   const discarded = new Map<string, Watch>()
+  let [nextEpochMs, noticeEpochMs] = [0, 0]
   // While a run is still followed, its output would be written again after the mark.
-  const markEnded = (): void => {
+  const markEnded = async (): Promise<void> => {
     for (const [key, { row, task }] of discarded) {
       const record = !watches.has(key) && discarded.delete(key) && records.get(row.job)
-      if (record) void markDiscardedRun(records, { record, row, task }).catch(() => undefined)
+      if (record) await markDiscardedRun(records, { record, row, task })
     }
   }
   const announceDelay = async (): Promise<void> => {
+    noticeEpochMs = terminal.nowEpochMs() + delayNoticeMs
     const lateEpochMs = terminal.nowEpochMs() - delayNoticeMs
     const late = [...watches.values()].filter(
       (one) => one.isFinished && one.dueEpochMs <= lateEpochMs,
@@ -70,7 +75,8 @@ export function checkCompanion(context: Context): Companion {
     for (const [job, task] of new Map(late.map(({ row, task: one }) => [row.job, one])))
       await updateNative(context, job, { checked: { task, is_delayed: 1 } }).catch(unlessRefused)
   }
-  const round = async (): Promise<void> => {
+  const poll = async (round: Round): Promise<void> => {
+    await markEnded()
     const now = terminal.nowEpochMs()
     const due = [...watches]
       .filter(([, { dueEpochMs }]) => dueEpochMs <= now)
@@ -83,20 +89,34 @@ export function checkCompanion(context: Context): Companion {
       const { job } = watch.row
       if (!jobs.has(job)) jobs.set(job, recordedJob(context, job, repairs))
       // A failure is retried, until the daemon stops waiting for the check.
-      const outcome = await check(context, watch, jobs.get(job)).catch(() => 'failed' as const)
+      const subject = 'checking for missed files'
+      const outcome = await check(context, watch, jobs.get(job)).then(
+        (found) => (round.succeeded(subject), found),
+        (error: unknown) => (round.failed(subject, error), 'failed' as const),
+      )
       const isSuspect = outcome === 'suspect' || outcome === 'failed'
       const failures = outcome === 'failed' ? (watch.failures ?? 0) + 1 : 0
       if (outcome === 'repeated') discarded.set(key, watch)
-      markEnded()
       const isSettled = outcome === 'repeated' || outcome === 'refused'
       const grownMs = isSettled ? pauseMsMax : Math.min(pauseMsMax, 2 * watch.pauseMs)
       const pauseMs = isSuspect ? pauseMsMin : grownMs
       const dueEpochMs = terminal.nowEpochMs() + pauseMs
       if (watches.has(key)) watches.set(key, { ...watch, isSuspect, failures, pauseMs, dueEpochMs })
     }
+    await markEnded()
+    nextEpochMs = terminal.nowEpochMs() + roundMs
   }
-  return {
-    isNeeded: () => false,
+  const finished = () => [...watches.values()].filter(({ isFinished }) => isFinished)
+  const delays: TaskWork = {
+    dueEpochMs: () => Math.max(noticeEpochMs, earliest(finished()) + delayNoticeMs),
+    poll: announceDelay,
+  }
+  const checks: TaskWork = {
+    poll,
+    dueEpochMs: () =>
+      [...discarded.keys()].some((key) => !watches.has(key))
+        ? 0
+        : Math.max(nextEpochMs, earliest(watches.values())),
     track(rows) {
       const now = terminal.nowEpochMs()
       const all = rows.flatMap((row) => {
@@ -116,20 +136,11 @@ export function checkCompanion(context: Context): Companion {
         })
       })
       watches = new Map(all)
-      markEnded()
       for (const job of repairs.keys())
         if (!rows.some((row) => row.job === job)) repairs.delete(job)
     },
-    async run(signal) {
-      const repeat = async (step: () => Promise<void>, pauseMs: number): Promise<void> => {
-        while (!signal.aborted) {
-          await step().catch(() => undefined)
-          await terminal.sleep(pauseMs, signal).catch(() => undefined)
-        }
-      }
-      await Promise.all([repeat(round, roundMs), repeat(announceDelay, delayNoticeMs)])
-    },
   }
+  return { checks, delays }
 }
 
 function recordedJob(

@@ -17,7 +17,7 @@ import { attempt, resolveLinks } from '../../submit/local-paths.ts'
 import { examine, readEarlyState, type EarlyFile } from '../../submit/share/early-copies.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import { protectionOf } from '../../submit/share/share.ts'
-import type { Follower } from '../follow-streams.ts'
+import { earliest, type Follower } from '../follow-streams.ts'
 import { openOutputNames } from '../output-names.ts'
 import type { JobRecord, Records } from '../records.ts'
 import { localPath } from '../result-paths.ts'
@@ -88,6 +88,7 @@ export function openFileFollower(context: Context, records: Records): Follower {
       }
       followed = new Map([...all, ...added].slice(0, tasksMax))
     },
+    dueEpochMs: () => Math.max(nextEpochMs, earliest(followed.values())),
     async poll(signal) {
       const [task] = [...followed.values()].toSorted((a, b) => a.dueEpochMs - b.dueEpochMs)
       if (!task || terminal.nowEpochMs() < Math.max(task.dueEpochMs, nextEpochMs)) return

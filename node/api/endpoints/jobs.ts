@@ -392,14 +392,17 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none', remote: 'read' },
     query({
       jobs: jobIds,
+      agent: stringParam,
       since: stringParam,
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     }),
-    async (node, { jobs = [], since, wait }, caller) => {
+    async (node, { jobs, agent, since, wait }, caller) => {
       const reader = readerOf(node, caller)
-      const isVisible = (job: JobId): boolean => maySee(node.tables, job, reader, 'summary')
-      const request = { jobs: jobs as JobId[], since, isVisible, waitSeconds: wait }
-      return ok({ at: await nextChangeOf(node, request, caller.signal) })
+      const isVisible = (job: JobId): boolean =>
+        (jobs !== undefined || get(node.tables, 'jobs', job)?.user === (agent ?? null)) &&
+        maySee(node.tables, job, reader, 'summary')
+      const request = { jobs: jobs as JobId[] | undefined, since, isVisible, waitSeconds: wait }
+      return ok(await nextChangeOf(node, request, caller.signal))
     },
   ),
 

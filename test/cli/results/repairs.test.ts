@@ -1,7 +1,6 @@
 // Tests what a job gets because of the files that a task has missed, and how long that may take.
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
-import { checkCompanion } from '../../../cli/agent/missed-files/check.ts'
+import { openChecks } from '../../../cli/agent/missed-files/check.ts'
 import type { Context } from '../../../cli/base/command.ts'
 import { rememberMisses, scriptKey } from '../../../cli/compat/missed-files/memory.ts'
 import { assert, suite, type Context as TestContext } from '../../harness.ts'
@@ -47,22 +46,26 @@ t('[MISS-5] a host cannot ask for the large files beside a program', async (ctx)
 })
 
 t('[MISS-2] while one check takes long, the daemon is asked to wait for every job', async (ctx) => {
-  const [stop, delayed] = [new AbortController(), new Set<string>()]
+  const delayed = new Set<string>()
   const { promise: slow, resolve: finish } = Promise.withResolvers<void>()
   let nowEpochMs = 0
   const call = async (_: string, { id, body }: { id: string; body: { checked: object } }) => {
     if (!('is_delayed' in body.checked)) return slow
-    if (delayed.add(id).size === 2) stop.abort()
+    delayed.add(id)
   }
-  const sleep = async (ms: number): Promise<void> => {
-    await nextTurn()
-    if ((nowEpochMs += ms) >= 30_000) stop.abort()
-  }
-  stop.signal.addEventListener('abort', () => finish())
-  const terminal = { env: { HOME: ctx.tmp() }, nowEpochMs: () => nowEpochMs, sleep }
-  const companion = checkCompanion({ terminal, client: () => ({ call }) } as unknown as Context)
+  const terminal = { env: { HOME: ctx.tmp() }, nowEpochMs: () => nowEpochMs }
+  const { checks, delays } = openChecks({
+    terminal,
+    client: () => ({ call }),
+  } as unknown as Context)
+  const round = { succeeded() {} } as never
   const taskRows = [{ task: 0, state: 'returning' }]
-  companion.track!(['a', 'b'].map((job) => ({ job, unchecked: '0', taskRows }) as never))
-  await companion.run(stop.signal)
+  checks.track!(['a', 'b'].map((job) => ({ job, unchecked: '0', taskRows }) as never))
+  const checking = checks.poll(round)
+  nowEpochMs = delays.dueEpochMs()
+  assert.ok(nowEpochMs < 30_000)
+  await delays.poll(round)
+  finish()
+  await checking
   assert.equal([...delayed], ['a', 'b'])
 })

@@ -62,7 +62,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'PUT /v1/jobs/:id/native': 'Records that tasks leave the scheduler or return, or responds to a request.',
   'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
-  'GET /v1/batch/changes': 'Waits until one of `jobs` has changed after the position `since`, and returns the new position.',
+  'GET /v1/batch/changes': 'Waits until one of `jobs`, or else a job of the user `agent`, has changed after the position `since`. Returns the new position and the changed jobs.',
   'GET /v1/batch': 'Lists jobs with the fields that the batch commands show.',
   'GET /v1/jobs/:id/lookups': 'Lists the failed lookups and the listings that the host of a task has recorded (MISS-1).',
   'GET /v1/jobs/:id/tree': 'Lists the files of a finished task.',

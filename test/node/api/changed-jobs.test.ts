@@ -1,10 +1,6 @@
-// Tests when an open console page is notified of changes, and of which jobs, and when the
-// copy-back process starts a round.
+// Tests when an open console page is notified of changes, and of which jobs.
 
-import { setImmediate as nextTurn } from 'node:timers/promises'
-import { failure } from '../../../cli/base/failure.ts'
-import { repeatOnChanges } from '../../../cli/results/job-changes.ts'
-import { nextChangeOf, nextChanges } from '../../../node/api/changed-jobs.ts'
+import { nextChanges } from '../../../node/api/changed-jobs.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
 import { openWatchers } from '../../../node/loop/watchers.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -86,68 +82,3 @@ t(
     assert.equal((await ask('7.299')).jobs, { own: [], others: ['job 299'] })
   },
 )
-
-/** Runs the rounds of the copy-back process. Its pauses take no time, and are added to `sleptMs`. */
-function copyBackScene({ isReleased = false } = {}) {
-  const { parts, change } = scene()
-  const state = { jobs: ['mine', 'hidden'], rounds: 0, requests: 0, sleptMs: 0, retries: 0 }
-  const hooks: { inRound?: () => void } = {}
-  const call = async (
-    _: string,
-    { query, signal }: { query: Record<string, string>; signal: AbortSignal },
-  ) => {
-    state.requests++
-    if (isReleased) throw failure('not_found', 'no such route')
-    const jobs = (query['jobs']?.split(',') ?? []) as JobId[]
-    const request = { jobs, since: query['since'], waitSeconds: 3_600 }
-    return {
-      at: await nextChangeOf(parts, { ...request, isVisible: (job) => job !== 'hidden' }, signal),
-    }
-  }
-  const sleep = (ms: number): Promise<void> => nextTurn(void (state.sleptMs += ms))
-  const context = { terminal: { sleep, nowEpochMs: () => 0 }, client: () => ({ call }) }
-  const done = repeatOnChanges(context as never, {
-    jobs: () => state.jobs,
-    version: () => state.jobs.join(),
-    async round() {
-      if (state.jobs.length === 0) return undefined
-      state.rounds++
-      hooks.inRound?.()
-      delete hooks.inRound
-      return { hasProgress: false, needsRetry: state.retries-- > 0 }
-    },
-  })
-  const roundsInAMinute = async (): Promise<number> => {
-    const { rounds, sleptMs } = state
-    while (state.sleptMs < sleptMs + 60_000) await nextTurn()
-    return state.rounds - rounds
-  }
-  const close = (): Promise<void> => ((state.jobs = []), done)
-  return { state, hooks, change, roundsInAMinute, close }
-}
-
-t(
-  'copy-back starts a round only when one of its jobs changes, and misses no change',
-  async (ctx) => {
-    const { state, hooks, change, roundsInAMinute, close } = copyBackScene()
-    ctx.after(close)
-    assert.equal(await roundsInAMinute(), 1)
-    for (const job of ['of bob', 'hidden']) change(job)
-    assert.equal(await roundsInAMinute(), 0)
-    hooks.inRound = () => change('mine')
-    change('mine')
-    assert.equal(await roundsInAMinute(), 2)
-    state.jobs.push('new')
-    assert.equal(await roundsInAMinute(), 1)
-    state.retries = 2
-    change('new')
-    assert.equal(await roundsInAMinute(), 3)
-  },
-)
-
-t('copy-back polls a daemon that cannot report changes', async (ctx) => {
-  const { state, roundsInAMinute, close } = copyBackScene({ isReleased: true })
-  ctx.after(close)
-  assert.ok((await roundsInAMinute()) >= 12)
-  assert.equal(state.requests, 1)
-})
