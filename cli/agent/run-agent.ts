@@ -7,15 +7,9 @@
 import type { Context } from '../base/command.ts'
 import { exitCodes, messageOf } from '../base/failure.ts'
 import { openRecords } from '../results/records.ts'
-import type { Duty } from './duty.ts'
 import { runDuties, type Reporter } from './loop.ts'
-import { nativeCompanion } from './native/tend-jobs.ts'
+import { nativeDuties } from './native/duties.ts'
 import { resultDuties } from './result-duties.ts'
-
-export interface Companion {
-  isNeeded(): boolean
-  run(signal: AbortSignal): Promise<void>
-}
 
 /** Runs the agent until no job that was submitted to this daemon needs it. */
 export async function runAgent(context: Context): Promise<number> {
@@ -33,10 +27,4 @@ export async function runAgent(context: Context): Promise<number> {
     await runDuties(context, duties, { reporter }).finally(release)
   }
   return exitCodes.done
-}
-
-function nativeDuties(context: Context): Duty[] {
-  const companion = nativeCompanion(context)
-  const round: Duty['round'] = ({ signal }) => companion.run(signal).then(() => 0)
-  return [{ name: 'native jobs', isNeeded: companion.isNeeded, jobs: () => [], round }]
 }

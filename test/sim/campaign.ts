@@ -2,6 +2,7 @@
 // prints its seeds first, so that it can be reproduced.
 
 import { runDecade } from './decade/run.ts'
+import { runHandOvers } from './native/hand-overs.ts'
 import { commandFor, profileOf, type Overrides } from './profile.ts'
 import { run } from './run.ts'
 
@@ -51,23 +52,18 @@ export async function campaign(
     counts.seeds++
     try {
       const options = trace ? { trace } : {}
-      const { world, hash, virtualMs, outcomes } =
-        overrides.kind === 'decade'
-          ? await runDecade(seed, options)
-          : run(profileOf(seed, overrides), options)
-      const { profile } = world
-      const { commits, crashes, messages } = world.counts()
-      counts.jobs += world.jobs.size
+      const { name, sites, jobs, commits, crashes, messages, hash, virtualMs, outcomes } =
+        await runSeed(seed, overrides, options)
+      counts.jobs += jobs
       counts.crashes += crashes
       counts.commits += commits
       counts.messages += messages
       counts.virtualHours += virtualMs / 3_600_000
-      for (const [name, count] of Object.entries(outcomes ?? {})) {
-        counts.outcomes[name] = (counts.outcomes[name] ?? 0) + count
+      for (const [outcome, count] of Object.entries(outcomes ?? {})) {
+        counts.outcomes[outcome] = (counts.outcomes[outcome] ?? 0) + count
       }
       say(
-        `seed ${seed} ${profile.name}: ` +
-          `${profile.sites.length} sites, ${world.jobs.size} jobs, ` +
+        `seed ${seed} ${name}: ${sites} sites, ${jobs} jobs, ` +
           `${crashes} crashes, ${commits} commits, ${Math.round(virtualMs / 1_000)} s virtual, ` +
           `${Math.round(performance.now() - before)} ms, ${hash}`,
       )
@@ -77,6 +73,15 @@ export async function campaign(
     }
   }
   return { ...counts, seconds: seconds() }
+}
+
+async function runSeed(seed: number, overrides: Overrides, options: Pick<Campaign, 'trace'>) {
+  const { kind } = overrides
+  if (kind === 'hand-over') return { name: kind, ...runHandOvers(seed, options) }
+  const { world, ...result } =
+    kind === 'decade' ? await runDecade(seed, options) : run(profileOf(seed, overrides), options)
+  const { name, sites } = world.profile
+  return { ...result, ...world.counts(), name, sites: sites.length, jobs: world.jobs.size }
 }
 
 /** Formats the totals, and the commands that reproduce the failures. */

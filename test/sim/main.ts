@@ -69,9 +69,13 @@ function number(text: string, least = 0, most = seedMax): number {
 
 function overridesSaid(): Overrides {
   const { kind, liar, sites, jobs, tasks, length, without } = values
-  const kinds = [...kindNames, 'decade']
-  if (kind === 'decade' && (liar ?? sites ?? jobs ?? tasks ?? length ?? without ?? values.shrink)) {
-    throw new Error('--kind decade takes only --seed, --seeds, --minutes and --trace')
+  const ownKinds = ['decade', 'hand-over']
+  const kinds = [...kindNames, ...ownKinds]
+  if (
+    ownKinds.includes(kind ?? '') &&
+    (liar ?? sites ?? jobs ?? tasks ?? length ?? without ?? values.shrink)
+  ) {
+    throw new Error(`--kind ${kind} takes only --seed, --seeds, --minutes and --trace`)
   }
   if (kind !== undefined && !kinds.includes(kind)) {
     throw new Error(`expected --kind to be one of ${kinds.join(', ')}, got '${kind}'`)

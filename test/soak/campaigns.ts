@@ -109,6 +109,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
     simulatorKind('takeovers', 'standbys that take over from crashed leaders, with faults'),
     simulatorKind('queues', 'users with different priorities at full sites, with faults'),
     simulatorKind('copies', 'tasks that get cores at several sites at once, with faults'),
+    simulatorKind('hand-over', "native jobs that their owners' agents hand over, with faults"),
     simulatorKind('silences', 'outages and partitions that outlast the lease, with faults'),
     {
       ...simulatorKind('decade', 'ten years in which every original member leaves'),

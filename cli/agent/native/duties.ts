@@ -41,7 +41,7 @@ export function nativeDuties(context: Context): Duty[] {
   const isNeeded = (): boolean => jobs().length > 0
   const advance = openHandOvers(context, records)
   const missingSince = new Map<string, number>()
-  const chores = [
+  const all: Chore[] = [
     {
       name: 'control commands',
       pauseMs: 250,
@@ -66,7 +66,8 @@ export function nativeDuties(context: Context): Duty[] {
       applies: ({ work }) => work.some(({ away }) => away !== ''),
       run: (listed) => noteStarts(context, listed),
     },
-  ].map((chore: Chore) => scheduled(context, chore))
+  ]
+  const chores = all.map((chore) => scheduled(context, chore))
   const scheduler: Duty = {
     name: 'native jobs',
     isNeeded,
@@ -74,8 +75,12 @@ export function nativeDuties(context: Context): Duty[] {
     async round(round) {
       const known = jobs()
       if (known.length === 0) return Infinity
+      const epochMs = context.terminal.nowEpochMs()
       const listed = await nativeJobs(context)
-      const times = [advance(round, known, listed), ...chores.map((one) => one(round, listed))]
+      const times = [
+        advance(round, { known, listed, epochMs }),
+        ...chores.map((one) => one(round, listed)),
+      ]
       return Math.min(idleMs, Math.max(0, Math.min(...times) - context.terminal.nowEpochMs()))
     },
   }

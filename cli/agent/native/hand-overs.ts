@@ -19,6 +19,16 @@ interface Tracked {
   record: HandOver
   /** Set while its actions run. */
   acting?: Acting | undefined
+  /** When its last action ended. A listing from before may not show the effect. */
+  actedEpochMs?: number
+}
+
+interface Listing {
+  /** The jobs that have records. They are read first, or a new job would look finished. */
+  readonly known: readonly string[]
+  readonly listed: NativeJobs
+  /** When the daemon was asked. */
+  readonly epochMs: number
 }
 
 /** After these failures, the next attempt may succeed. */
@@ -37,15 +47,11 @@ const judgingActions: readonly Action['kind'][] = ['prepare', 'compare', 'claim'
 const closingMax = 4
 const brokenPauseMs = 5_000
 
-/**
- * Returns a function that advances all jobs, and returns when it is due again.
- *
- * Its argument `known` must be read before `listed`, or a new job would look finished.
- */
+/** Returns a function that advances all jobs, and returns when it is due again. */
 export function openHandOvers(context: Context, records: NativeRecords) {
   const shared: Shared = { context, records, prepare: openPreparer() }
   const all = new Map<string, Tracked>()
-  return (round: Round, known: readonly string[], listed: NativeJobs): number => {
+  return (round: Round, { known, listed, epochMs }: Listing): number => {
     const open = new Set(listed.open)
     const ended = known.filter((job) => !open.has(job))
     const jobs = new Set([...listed.work.map(({ job }) => job), ...records.held.keys(), ...ended])
@@ -59,6 +65,13 @@ export function openHandOvers(context: Context, records: NativeRecords) {
       const tracked = all.get(job) ?? { record: {} }
       all.set(job, tracked)
       if (!open.has(job) && !tracked.acting && closing >= closingMax) continue
+      // This applies once, because the clock may have been set back.
+      const { actedEpochMs = 0 } = tracked
+      tracked.actedEpochMs = 0
+      if (actedEpochMs > epochMs) {
+        dueEpochMs = 0
+        continue
+      }
       const { record, action, ...step } = handOver(
         { ...tracked.record, claim: records.held.get(job) },
         observe(shared, job, listed),
@@ -107,6 +120,7 @@ async function follow(tracked: Tracked, round: Round): Promise<void> {
     await acting.context.terminal.sleep(brokenPauseMs)
   } finally {
     tracked.acting = undefined
+    tracked.actedEpochMs = acting.context.terminal.nowEpochMs()
     round.signal.removeEventListener('abort', abort)
     round.wake()
   }

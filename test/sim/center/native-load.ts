@@ -68,6 +68,8 @@ export function measuresOf(load: MixedLoad, ours: Replay & { sites: NewSites }):
   const pending = (run: Replay, jobs: readonly TraceJob[]): number =>
     jobs.filter((job) => !run.starts.has(job)).length
   const waits = (run: Replay, jobs = grid): number[] => jobs.map((job) => waitMinutes(run, job))
+  const weighted = (run: Replay): number =>
+    grid.reduce((sum, job) => sum + waitMinutes(run, job) * job.cores * job.runMs, 0)
   const percent = (has: (job: TraceJob) => boolean): number =>
     (100 * grid.filter(has).length) / grid.length
   const beside =
@@ -95,6 +97,12 @@ export function measuresOf(load: MixedLoad, ours: Replay & { sites: NewSites }):
     besideHome('median wait', 'min', (run) => quantile(waits(run), 0.5), grid),
     besideHome('longest wait', 'min', (run) => quantile(waits(run), 1), grid),
     relative('mean wait, relative to home', grid),
+    besideIdeal(
+      'the same, weighted by core time',
+      '',
+      (run) => weighted(run) / weighted(home),
+      grid,
+    ),
     besideIdeal('over an hour later than at home', '%', (run) =>
       percent((job) => !run.starts.has(job) || waitMinutes(run, job) > waitMinutes(home, job) + 60),
     ),
@@ -102,7 +110,7 @@ export function measuresOf(load: MixedLoad, ours: Replay & { sites: NewSites }):
     besideIdeal('run at another site', '%', (run) =>
       percent((job) => (run.starts.get(job)?.at ?? job.site) !== job.site),
     ),
-    ...costsOf(ours.sites, grid.length),
+    ...costsOf(ours.sites, grid),
   ]
 }
 
@@ -111,8 +119,9 @@ export function waitMinutes({ starts, untilMs }: Replay, job: TraceJob): number 
 }
 
 /** The time at gates includes that of the winners, and is a share of the grid jobs' core time. */
-function costsOf({ machines, started, time, calls }: NewSites, jobs: number): Measure[] {
-  const usedMs = started.reduce((sum, { job }) => sum + job.cores * job.runMs, 0)
+function costsOf({ machines, time, calls }: NewSites, grid: readonly TraceJob[]): Measure[] {
+  const jobs = grid.length
+  const usedMs = grid.reduce((sum, job) => sum + job.cores * job.runMs, 0)
   const lostMs = machines
     .flatMap(({ scheduler }) => scheduler.gates.waits)
     .reduce((sum, { cores, fromMs, end }) => sum + cores * ((end?.atMs ?? time.now()) - fromMs), 0)
@@ -123,7 +132,7 @@ function costsOf({ machines, started, time, calls }: NewSites, jobs: number): Me
       value: (100 * lostMs) / Math.max(1, usedMs),
       peer: goal(0.5),
     },
-    ...(['submissions', 'cancellations', 'holds', 'tests'] as const).map((kind) => ({
+    ...(['submissions', 'cancellations', 'tests'] as const).map((kind) => ({
       name: `${kind} per job`,
       unit: '',
       value: machines.reduce((sum, { scheduler }) => sum + scheduler.commands[kind], 0) / jobs,

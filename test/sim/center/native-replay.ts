@@ -1,12 +1,14 @@
 // Replays a workload of which most jobs are native: they go directly to their site's scheduler. The
-// others, the grid jobs, go through the production loop, or through a model without daemons.
+// others, the grid jobs, also have an agent and the production hand-over, or go through a model
+// without daemons.
 
 import { applyWrites, draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { openNativeUsers } from '../native/native-users.ts'
 import { seededRandom } from '../random.ts'
 import { crash, type Machine } from '../site/machine.ts'
 import { easyScheduler, type GuestOrder } from '../swf/easy-scheduler.ts'
-import { outage, zeroEpochMs } from '../swf/federation.ts'
+import { outage, zeroEpochMs, type Started } from '../swf/federation.ts'
 import type { TraceJob, Workload } from '../swf/workload.ts'
 import { virtualTime } from '../virtual-time.ts'
 import { hourMs, minuteMs, openNewSites, type NewSites, type RunOptions } from './new-sites.ts'
@@ -36,7 +38,7 @@ export function replayModel(load: MixedLoad, model: 'at home' | 'everywhere'): R
   const unused = { runMs: () => 0, started: () => undefined, ended: () => undefined }
   const schedulers = workloads.map(({ processors: cores }) => {
     const size = { cores, memoryMib: cores * 1_024, walltimeSecondsMax: Infinity }
-    return easyScheduler({ ...unused, time, size, guests })
+    return easyScheduler({ ...unused, time, size, guests, reservesForAll: true })
   })
   const submit = (job: TraceJob): void => {
     const hosts = model === 'everywhere' && gridJobs.has(job) ? workloads.keys() : []
@@ -66,23 +68,31 @@ export function replayProduction(
   set: Readonly<Record<string, string>>,
 ): Replay & { readonly sites: NewSites } {
   const sites = openNewSites(
-    workloads.map(({ processors }) => ({ processors, guests, testsRequests: true })),
+    workloads.map(({ processors }) => ({
+      processors,
+      guests,
+      testsRequests: true,
+      reservesForAll: true,
+    })),
     options,
     set,
   )
   const { time, machines } = sites
   const starts = new Map<TraceJob, { startMs: number; at: number }>()
+  const natives = openNativeUsers(sites, { seed: options.seed })
+  const started = (): Started[] => [...sites.started, ...natives.startedAtHome]
   const submitNative = (job: TraceJob): void =>
     void machines[job.site]!.scheduler.submitNative({ ...job, guest: false }, () => {
       starts.set(job, { startMs: sites.nowMs(), at: job.site })
       return job.runMs
     })
   for (const job of workloads.flatMap(({ jobs }) => jobs)) {
-    if (gridJobs.has(job)) sites.submit(job)
+    if (gridJobs.has(job)) natives.submit(job)
     else time.after(job.submitMs, () => submitNative(job))
   }
   const runWithoutDaemons = (toMs: number): void => {
     for (const machine of machines) crash(machine, outage)
+    natives.stop()
     time.runUntil(zeroEpochMs + toMs)
   }
 
@@ -92,9 +102,12 @@ export function replayProduction(
     delayStaging(machine, options.seed)
     postponeTimers(machine)
   }
-  const isComplete = sites.run(() => sites.started.length >= gridJobs.size, untilMs)
+  const isComplete = sites.run(
+    () => sites.started.length + natives.startedAtHome.length >= gridJobs.size,
+    untilMs,
+  )
   if (isComplete && sites.runTo(sites.nowMs() + marginMs)) runWithoutDaemons(untilMs)
-  for (const { job, startMs, at } of sites.started) {
+  for (const { job, startMs, at } of started()) {
     if (starts.has(job)) throw new Error(`a job started twice: ${JSON.stringify(job)}`)
     starts.set(job, { startMs, at })
   }

@@ -1,5 +1,5 @@
 // The batch scheduler of a simulated site that replays a workload: first come first served, guests
-// last, with EASY backfill through the embedded executor's function. A task runs as long as its job
+// last, with EASY backfill through the embedded executor's function, or with Slurm's. A task runs as long as its job
 // did in the log, and the scheduler records each start and end. Native jobs bypass the daemon,
 // which sees them only in the capacity and in estimates.
 //
@@ -12,6 +12,7 @@ import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { BatchScheduler, Size, Submission } from '../site/batch-scheduler.ts'
 import { limitMs, simulatedGates } from '../site/gates.ts'
 import type { VirtualTime } from '../virtual-time.ts'
+import { backfilled } from './conservative-backfill.ts'
 
 export interface EasyOptions {
   readonly time: VirtualTime
@@ -22,6 +23,11 @@ export interface EasyOptions {
   readonly ended: (submission: Submission, nowMs: number, task: number, how: How) => void
   /** Whether a maintenance reservation keeps these tasks pending, although cores are free. */
   readonly isReserved?: (submission: Submission) => boolean
+  /** Backfill delays no waiting job, instead of only the first. */
+  readonly reservesForAll?: boolean
+  /** Whether the scheduler rejects the daemon's submissions, and whether their tasks exit with 127. */
+  readonly refuses?: () => boolean
+  readonly failsAtOnce?: () => boolean
   /** Default: `last`, behind all of the site's own jobs. */
   readonly guests?: GuestOrder
   /** [BID-15] Whether the daemon may test requests. */
@@ -81,6 +87,8 @@ export function easyScheduler(options: EasyOptions): EasyScheduler {
     return queue.findLastIndex(({ submission }) => !submission.guest) + 1
   }
 
+  const isBroken = ({ runNative }: Task): boolean => !runNative && options.failsAtOnce?.() === true
+
   const end = (task: Task, how: How): void => {
     const { status, submission } = task
     if (status.kind === 'ended') return
@@ -94,7 +102,7 @@ export function easyScheduler(options: EasyOptions): EasyScheduler {
         options.ended(submission, endedEpochMs, task.task, how)
       }
     } else queue.splice(queue.indexOf(task), 1)
-    const exitCode = how === 'exited' ? 0 : how === 'stopped' ? -1 : 143
+    const exitCode = how === 'exited' ? (isBroken(task) ? 127 : 0) : how === 'stopped' ? -1 : 143
     task.status = { kind: 'ended', how, exitCode, startedEpochMs, endedEpochMs }
     noteChange(task)
   }
@@ -112,6 +120,22 @@ export function easyScheduler(options: EasyOptions): EasyScheduler {
 
   const startMore = (): void => {
     const eligible = queue.filter(isEligible)
+    if (options.reservesForAll) {
+      const starts = backfilled(
+        { coresFree, nowEpochMs: time.now() },
+        () =>
+          [...running].map(([{ submission }, endsEpochMs]) => ({
+            cores: submission.cores,
+            endsEpochMs,
+          })),
+        eligible.map(({ submission }) => ({
+          cores: submission.cores,
+          walltimeMs: limitMs(submission),
+        })),
+      )
+      for (const at of starts) allocate(eligible[at]!)
+      return
+    }
     const count = startable({
       free: { cores: coresFree, memoryBytes: memoryFree },
       running: () =>
@@ -159,7 +183,7 @@ export function easyScheduler(options: EasyOptions): EasyScheduler {
     noteChange(task)
     task.status = { kind: 'running', startedEpochMs: time.now() }
     if (!task.runNative) options.started(submission, time.now(), task.task)
-    const runMs = task.runNative?.() ?? options.runMs(submission)
+    const runMs = task.runNative?.() ?? (isBroken(task) ? 500 : options.runMs(submission))
     const walltimeMs = walltimeSeconds * 1_000
     task.callOff = time.after(Math.min(runMs, walltimeMs), () => {
       end(task, runMs > walltimeMs ? 'walltime' : 'exited')
@@ -216,9 +240,8 @@ export function easyScheduler(options: EasyOptions): EasyScheduler {
       if (submitted.has(tag)) {
         throw new Error(`law 2: ${tag} is submitted again after it was forgotten`)
       }
-      if (submission.cores > size.cores || walltimeSeconds > size.walltimeSecondsMax) {
-        return 'refused'
-      }
+      const isTooLarge = submission.cores > size.cores || walltimeSeconds > size.walltimeSecondsMax
+      if (isTooLarge || options.refuses?.()) return 'refused'
       submitted.add(tag)
       const isReserved = options.isReserved?.(submission) === true
       const tasks = submission.tasks.map((task): Task => ({

@@ -9,7 +9,7 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest } from '../../../protocol/rules/ledger/membership.ts'
 import type { Account } from '../../../protocol/rules/ledger/tables.ts'
@@ -61,9 +61,12 @@ export interface FederationRun {
 }
 
 export type Site = Pick<Workload, 'processors' | 'speedPermille'> &
-  Pick<EasyOptions, 'isReserved' | 'guests' | 'testsRequests'>
+  Pick<
+    EasyOptions,
+    'isReserved' | 'guests' | 'testsRequests' | 'reservesForAll' | 'refuses' | 'failsAtOnce'
+  >
 
-type EasyMachine = Machine & { readonly scheduler: EasyScheduler }
+export type EasyMachine = Machine & { readonly scheduler: EasyScheduler }
 
 /** A start of a task by a site's scheduler. */
 export interface Started extends Required<Pick<Ran, 'job' | 'startMs' | 'at'>> {
@@ -80,6 +83,14 @@ export interface Federation extends Pick<FederationRun, 'ran' | 'traffic'> {
   readonly submit: (job: TraceJob) => void
   /** Starts the daemon of a site, also after a crash. */
   readonly start: (machine: Machine) => void
+  readonly policy: JobDocument['policy']
+  readonly selfOf: (machine: Machine) => Self
+  /** Sends a request to a daemon. One that is down, or crashes, does not respond. */
+  readonly ask: Ask
+  /** Lets the hosts stage and run a job that was signed elsewhere. */
+  readonly addInputs: (id: JobId, job: TraceJob) => void
+  /** Calls the listener before each batch that a daemon writes. */
+  readonly watchWrites: (listener: NonNullable<Surroundings['writing']>) => void
 }
 
 export const startEpochMs = 1_750_000_000_000
@@ -146,6 +157,7 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
     (from) => traffic[machines.findIndex(({ identity }) => identity.site === from)],
   )
   const machines: EasyMachine[] = []
+  const listeners: NonNullable<Surroundings['writing']>[] = []
   const surroundings: Surroundings = {
     time,
     network,
@@ -160,6 +172,7 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
     },
     sent: () => undefined,
     received: () => undefined,
+    writing: (machine, writes) => listeners.forEach((listener) => listener(machine, writes)),
     committed: () => undefined,
     crashed: (machine, why) => {
       if (why !== outage) throw new Error(`${machine.identity.site} crashed: ${why}`)
@@ -171,15 +184,19 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
   for (const [at, site] of workloads.entries()) {
     machines.push(machineWith(surroundings, at, { jobs, started, ran, site }))
   }
+  const selves = new Map<Machine, Self>()
   const start = (machine: Machine): void => {
     startMachine(machine)
     const { settings } = options
-    if (!settings) return
-    const { site, federation, signer, witness, scheduler } = selfOf(machine, machine.federation!)
-    machine.process!.loop.configure({ site, federation, signer, witness, scheduler, ...settings })
+    const own = selfOf(machine, machine.federation!)
+    const { site, federation, signer, witness, scheduler } = own
+    const self = settings ? { site, federation, signer, witness, scheduler, ...settings } : own
+    selves.set(machine, self)
+    if (settings) machine.process!.loop.configure(self)
   }
+  let requests = 0
   const ask = (machine: Machine, testEvent: (request: string) => LoopEvent): Promised => {
-    const request = `r${asked.size} ${time.now()} ${machine.identity.site}`
+    const request = `r${requests++} ${machine.identity.site}`
     return (then) => {
       asked.set(request, then)
       machine.process?.loop.push(testEvent(request))
@@ -188,19 +205,37 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
   enrol(machines, { ask, start }, time)
   time.runUntil(zeroEpochMs)
   let submitted = 0
+  const { policy = 'soonest' } = options
+  const addInputs = (id: JobId, job: TraceJob): void => {
+    jobs.set(id, job)
+    machines[job.site]!.spool.inputs.add(id)
+  }
   const submit = (job: TraceJob): void => {
     const at = submitted++
     time.after(zeroEpochMs + job.submitMs - time.now(), () => {
       const machine = machines[job.site]!
-      const signed = signedJob(job, at, options.policy ?? 'soonest')
-      jobs.set(signed.id, job)
-      machine.spool.inputs.add(signed.id)
+      const signed = signedJob(job, at, { policy })
+      addInputs(signed.id, job)
       ask(machine, (request) => ({ kind: 'jobSubmitted', request, job: signed }))((answer) => {
         if (answer.kind !== 'submitted') throw new Error(`not taken: ${JSON.stringify(answer)}`)
       })
     })
   }
-  return { time, network, machines, started, ran, traffic, submit, start }
+  return {
+    time,
+    network,
+    machines,
+    started,
+    ran,
+    traffic,
+    submit,
+    start,
+    policy,
+    ask,
+    addInputs,
+    selfOf: (machine) => selves.get(machine)!,
+    watchWrites: (listener) => void listeners.push(listener),
+  }
 }
 
 type Promised = (then: (answer: MachineResponse) => void) => void
@@ -380,7 +415,7 @@ function enrol(
   admit(0)
 }
 
-function signedJob(job: TraceJob, at: number, policy: JobDocument['policy']): SignedJob {
+export function signedJob(job: TraceJob, at: number, change: Partial<JobDocument>): SignedJob {
   const { user, place, tasks, cores, memoryMib = cores * 1_024 } = job
   return jobWith({
     name: `job-${at}`,
@@ -391,9 +426,9 @@ function signedJob(job: TraceJob, at: number, policy: JobDocument['policy']): Si
     cores,
     memory_mib: memoryMib,
     walltime_seconds: job.walltimeSeconds,
-    policy,
     budget: budgetOf(job),
     start_within_seconds: walltimeSecondsMax,
+    ...change,
   })
 }
 

@@ -26,7 +26,13 @@ import { changeJob, documentOf } from '../records.ts'
 export function changeNative(turn: Turn, id: JobId, change: Partial<NativeJob>): void {
   const job = turn.view.get('jobs', id)!
   const before = job.native!
-  const merged = { ...before, ...change }
+  const { waitsBecause, expectedEpochMs, ...others } = { ...before, ...change }
+  // A stored record has no undefined fields.
+  const merged = {
+    ...others,
+    ...(waitsBecause !== undefined && { waitsBecause }),
+    ...(expectedEpochMs !== undefined && { expectedEpochMs }),
+  }
   const native = { ...merged, ready: commonRanges(merged.ready, merged.here) }
   const added = BigInt(rangesSize(native.here) - rangesSize(before.here))
   const amount = added * (native.price?.taskCap ?? 0n)

@@ -1,0 +1,259 @@
+// `--kind hand-over`: native jobs at busy sites, with crashes and stalls of the agents, controllers
+// and daemons, with refusing and broken hosts, and with slow transfers. Most faults aim at the moment
+// at which a copy is at its gate.
+
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { requireThat } from '../checks/oracle.ts'
+import { seededRandom, type Random } from '../random.ts'
+import { crash, rows, type Machine } from '../site/machine.ts'
+import {
+  atRest,
+  openFederation,
+  outage,
+  requireConserved,
+  zeroEpochMs,
+  type Federation,
+} from '../swf/federation.ts'
+import type { TraceJob } from '../swf/workload.ts'
+import type { AgentWorld } from './agent.ts'
+import { openNativeUsers, type NativeUsers } from './native-users.ts'
+
+export interface HandOverOptions extends Pick<AgentWorld, 'decide'> {
+  readonly trace?: (line: string) => void
+}
+
+const minuteMs = 60_000
+const workloadMs = 20 * minuteMs
+const restMsMax = 6 * 60 * minuteMs
+const cores = 8
+const hostKinds = ['good', 'good', 'good', 'refusing', 'broken', 'slow', 'cannot stage'] as const
+
+/** Throws if a check fails. */
+export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = {}) {
+  const random = seededRandom(seed, 'hand-over')
+  const kinds = Array.from({ length: random.between(2, 4) }, () => random.pick(hostKinds))
+  const sites = kinds.map((kind) => ({
+    processors: cores,
+    reservesForAll: true,
+    refuses: () => kind === 'refusing',
+    failsAtOnce: () => kind === 'broken',
+  }))
+  let messages = 0
+  const sent = (): void => void messages++
+  const federation = openFederation(sites, {
+    seed,
+    queueAheadPermille: 1_000,
+    hasGates: true,
+    sent,
+  })
+  const { time, machines } = federation
+  const log = (text: string): void => trace?.(`${(time.now() - zeroEpochMs) / 1_000} ${text}`)
+  const isFaulty = (): boolean => seed % 5 !== 0 && time.now() < zeroEpochMs + workloadMs
+  const stalls = machines.map(() => ({ untilMs: 0 }))
+  const natives = openNativeUsers(federation, {
+    seed,
+    loginNodes: random.between(1, 2),
+    requestMs: () => (isFaulty() && random.bernoulli(100) ? random.int(90_000) : 5),
+    uploadMs: () => random.int(random.bernoulli(100) ? 3 * minuteMs : 2_000),
+    log,
+    ...(decide && { decide }),
+  })
+  const prepareDaemon = (at: number): void =>
+    delayEvents(machines[at]!, kinds[at]!, stalls[at]!, random)
+  for (const at of machines.keys()) prepareDaemon(at)
+  const jobs = submitWorkload(federation, natives, random)
+
+  const outcomes = { crashes: 0, stalls: 0, edits: 0 }
+  const inject = (at: number): void => {
+    if (!isFaulty()) return
+    const forMs = random.int(random.pick([2_000, 20_000, 150_000]))
+    const agents = natives.users().flatMap((user) => (user.site === at ? user.agents : []))
+    const fault = random.pick([
+      'agent crash',
+      'agent stall',
+      'controller',
+      'crash',
+      'stall',
+      'edit',
+    ])
+    log(`fault at site ${at}: ${fault} for ${forMs} ms`)
+    outcomes[fault === 'edit' ? 'edits' : fault.endsWith('crash') ? 'crashes' : 'stalls']++
+    if (fault === 'agent crash') for (const agent of agents) agent.crash(random.int(forMs + 1))
+    else if (fault === 'agent stall' && agents.length > 0) random.pick(agents).stall(forMs)
+    else if (fault === 'controller') natives.homes[at]!.silence(forMs)
+    else if (fault === 'stall')
+      stalls[at]!.untilMs = Math.max(stalls[at]!.untilMs, time.now() + forMs)
+    else if (fault === 'edit' && natives.submitted.length > 0)
+      random.pick(natives.submitted).current.clear()
+    else if (fault === 'crash' && machines[at]!.process) {
+      crash(machines[at]!, outage)
+      time.after(forMs, () => {
+        federation.start(machines[at]!)
+        prepareDaemon(at)
+        natives.homes[at]!.reportAll()
+      })
+    }
+  }
+  for (let count = 0; count < 6; count++) {
+    time.after(random.int(workloadMs), () => inject(random.int(machines.length)))
+  }
+  const holding = new Set<string>()
+  let commits = 0
+  federation.watchWrites((machine, writes) => {
+    commits++
+    for (const { table, key, value } of writes) {
+      if (table === 'homeTranches' && value && !machine.disk.get(table, key)) {
+        const isCopy = (value as CoreTables['homeTranches']).copy !== undefined
+        requireThat(isCopy, 'NATIVE-4', () => `tranche ${key} of a native job has no gate`)
+      }
+      const races = table === 'jobs' ? (value as CoreTables['jobs'] | undefined)?.races : undefined
+      for (const { task, stage } of races ?? []) {
+        const name = `${key} ${task} ${stage.untilEpochMs}`
+        if (stage.kind !== 'holding' || holding.has(name)) continue
+        holding.add(name)
+        const at = random.bernoulli(750)
+          ? machines.findIndex((one) => one === machine)
+          : random.int(machines.length)
+        if (random.bernoulli(250)) time.after(random.int(1_500), () => inject(at))
+      }
+    }
+  })
+
+  const isOver = (): boolean =>
+    natives.submitted.length === jobs.length &&
+    natives.users().every(({ state }) => state.jobs.size === 0) &&
+    machines.every(({ process }) => process) &&
+    atRest(machines)
+  try {
+    time.runUntil(zeroEpochMs + workloadMs)
+    while (!isOver() && time.now() < zeroEpochMs + restMsMax) time.runUntil(time.now() + minuteMs)
+    // A command that was sent to a silent controller may still take effect.
+    time.runUntil(time.now() + 3 * minuteMs)
+    const isBroken = (at: number): boolean => kinds[at] === 'broken'
+    const elsewhere = federation.started.filter(({ at }) => !isBroken(at))
+    check(federation, natives, elsewhere)
+    requireThat(isOver(), 'law 5', () => 'an agent or a daemon still has work')
+    requireConserved(machines)
+    const { crashes, ...faults } = outcomes
+    const starts = [...natives.startedAtHome, ...elsewhere].map(({ startMs }) => startMs)
+    return {
+      sites: kinds.length,
+      jobs: jobs.length,
+      commits,
+      messages,
+      crashes,
+      virtualMs: time.now() - zeroEpochMs,
+      hash: sha256Hex(starts.join()).slice(0, 16),
+      outcomes: {
+        'tasks ran at home': natives.startedAtHome.length,
+        'ran elsewhere': elsewhere.length,
+        'failed early elsewhere': federation.started.length - elsewhere.length,
+        'reached a gate': holding.size,
+        ...faults,
+      },
+    }
+  } catch (error) {
+    const replay = `npm run sim -- --kind hand-over --seed ${seed} --trace`
+    throw new Error(`seed ${seed} (${kinds.join(', ')}): ${(error as Error).message}\n${replay}`, {
+      cause: error,
+    })
+  }
+}
+
+function submitWorkload(
+  { time, machines }: Federation,
+  natives: NativeUsers,
+  random: Random,
+): TraceJob[] {
+  const draw = (runMsMax: number) => {
+    const runMs = random.between(1_000, runMsMax)
+    const site = random.bernoulli(400) ? 0 : random.int(machines.length)
+    return {
+      site,
+      submitMs: random.int(workloadMs),
+      runMs,
+      walltimeSeconds: Math.ceil(runMs / 400),
+    }
+  }
+  for (let count = 0; count < 4 * machines.length; count++) {
+    const other = { ...draw(6 * minuteMs), cores, guest: false }
+    time.after(other.submitMs, () =>
+      machines[other.site]!.scheduler.submitNative(other, () => other.runMs),
+    )
+  }
+  return Array.from({ length: 12 }, () => {
+    const tasks = random.bernoulli(300) ? random.between(2, 30) : undefined
+    const job: TraceJob = {
+      ...draw(tasks ? minuteMs : 4 * minuteMs),
+      user: random.pick(['ada', 'bob']),
+      cores: random.pick([1, 2, 4]),
+      ...(tasks && { tasks }),
+    }
+    natives.submit(job, tasks && random.bernoulli(300) ? random.between(2, 6) : undefined)
+    return job
+  })
+}
+
+/** Stalls a daemon, and makes the transfers to its site slow or fail. */
+function delayEvents(
+  { process, world }: Machine,
+  kind: (typeof hostKinds)[number],
+  stall: { readonly untilMs: number },
+  random: Random,
+): void {
+  const { loop } = process!
+  const push = loop.push.bind(loop)
+  const deliver: typeof push = (event) => {
+    const leftMs = stall.untilMs - world.time.now()
+    if (leftMs > 0) world.time.after(leftMs, () => deliver(event))
+    else if (process!.alive) push(event)
+  }
+  loop.push = (event) => {
+    if (event.kind !== 'trancheStaged') return deliver(event)
+    const { tranche } = event
+    const failure = {
+      kind: 'trancheStagingFailed',
+      tranche,
+      permanent: true,
+      detail: 'no space',
+    } as const
+    if (kind === 'cannot stage') return deliver(failure)
+    world.time.after(kind === 'slow' ? random.int(4 * minuteMs) : 0, () => deliver(event))
+  }
+}
+
+function check(
+  { machines }: Federation,
+  natives: NativeUsers,
+  elsewhere: Federation['started'],
+): void {
+  const runs = [...natives.startedAtHome, ...elsewhere]
+  for (const { own, owner, throttle } of natives.submitted) {
+    const name = `job ${own.id.slice(0, 6)}`
+    const record = rows(machines[owner.site]!, 'jobs').find(({ id }) => id === own.id)
+    for (const [task, { state }] of own.tasks.entries()) {
+      const sites = runs
+        .filter((one) => one.job === own.trace && one.task === task)
+        .map(({ at }) => at)
+      requireThat(
+        sites.length <= 1,
+        'law 2',
+        () => `task ${task} of ${name} ran at ${sites.join(' and ')}`,
+      )
+      requireThat(state !== 'held', 'NATIVE-5', () => `task ${task} of ${name} is still held`)
+      requireThat(sites.length === 1, 'law 1', () => `task ${task} of ${name} has not run`)
+    }
+    const isDone = !record || (record.state.kind === 'ended' && record.state.how === 'done')
+    requireThat(isDone, 'NATIVE-6', () => `${name} has not succeeded: ${record!.note}`)
+    const starts = runs.filter(({ job }) => job === own.trace).map(({ startMs }) => startMs)
+    const atOnce = (ms: number): number =>
+      starts.filter((one) => one <= ms && ms < one + own.trace.runMs).length
+    const most = Math.max(...starts.map(atOnce))
+    requireThat(
+      most <= (throttle ?? most),
+      'NATIVE-4',
+      () => `${name} ran ${most} tasks at once, not ${throttle}`,
+    )
+  }
+}
