@@ -57,6 +57,7 @@ export interface Agent {
 
 interface Tracked {
   record: HandOver
+  /** Set while its actions follow each other, with the listing that they see. */
   listed?: Listing | undefined
   abort?: (() => void) | undefined
 }
@@ -158,7 +159,7 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
     const { own } = stored
     const refresh = (): void => {
       const listed = list()
-      tracked.listed = listed ?? tracked.listed
+      tracked.listed &&= listed ?? tracked.listed
       then(listed ? done : failed)
     }
     const report = (update: NativeUpdate, signed?: SignedJob): void => {

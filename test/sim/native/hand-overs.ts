@@ -3,7 +3,8 @@
 // at which a copy is at its gate.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
+import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { requireThat } from '../checks/oracle.ts'
 import { seededRandom, type Random } from '../random.ts'
 import { crash, rows, type Machine } from '../site/machine.ts'
@@ -241,7 +242,7 @@ function check(
         'law 2',
         () => `task ${task} of ${name} ran at ${sites.join(' and ')}`,
       )
-      requireThat(state !== 'held', 'NATIVE-5', () => `task ${task} of ${name} is still held`)
+      requireThat(state !== 'held', 'NATIVE-5', () => `task ${task} of ${name} is still held: ${stateText(machines[owner.site]!, own.id, task)}`)
       requireThat(sites.length === 1, 'law 1', () => `task ${task} of ${name} has not run`)
     }
     const isDone = !record || (record.state.kind === 'ended' && record.state.how === 'done')
@@ -256,4 +257,9 @@ function check(
       () => `${name} ran ${most} tasks at once, not ${throttle}`,
     )
   }
+}
+
+function stateText(machine: Machine, job: string, task: number): string {
+  const { state, host, detail } = (machine.disk.get('homeTasks', taskKey(job, task)) ?? {}) as Partial<HomeTask>
+  return `the daemon has it as ${state} at ${host} (${detail})`
 }
