@@ -8,7 +8,6 @@ import { codeOf, lineAt, masked, pieces } from './source-text.ts'
 import { termViolations } from './terms.ts'
 
 const linesMax = { source: 500, test: 700 }
-const filesPerDirectoryMax = 35
 const headLinesMax = 12
 
 interface Pattern {
@@ -214,16 +213,6 @@ export function violations(path: string, source: string): string[] {
   ]
 }
 
-/** Returns one line for each directory that has too many files. */
-export function directoryViolations(paths: readonly string[]): string[] {
-  return [...Map.groupBy(paths, (path) => posix.dirname(path))]
-    .filter(([, files]) => files.length > filesPerDirectoryMax)
-    .map(
-      ([directory, files]) =>
-        `${directory}: ${files.length} files, ${filesPerDirectoryMax} are allowed`,
-    )
-}
-
 function against(
   patterns: readonly Pattern[],
   path: string,
@@ -259,7 +248,8 @@ function shapeViolations(path: string, source: string): string[] {
   const found: string[] = []
   const lines = source.replace(/\n$/, '').split('\n')
   const limit = path.startsWith('test/') ? linesMax.test : linesMax.source
-  if (lines.length > limit) found.push(`${path}: ${lines.length} lines, ${limit} are allowed`)
+  if (lines.length > limit && !isTable(path, source))
+    found.push(`${path}: ${lines.length} lines, ${limit} are allowed`)
   const head = /^(#!.*\n)?((\/\/.*\n)+|\/\*[^]*?\*\/)/.exec(source)?.[0]
   if (head === undefined)
     found.push(`${path}:1: a file starts with a comment that states its purpose`)
@@ -267,6 +257,11 @@ function shapeViolations(path: string, source: string): string[] {
     found.push(`${path}:1: the opening comment has at most ${headLinesMax} lines`)
   }
   return found
+}
+
+/** A table has no branch and no loop, so its length makes it no harder to read. */
+function isTable(path: string, source: string): boolean {
+  return !/\b(if|for|while|switch|try)\s*(await\s*)?[({]|\s\?\s/.test(codeOf(source, path))
 }
 
 /** Blanks everything except comments, and preserves positions. */

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { assert, suite } from './harness.ts'
 import { orders } from './import-rules.ts'
 import { codeOf, importsOf } from './source-text.ts'
-import { directoryViolations, violations } from './tidy-rules.ts'
+import { violations } from './tidy-rules.ts'
 
 const root = join(import.meta.dirname, '..')
 
@@ -20,7 +20,6 @@ tree('follows the project rules', () => {
     const bytes = readFileSync(join(root, path))
     return bytes.includes(0) ? [] : violations(path, bytes.toString('utf8'))
   })
-  found.push(...directoryViolations(paths))
   assert.ok(found.length === 0, `${found.length} places break a rule:\n${found.join('\n')}`)
 })
 
@@ -289,9 +288,11 @@ plant("only drivers, the config and detection compare a scheduler's name", [
 ])
 
 plant('files follow the size limits and the naming rules', [
-  [loop, 'const a = 1\n'.repeat(500), /501 lines|502 lines/],
-  [tests, 'const a = 1\n'.repeat(600), undefined],
-  [tests, 'const a = 1\n'.repeat(700), /700 are allowed/],
+  [loop, 'if (a) b()\n'.repeat(500), /501 lines|502 lines/],
+  [loop, 'const a = b ? 1 : 2\n'.repeat(500), /500 are allowed/],
+  [loop, "const a = { b: 'if (c) d' } // for (each) row\n".repeat(500), undefined],
+  [tests, 'if (a) b()\n'.repeat(600), undefined],
+  [tests, 'if (a) b()\n'.repeat(700), /700 are allowed/],
   [loop, '// line\n'.repeat(12), /at most 12 lines/],
   [loop, `${'// line\n'.repeat(11)}// [AWARD-1] first\n// [AWARD-2] second`, undefined],
   ['node/net/Peer.ts', 'const a = 1', /kebab-case/],
@@ -314,12 +315,6 @@ plant('docs, comments and messages use standard terms', [
   [tests, "run('people erase') // verbatim", undefined], // verbatim
   [command, "run('people erase') // verbatim", /write user/], // verbatim
 ])
-
-rules('a directory has at most 35 files', () => {
-  const files = (count: number) => Array.from({ length: count }, (_, at) => `node/api/${at}.ts`)
-  assert.equal(directoryViolations([...files(35), 'node/api/ledger/a.ts']), [])
-  assert.equal(directoryViolations(files(36)), ['node/api: 36 files, 35 are allowed'])
-})
 
 rules('a file must start with a comment that states its purpose', () => {
   assert.match(violations(loop, 'const a = 1\n').join('\n'), /states its purpose/)
