@@ -24,7 +24,7 @@ export const orders: Readonly<Record<string, string>> = {
   node:
     'start | service-manager | check-config | downgrade → ' +
     'open-frontends → open-core → open-storage | open-network → ' +
-    'self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
+    'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → attachments | config | ledger | time → ' +
     'loop → data → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
@@ -34,7 +34,7 @@ export const orders: Readonly<Record<string, string>> = {
   cli:
     'build | main → command-table → ' +
     'completion | man → command-syntax → help → ' +
-    'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes | overflow → ' +
+    'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
     'agent → compat | demo → results → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat':
@@ -68,10 +68,12 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/data/logins/login-sources.ts',
       'node/staging/shared/overlay.ts',
       'cli/demo/',
-      'cli/overflow/',
+      'node/overflow/service/opt-in.ts',
+      'node/overflow/service/start-agent.ts',
+      'node/overflow/setup/supervise.ts',
       'cli/results/start-agent.ts',
       'cli/submit/share/pack-layer.ts',
-      'cli/base/compile-library.ts',
+      'node/system/compile-library.ts',
       'cli/build/run-tool.ts',
       'cli/commands/daemon/start.ts',
       'cli/commands/daemon/systemd-unit.ts',
@@ -174,6 +176,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'protocol/',
     'cli/',
     'node/web/',
+    'node/overflow/',
     'node/system/parallel.ts',
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
@@ -183,8 +186,8 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/files.ts',
     'node/system/clock.ts',
     'node/system/waiting.ts',
-    'node/scheduler/slurm/output.ts',
-    'node/scheduler/slurm/proxies.ts',
+    'node/system/bounded-read.ts',
+    'node/system/compile-library.ts',
     'node/scheduler/processes/exec.ts',
     'node/system/entropy.ts',
     'node/system/failure.ts',

@@ -1,9 +1,9 @@
 // Reads a public key file specified by the user, up to the maximum size of a key.
 
 import { resolve } from 'node:path'
+import { readAtMost } from '../../node/system/bounded-read.ts'
 import { sshKeyBytesMax } from '../../protocol/rules/jobs/users/ssh-key.ts'
 import { tokenPrefix } from '../../protocol/rules/jobs/users/token.ts'
-import { readAtMost } from './bounded-read.ts'
 import { messageOf, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
 

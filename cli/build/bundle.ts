@@ -28,7 +28,7 @@ const copied = [
   'node/console/page/icon.svg',
   'cli/compat/drmaa/libdrmaa.c',
   'cli/compat/drmaa/session.h',
-  'cli/overflow/setup/hook.c',
+  'node/overflow/setup/hook.c',
 ]
 
 const common = {

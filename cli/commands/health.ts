@@ -19,7 +19,7 @@ import {
 import { age, jsonText, printable } from '../base/output.ts'
 import { hasConfig } from '../base/site-selection.ts'
 import type { Terminal } from '../base/terminal.ts'
-import type { ProxyFinding } from '../overflow/health.ts'
+import type { ProxyFinding } from './overflow/health.ts'
 
 export const health: Command = {
   usage: ['[options]'],
@@ -81,7 +81,7 @@ async function withOverflow(
   response: HealthResponse,
   seconds: number,
 ): Promise<Report> {
-  const { proxyMachineFindings } = await import('../overflow/health.ts')
+  const { proxyMachineFindings } = await import('./overflow/health.ts')
   const own = await proxyMachineFindings(context, AbortSignal.timeout(seconds * 1000))
   // A stopped service is the cause of proxy nodes that are down, so it comes first.
   const findings = ['critical', 'warning', 'info'].flatMap((wanted) =>

@@ -1,9 +1,9 @@
 // `gridnode admin invite` and `gridnode join`: add a site to the federation. A member creates a token,
 // and the new site redeems it.
 
+import { readAtMost } from '../../node/system/bounded-read.ts'
 import type { InvitesResponse } from '../../protocol/api/site.ts'
 import { formatDuration, parseDurationSeconds, plural } from '../../protocol/base/units.ts'
-import { readAtMost } from '../base/bounded-read.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { instant, itemTable, jsonText } from '../base/output.ts'

@@ -3,10 +3,9 @@
 import type { OptionTable } from '../base/arguments.ts'
 import { underHeading, type Command, type Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { off, on, optInOptions, status } from '../overflow/service/commands.ts'
-import { remove } from '../overflow/setup/remove.ts'
-import { serve } from '../overflow/setup/serve.ts'
-import { setup } from '../overflow/setup/setup.ts'
+import { off, on, optInOptions, status } from './overflow/opt-in.ts'
+import { serve } from './overflow/serve.ts'
+import { remove, setup } from './overflow/setup.ts'
 
 const setupOptions: OptionTable = {
   partition: { kind: 'value', value: 'NAME', help: 'name of the new partition (default grid)' },

@@ -2,6 +2,7 @@
 // `submit`, `quote` and `explain`.
 
 import { basename, dirname, resolve } from 'node:path'
+import { readAtMost, type BoundedRead } from '../../node/system/bounded-read.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import {
@@ -25,7 +26,6 @@ import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
 import { promptErrors, promptsOf } from '../../protocol/scripts/site-templates.ts'
 import { directorySeen } from '../../protocol/scripts/work-directory.ts'
 import type { Arguments } from '../base/arguments.ts'
-import { readAtMost, type BoundedRead } from '../base/bounded-read.ts'
 import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { orUsageFailure } from './job-request.ts'

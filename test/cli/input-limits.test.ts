@@ -3,10 +3,10 @@
 
 import { truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readAtMost } from '../../cli/base/bounded-read.ts'
 import { parseConfig } from '../../node/config/config.ts'
 import { readText } from '../../node/config/files/sources.ts'
 import { storeError } from '../../node/store/store-error.ts'
+import { readAtMost } from '../../node/system/bounded-read.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { readSiteDefaults } from '../../protocol/scripts/site-defaults.ts'
 import { assert, suite } from '../harness.ts'

@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { overflowPaths } from '../../cli/overflow/settings.ts'
+import { overflowPaths } from '../../node/overflow/settings.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import { bootMachine } from '../campus/machine.ts'

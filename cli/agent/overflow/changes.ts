@@ -1,19 +1,11 @@
 // [FORWARD-9] Changes a job as its owner, or through the service if the site forbids that.
 
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import type { Change } from '../../../node/overflow/spool.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
-import type { SlurmJob } from './slurm-job.ts'
 import type { Slurm } from './slurm.ts'
 import { readReply, removeChange, writeChange } from './spool.ts'
-
-/** What the service does for the owner of a forwarded job [ADMIT-14]. */
-export type Change =
-  | `comment ${string}`
-  | `limit ${number}`
-  | 'requeue'
-  | 'confine'
-  | 'return'
-  | 'start'
 
 export interface Requester {
   readonly context: Context
@@ -22,8 +14,6 @@ export interface Requester {
   /** The service has made a change that Slurm refused to the owner. */
   isRestricted?: boolean
 }
-
-export const changeBytesMax = 2_048
 
 const pollMs = 100
 const pollsMax = 200

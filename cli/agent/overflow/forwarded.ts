@@ -2,6 +2,8 @@
 //
 // Invariant: each decision is stored before it is carried out, so that the next agent can repeat it.
 
+import { commentWith, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import { changeBytesMax } from '../../../node/overflow/spool.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import type { ProxySubmission } from '../../../protocol/rules/jobs/native/native-job.ts'
@@ -10,8 +12,7 @@ import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import type { StreamName } from '../../results/write-streams.ts'
-import { changeBytesMax, changeJob, type Requester } from './changes.ts'
-import { commentWith, type SlurmJob } from './slurm-job.ts'
+import { changeJob, type Requester } from './changes.ts'
 
 export interface Forwarded {
   /** The proxy partition, and the job's own time limit and `Requeue` flag. */

@@ -2,11 +2,17 @@
 // line, submit filters and later updates, which the script's directives do not.
 
 import {
+  gpusIn,
+  resourcesIn,
+  exclusivityOf,
+  type Field,
+  type SlurmJob,
+} from '../../../node/overflow/slurm-job.ts'
+import {
   isSlurmLauncherSetting,
   pbsIdVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
-import { exclusivityOf, type Field, type SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
 
 type Variables = Launch['env']
@@ -92,18 +98,6 @@ export function sbatchArguments({ fields, minutes }: SlurmJob, env: Variables): 
 }
 
 /** Slurm's versions write `gpu:2`, `gres:gpu:2`, `gres/gpu:2` and `gres/gpu=2`. */
-function resourcesIn(text: string): string[] {
-  return text.split(',').flatMap((one) => one.replace(/^gres[:/]/, '').replace('=', ':') || [])
-}
-
-/** Returns the GPUs among the resources as a value for sbatch, such as `a100:2`. */
-export function gpusIn(text: string): string {
-  return resourcesIn(text)
-    .filter((one) => /^gpu(:|$)/.test(one))
-    .map((one) => (/:\d+$/.test(one) ? one : `${one}:1`).slice('gpu:'.length))
-    .join(',')
-}
-
 /** Only a variable that --export names is sent if it looks like a secret. */
 function exportedNames(env: Variables): string | undefined {
   const names = env['SLURM_EXPORT_ENV']?.split(',').map((one) => one.split('=', 1)[0]!)

@@ -1,6 +1,7 @@
 // [FORWARD-8] Repeats the delivery of an outcome, or a requeue, if the controller has crashed before
 // saving it. Slurm would otherwise run the job a second time, or wait for a proxy that is gone.
 
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import { hourMs } from '../../../protocol/base/units.ts'
 import {
   showPhase,
@@ -11,7 +12,6 @@ import {
   type Tracked,
 } from './forwarded.ts'
 import { forceRequeue } from './requeue.ts'
-import type { SlurmJob } from './slurm-job.ts'
 
 /** The controller saves its state every few seconds, and a node repeats its report every 15 s. */
 const saveMsMax = 20_000

@@ -1,7 +1,7 @@
 // Reads what the cluster's partitions give to a job that requests no time or memory.
 
+import { minutesOf } from '../../../node/overflow/slurm-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import { minutesOf } from './slurm-job.ts'
 
 export interface Partition {
   readonly name: string

@@ -1,8 +1,8 @@
 // Requeues a job regardless of its `Requeue` flag, and restores the flag that its owner has set.
 
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import { askService } from './changes.ts'
 import { store, type Agent, type Tracked } from './forwarded.ts'
-import type { SlurmJob } from './slurm-job.ts'
 
 /** Returns Slurm's refusal, if any. */
 export async function forceRequeue(

@@ -3,6 +3,7 @@
 // Invariant: the proxy lives until the partitions have changed, so that it restarts an agent that dies.
 
 import { appendFileSync } from 'node:fs'
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import { isUnreachable } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
@@ -11,7 +12,6 @@ import { attempt } from '../../submit/local-paths.ts'
 import { changeJob } from './changes.ts'
 import { requirePhase, showPhase, type Agent, type Tracked, waitedMs } from './forwarded.ts'
 import { forceRequeue, restoreRequeueFlag } from './requeue.ts'
-import type { SlurmJob } from './slurm-job.ts'
 import { endProxy, errorPath, requestLimit, type Proxy, isRecorded } from './spool.ts'
 
 const recordMsMax = 10_000

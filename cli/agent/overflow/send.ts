@@ -3,6 +3,8 @@
 
 import { realpathSync } from 'node:fs'
 import { relative } from 'node:path'
+import { readSettings } from '../../../node/overflow/settings.ts'
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
@@ -20,7 +22,6 @@ import { readBatchScript } from '../../compat/batch/script.ts'
 import { prepareBatch, withRetries, type PreparedBatch } from '../../compat/batch/submission.ts'
 import { variableOptions } from '../../compat/batch/variables.ts'
 import { gridOptions, hasOwnOptions, understood } from '../../compat/native/native-job.ts'
-import { readSettings } from '../../overflow/settings.ts'
 import { openRecords } from '../../results/records.ts'
 import { beginCopyBack } from '../../results/start-agent.ts'
 import { signedConstraints } from '../../submit/constraints.ts'
@@ -40,7 +41,6 @@ import {
   whyLocal,
   withHomeId,
 } from './job-request.ts'
-import type { SlurmJob } from './slurm-job.ts'
 import type { Launch } from './spool.ts'
 
 type Prepared = PreparedBatch & { readonly defaulted: DefaultedLimits }

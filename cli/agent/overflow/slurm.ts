@@ -1,11 +1,11 @@
 // Runs Slurm's commands as the owner of the forwarded jobs. Concurrent queries share one command, so
 // that the load on the controller does not grow with the number of proxies.
 
+import { jobFormat, parseJobs, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { openOwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import { parsePartitions, type Partition } from './partitions.ts'
-import { jobFormat, parseJobs, type SlurmJob } from './slurm-job.ts'
 
 /** Each method throws if the controller does not respond. A control method returns Slurm's refusal. */
 export interface Slurm {

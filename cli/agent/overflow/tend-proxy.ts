@@ -1,6 +1,7 @@
 // Takes the next step for one job, from the state of its proxy, its Slurm job and its job at the daemon.
 
 import { readFileSync } from 'node:fs'
+import { markOf, minutesOf, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
@@ -13,7 +14,6 @@ import { extendLimit, followRun } from './remote-run.ts'
 import { restoreRequeueFlag } from './requeue.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
 import { prepare, returnFor, submit } from './send.ts'
-import { markOf, minutesOf, type SlurmJob } from './slurm-job.ts'
 import {
   accept,
   claim,

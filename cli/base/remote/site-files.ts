@@ -1,13 +1,13 @@
 // Reads the description of a remote site from remote.toml or from a token. No error quotes a token.
 
 import { join, resolve } from 'node:path'
+import { readAtMost } from '../../../node/system/bounded-read.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import {
   parseRemoteSite,
   remoteSiteBytesMax,
   type RemoteSite,
 } from '../../../protocol/rules/jobs/users/remote-site.ts'
-import { readAtMost } from '../bounded-read.ts'
 import { failure } from '../failure.ts'
 import type { Terminal } from '../terminal.ts'
 

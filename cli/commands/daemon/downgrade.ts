@@ -1,10 +1,10 @@
 // `gridnode admin downgrade`: converts the data directory of a stopped site for the previous release.
 
 import { existsSync } from 'node:fs'
+import { overflowPaths } from '../../../node/overflow/settings.ts'
 import { rejectWords } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
-import { overflowPaths } from '../../overflow/settings.ts'
 
 interface Finding {
   readonly code: string

@@ -3,6 +3,7 @@
 
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
+import { readAtMost } from '../../../node/system/bounded-read.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { readHead } from '../../../protocol/accounting/verify/log-head.ts'
 import { openTreeFiles } from '../../../protocol/accounting/verify/tree-files.ts'
@@ -18,7 +19,6 @@ import {
 } from '../../../protocol/base/tlog-proof.ts'
 import { logVerifier } from '../../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { readAtMost } from '../../base/bounded-read.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { keysFrom } from '../../verify/known-keys.ts'

@@ -4,6 +4,7 @@
 
 import { accessSync, constants, existsSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
+import { readAtMost, type BoundedRead } from '../../../node/system/bounded-read.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
@@ -21,7 +22,6 @@ import {
 } from '../../../protocol/scripts/options/job-options.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
-import { readAtMost, type BoundedRead } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, type CommandFailure } from '../../base/failure.ts'
 import { emptyDirectory, type JobRecord } from '../../results/records.ts'

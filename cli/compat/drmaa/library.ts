@@ -3,7 +3,7 @@
 import { lstatSync, readlinkSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { compileLibrary } from '../../base/compile-library.ts'
+import { compileLibrary } from '../../../node/system/compile-library.ts'
 import { failure } from '../../base/failure.ts'
 
 export const libraryName = 'libdrmaa.so'

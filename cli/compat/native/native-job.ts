@@ -4,6 +4,7 @@
 import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
+import { readAtMost } from '../../../node/system/bounded-read.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   readArguments,
@@ -13,7 +14,6 @@ import {
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { gridDirective } from '../../../protocol/scripts/options/script-lines.ts'
 import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
-import { readAtMost } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'

@@ -7,7 +7,7 @@ import { basename, join } from 'node:path'
 import { stageProgram } from '../../../cli/build/archive.ts'
 import { missingTools, writePackages } from '../../../cli/build/packages.ts'
 import { runTool } from '../../../cli/build/run-tool.ts'
-import { overflowPaths } from '../../../cli/overflow/settings.ts'
+import { overflowPaths } from '../../../node/overflow/settings.ts'
 import { bootMachine } from '../../campus/machine.ts'
 import { root as checkout } from '../../docs/pages.ts'
 import { openStar, requireNamespaces } from '../../e2e/namespaces.ts'
@@ -115,7 +115,7 @@ for (const format of formats) {
     assert.match(await ada.run(`gridnode status ${job}`), /held/)
     assert.equal(await modules(), 'only-RELEASE1.js only-RELEASE2.js\n')
 
-    assert.ok(root.exists('/opt/gridnode/cli/overflow/setup/hook.c'))
+    assert.ok(root.exists('/opt/gridnode/node/overflow/setup/hook.c'))
     root.write(overflowPaths.settings, JSON.stringify({ launcher: '/opt/gridnode/cli/gridnode' }))
     const refused = await root.attempt(`${manager.remove} gridnode`)
     assert.match(refused.err, "run 'gridnode overflow remove' first")

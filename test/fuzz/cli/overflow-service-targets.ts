@@ -1,6 +1,6 @@
 // Fuzzes what the overflow service reads as root: Slurm's output and the daemon's responses.
 
-import { parseOffers, parseSlots } from '../../../cli/overflow/service/market.ts'
+import { parseOffers, parseSlots } from '../../../node/overflow/service/market.ts'
 import {
   nameOf,
   parseNodes,
@@ -8,9 +8,9 @@ import {
   parseQueue,
   parseReservations,
   reservationPrefix,
-} from '../../../cli/overflow/service/slurm.ts'
+} from '../../../node/overflow/service/slurm.ts'
 import { parseJson } from '../../../node/system/decoding.ts'
-import { queueRow, separator } from '../../cli/overflow/queue-rows.ts'
+import { queueRow, separator } from '../../node/overflow/queue-rows.ts'
 import { codeOf, onlyThrows, requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 

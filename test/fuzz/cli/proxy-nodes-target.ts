@@ -1,7 +1,7 @@
 // Fuzzes the configuration of proxy nodes, which root derives from slurm.conf and from offers.
 
-import { conflictsOf } from '../../../cli/overflow/setup/conflicts.ts'
-import { confLines, planLayout } from '../../../cli/overflow/setup/layout.ts'
+import { conflictsOf } from '../../../node/overflow/setup/conflicts.ts'
+import { confLines, planLayout } from '../../../node/overflow/setup/layout.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 

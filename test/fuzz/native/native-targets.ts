@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sbatchArguments } from '../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
-import { commentWith, parseJobs } from '../../../cli/agent/overflow/slurm-job.ts'
+import { commentWith, parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
 import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'
@@ -23,7 +23,7 @@ import {
   nativeUpdateShape,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
-import { slurmRecord } from '../../cli/overflow/slurm-record.ts'
+import { slurmRecord } from '../../node/overflow/slurm-record.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 

@@ -11,7 +11,7 @@ import { generatedPrograms } from './generated.ts'
 
 const t = suite('the shell programs that run around tasks')
 const root = join(import.meta.dirname, '../../..')
-const files = globSync(join(root, '{node,cli/overflow}/**/*.sh'))
+const files = globSync(join(root, 'node/**/*.sh'))
 
 /** Rules that are disabled everywhere. A file disables others where needed, with the reason. */
 const disabled = {

@@ -6,11 +6,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { jobFormat } from '../../../cli/agent/overflow/slurm-job.ts'
-import { queueFormat } from '../../../cli/overflow/service/slurm.ts'
-import { separator } from '../../cli/overflow/queue-rows.ts'
-import { recordsDirectory, type Records } from '../../cli/overflow/slurm-records.ts'
+import { queueFormat } from '../../../node/overflow/service/slurm.ts'
+import { jobFormat } from '../../../node/overflow/slurm-job.ts'
 import { eventually } from '../../harness.ts'
+import { separator } from '../../node/overflow/queue-rows.ts'
+import { recordsDirectory, type Records } from '../../node/overflow/slurm-records.ts'
 import { startSlurmCluster } from '../slurm-cluster.ts'
 
 /** The options of the jobs, by their comment. */

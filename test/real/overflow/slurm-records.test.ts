@@ -1,8 +1,8 @@
 // Tests that overflow understands the output of the selected Slurm, whichever release that is.
 // tier: full
 
-import { assertMeanings } from '../../cli/overflow/slurm-records.ts'
 import { suite } from '../../harness.ts'
+import { assertMeanings } from '../../node/overflow/slurm-records.ts'
 import { slurmMissing } from '../slurm-cluster.ts'
 import { captureRecords } from './capture-records.ts'
 

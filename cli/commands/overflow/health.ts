@@ -1,0 +1,99 @@
+// Adds the checks of the proxy machine to `gridnode health`: the hook, the service, and whether the
+// proxy nodes cover the offers. The daemon may run on another machine, and checks only Slurm's side.
+
+import { realpathSync } from 'node:fs'
+import { serviceFindings } from '../../../node/overflow/service/status.ts'
+import { readSettings, type OverflowSettings } from '../../../node/overflow/settings.ts'
+import { checkInstallation } from '../../../node/overflow/setup/check.ts'
+import {
+  definedNodes,
+  featuresOf,
+  planLayout,
+  type Offer,
+} from '../../../node/overflow/setup/layout.ts'
+import { readSlurmConf, type SlurmConf } from '../../../node/overflow/setup/slurm-conf.ts'
+import type { Finding } from '../../../protocol/api/health.ts'
+import type { Context } from '../../base/command.ts'
+import { messageOf } from '../../base/failure.ts'
+import { isLocked } from '../../base/lock-file.ts'
+import { attempt } from '../../submit/local-paths.ts'
+
+export type ProxyFinding = Omit<Finding, 'check'> & {
+  readonly check: 'overflow_service' | 'overflow_offers'
+}
+
+type Problem = Readonly<Record<'problem' | 'fix', string>>
+
+/** Returns nothing unless this machine forwards the jobs of the selected site. */
+export async function proxyMachineFindings(
+  context: Context,
+  signal: AbortSignal,
+): Promise<ProxyFinding[]> {
+  const problems: Problem[] = []
+  let uncovered: ProxyFinding[] = []
+  try {
+    const settings = readSettings()
+    if (!settings || !isSelected(context, settings)) return []
+    problems.push(...(await checkInstallation(isLocked, signal)))
+    if (problems.length === 0) problems.push(...serviceFindings())
+    const offers = await context.client().call('GET /v1/offers', { query: {}, signal })
+    const others = offers.filter(({ own }) => !own)
+    uncovered = uncoveredOffers(settings, readSlurmConf(settings.slurmConf), others)
+  } catch (error) {
+    problems.push({
+      problem: `cannot check overflow: ${messageOf(error)}`,
+      fix: 'correct this error, and check again',
+    })
+  }
+  if (problems.length === 0) return uncovered
+  const joined = (key: keyof Problem): string =>
+    [...new Set(problems.map((one) => one[key]))].join('; ')
+  const [text, todo] = [joined('problem'), joined('fix')]
+  return [
+    { check: 'overflow_service', severity: 'warning', count: problems.length, text, todo },
+    ...uncovered,
+  ]
+}
+
+/** Other sites decide their offers, so this is no warning. */
+export function uncoveredOffers(
+  previous: Pick<OverflowSettings, 'nodes' | 'cpusPerNode'>,
+  conf: SlurmConf,
+  offers: readonly Offer[],
+): ProxyFinding[] {
+  const [defined] = definedNodes(previous, conf).values()
+  if (!defined) return []
+  const cluster = { conf, nodes: [], release: 0 }
+  const { cpusPerNode, gpuModels, features } = planLayout(cluster, offers, { previous })
+  const { nodeCount } = planLayout(cluster, offers, {})
+  const hasFewerNodes =
+    nodeCount > previous.nodes.length && offers.some((one) => one.coresTotal > one.coresPerTaskMax)
+  const lacking = [
+    ...(hasFewerNodes ? [`${nodeCount} nodes`] : []),
+    ...(cpusPerNode > previous.cpusPerNode
+      ? [`more than ${previous.cpusPerNode} cores per proxy node`]
+      : []),
+    ...gpuModels
+      .filter((model) => !defined.get('gres')?.includes(`gpu:${model}:`))
+      .map((model) => `GPU model ${model}`),
+    ...features
+      .filter((name) => !featuresOf(defined).includes(name))
+      .map((name) => `feature ${name}`),
+  ]
+  if (lacking.length === 0) return []
+  const command = `gridnode overflow setup${hasFewerNodes ? ` --nodes ${nodeCount}` : ''}`
+  return [
+    {
+      check: 'overflow_offers',
+      severity: 'info',
+      count: lacking.length,
+      text: `other sites offer what the proxy nodes lack: ${lacking.slice(0, 8).join(', ')}`,
+      todo: `run '${command}' as root, and update slurm.conf`,
+    },
+  ]
+}
+
+function isSelected(context: Context, { directory }: OverflowSettings): boolean {
+  const real = (path: string): string => attempt(() => realpathSync(path)) ?? path
+  return real(context.directory) === real(directory)
+}

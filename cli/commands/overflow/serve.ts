@@ -1,0 +1,38 @@
+// `gridnode overflow serve`: runs root's service on the proxy machine, at most once.
+
+import { chmodSync, mkdirSync } from 'node:fs'
+import { runOverflow } from '../../../node/overflow/serve.ts'
+import { overflowPaths, readSettings } from '../../../node/overflow/settings.ts'
+import { requireRoot, requireTrusted } from '../../../node/overflow/setup/root-files.ts'
+import { serviceLock } from '../../../node/overflow/setup/unit.ts'
+import { openClient } from '../../base/client.ts'
+import type { Context } from '../../base/command.ts'
+import { exitCodes, failure } from '../../base/failure.ts'
+import { lock } from '../../base/lock-file.ts'
+
+export async function serve(context: Context): Promise<number> {
+  const { terminal } = context
+  requireRoot('serve')
+  for (const path of Object.values(overflowPaths)) requireTrusted(path)
+  if (!readSettings())
+    throw failure('not_set_up', "overflow is not set up; run 'gridnode overflow setup'")
+  mkdirSync(overflowPaths.run, { recursive: true })
+  const release = await lock(serviceLock, terminal, 0)
+  if (!release) throw failure('running', 'the overflow service is already running')
+  // `gridnode health` reads the lock under any account.
+  chmodSync(serviceLock, 0o755)
+  const stop = new AbortController()
+  const undo = terminal.onStop(() => stop.abort())
+  try {
+    await runOverflow({
+      signal: stop.signal,
+      // This client has no key, and writes no file at the daemon's request.
+      connect: openClient,
+      log: (line) => void terminal.err.write(`${line}\n`).catch(() => {}),
+    })
+    return exitCodes.done
+  } finally {
+    undo()
+    release()
+  }
+}

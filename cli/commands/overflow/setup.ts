@@ -1,0 +1,109 @@
+// `gridnode overflow setup` and `remove`: install and uninstall the proxy nodes on this machine.
+
+import { fileURLToPath } from 'node:url'
+import { readSettings } from '../../../node/overflow/settings.ts'
+import { removeOverflow } from '../../../node/overflow/setup/remove.ts'
+import { requireRoot } from '../../../node/overflow/setup/root-files.ts'
+import { setUp, type SetupResult } from '../../../node/overflow/setup/setup.ts'
+import { hasSystemd, serviceLock } from '../../../node/overflow/setup/unit.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { printResult, type Context } from '../../base/command.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
+import { isLocked, lock } from '../../base/lock-file.ts'
+
+const stopMsMax = 120_000
+
+export async function setup(context: Context): Promise<number> {
+  const { args, terminal } = context
+  requireRoot('setup')
+  const offers = await otherOffers(context)
+  const previous = readSettings()
+  const partition = args.value('partition') ?? previous?.partition ?? 'grid'
+  if (previous && previous.partition !== partition) {
+    throw usageFailure(
+      `--partition: overflow uses ${previous.partition}; run 'gridnode overflow remove' first`,
+    )
+  }
+  const nodeCount = countOption(context, 'nodes', 64)
+  if (previous && nodeCount !== undefined && nodeCount < previous.nodes.length) {
+    throw usageFailure(
+      `--nodes: jobs may need the ${previous.nodes.length} existing nodes; run 'gridnode overflow remove' first`,
+    )
+  }
+  const result = await setUp({
+    previous,
+    offers,
+    partition,
+    nodeCount,
+    address: args.value('address'),
+    port: countOption(context, 'port'),
+    proxiesMax: countOption(context, 'max-proxies'),
+    proxiesPerUserMax: countOption(context, 'max-user-proxies'),
+    launcher: fileURLToPath(new URL('../../gridnode', import.meta.url)),
+    directory: context.directory,
+    env: terminal.env,
+    cwd: terminal.cwd,
+  })
+  return printResult(context, result, () => resultText(result, partition))
+}
+
+export async function remove(context: Context): Promise<number> {
+  const { terminal } = context
+  requireRoot('remove')
+  const partition = await removeOverflow({
+    lockService: () => lock(serviceLock, terminal, stopMsMax),
+    note: (text) => terminal.err.write(`note: ${text}\n`),
+  })
+  return printResult(context, { changed: partition !== undefined }, () =>
+    partition === undefined
+      ? 'Overflow is not set up on this machine.\n'
+      : `Removed the partition ${partition}, the hook and the overflow service.\n` +
+        `Delete the lines of ${partition} and its nodes from slurm.conf now, then restart slurmctld and every slurmd.\n`,
+  )
+}
+
+async function otherOffers(context: Context) {
+  const { scheduler } = await context.client().call('GET /v1/info')
+  if (!traitsOf(scheduler).hasOverflow) {
+    throw failure(
+      'unsupported_scheduler',
+      `overflow requires Slurm, not ${traitsOf(scheduler).title}; ` +
+        "users can install the batch commands with 'gridnode compat'",
+    )
+  }
+  const offers = await context.client().call('GET /v1/offers', { query: {} })
+  return offers.filter(({ own }) => !own).toSorted((a, b) => (a.site < b.site ? -1 : 1))
+}
+
+function countOption({ args }: Context, name: string, max = 65_000): number | undefined {
+  const text = args.value(name)
+  if (text === undefined) return undefined
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text)
+  throw usageFailure(`--${name}: expected a number from 1 to ${max}, got '${text}'`)
+}
+
+function resultText(
+  { changed, configured, lines, warnings }: SetupResult,
+  partition: string,
+): string {
+  return [
+    changed
+      ? 'Installed the hook and the overflow service.'
+      : 'The hook and the overflow service are up to date.',
+    configured
+      ? 'Slurm already has these lines:'
+      : `Add these lines to slurm.conf, above any DEFAULT lines. They replace earlier lines for ${partition}:`,
+    '',
+    ...lines,
+    '',
+    ...(configured
+      ? []
+      : ['Then restart slurmctld and every slurmd, as for any new node. Running jobs continue.']),
+    ...(hasSystemd() || isLocked(serviceLock)
+      ? []
+      : ["This machine has no systemd, so keep 'gridnode overflow serve' running as root."]),
+    `To test it, run as a user: sbatch -p ${partition} -t 5 --wrap hostname`,
+    ...warnings.map((warning) => `warning: ${warning}`),
+    '',
+  ].join('\n')
+}

@@ -1,0 +1,340 @@
+// Runs Slurm's commands for the overflow service, and parses their output.
+//
+// Invariant: text that a user chose, such as a comment, cannot forge a field or a job [ADMIT-9].
+
+import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
+import { run } from '../../scheduler/processes/exec.ts'
+import { parseSeconds, parseTime } from '../../scheduler/slurm/output.ts'
+import { clock } from '../../system/clock.ts'
+import { entropy } from '../../system/entropy.ts'
+import { codeOf, Failure } from '../../system/failure.ts'
+import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
+import { exclusivityOf, gpusIn, markOf, type Mark } from '../slurm-job.ts'
+import { readLogin } from './opt-in.ts'
+
+const jobFields = [
+  'JobID',
+  'ArrayJobID',
+  'ArrayTaskID',
+  'UserID',
+  'Account',
+  'State',
+  'Reason',
+  'Partition',
+  'PriorityLong',
+  'Nice',
+  'RestartCnt',
+  'SubmitTime',
+  'AccrueTime',
+  'StartTime',
+  'TimeLimit',
+  'NumCPUs',
+  'NumNodes',
+  'MinMemory',
+  'tres-alloc',
+  'tres-per-job',
+  'tres-per-node',
+  'tres-per-task',
+  'NumTasks',
+  'BatchFlag',
+  'Requeue',
+  'HetJobID',
+  'Licenses',
+  'ReqNodes',
+  'Feature',
+  'OverSubscribe',
+  'Exclusive',
+  'Reservation',
+  'Comment',
+] as const
+
+/** A job, or the pending tasks of an array. Times are in epoch seconds, and 0 if unknown. */
+export interface QueuedJob {
+  readonly id: number
+  /** Equals `id` outside an array. */
+  readonly arrayId: number
+  /** Such as `3` or `1,3,4`; '' outside an array. */
+  readonly tasks: string
+  readonly uid: number
+  readonly account: string
+  readonly state: string
+  /** The job waits only for resources or for other jobs' turns. */
+  readonly isReady: boolean
+  readonly partitions: readonly string[]
+  readonly priority: number
+  readonly nice: number
+  readonly restarts: number
+  readonly submitted: number
+  readonly accrued: number
+  /** For a pending job, Slurm's estimate. */
+  readonly starts: number
+  /** 0 without a limit. */
+  readonly limitMinutes: number
+  readonly cores: number
+  readonly nodes: number
+  /** 0 if the job requests none. */
+  readonly memoryMib: number
+  readonly gpus: number
+  readonly isBatch: boolean
+  /** A batch job that can be requeued, and requests nothing that is specific to this cluster. */
+  readonly isPortable: boolean
+  readonly reservation: string
+  /** Slurm holds the job for this reason. */
+  readonly hasLaunchFailed: boolean
+  readonly comment: string
+  /** From the comment, which the owner can change. */
+  readonly mark: Mark | undefined
+}
+
+export interface ProxyNode {
+  readonly name: string
+  readonly cores: number
+  readonly coresAllocated: number
+  readonly isUp: boolean
+  /** Slurm has drained the node because of one job. */
+  readonly isSelfDrained: boolean
+}
+
+export interface Reservation {
+  readonly name: string
+  readonly nodes: string
+  readonly cores: number
+  readonly isWholeNode: boolean
+  readonly ends: number
+}
+
+export type PriorityRule =
+  | { readonly kind: 'basic' }
+  | { readonly kind: 'multifactor'; readonly ageWeight: number; readonly ageSecondsMax: number }
+
+export const reservationPrefix = 'gridnode-overflow-'
+
+const timeoutMs = 60_000
+const outputBytesMax = 400 * 2 ** 20
+
+async function command(
+  settings: OverflowSettings,
+  argv: readonly string[],
+  more: Readonly<Record<string, string>> = {},
+): Promise<string> {
+  const env = { ...slurmEnvironment(settings), SLURM_TIME_FORMAT: '%s', ...more }
+  const { code, stdout, stderr } = await run(argv, { timeoutMs, outputBytesMax, env, cwd: '/' })
+  if (code === 0) return stdout
+  const other = /no longer pending/.test(stderr) ? 'not_pending' : 'slurm'
+  throw new Failure(
+    /Invalid job id/.test(stderr) ? 'unknown_job' : other,
+    `${argv.slice(0, 3).join(' ')}: ${(stderr || stdout).trim().slice(0, 300)}`,
+  )
+}
+
+export function scontrol(settings: OverflowSettings, ...words: readonly string[]): Promise<string> {
+  return command(settings, ['scontrol', ...words, '--all', '--oneliner'])
+}
+
+/**
+ * The raw ID of an array's last task would address the entire array. Outside brackets, a comma
+ * separates jobs: `26_1,3` includes job 3.
+ */
+export function nameOf({ arrayId, tasks }: Pick<QueuedJob, 'arrayId' | 'tasks'>): string {
+  if (tasks === '') return String(arrayId)
+  if (!tasks.includes(',')) return `${arrayId}_${tasks}`
+  return `${arrayId}_[${formatRanges(rangesOf(tasks.split(',').map(Number)))}]`
+}
+
+export async function updateJob(
+  settings: OverflowSettings,
+  job: Pick<QueuedJob, 'arrayId' | 'tasks'>,
+  change: string,
+): Promise<void> {
+  await scontrol(settings, 'update', `JobId=${nameOf(job)}`, change)
+}
+
+/**
+ * Sets the limit with the owner's rights. Slurm exempts a limit that root has set from the maximums
+ * of partitions, associations and QOS, even after later changes of the job.
+ */
+export async function setLimitAsOwner(
+  settings: OverflowSettings,
+  job: Pick<QueuedJob, 'arrayId' | 'tasks' | 'uid'>,
+  limit: number | string,
+): Promise<void> {
+  const login = await readLogin(job.uid)
+  if (!login) throw new Failure('slurm', `user ${job.uid} is unknown`)
+  const identity = ['setpriv', `--reuid=${job.uid}`, `--regid=${login.gid}`, '--init-groups']
+  const update = ['scontrol', 'update', `JobId=${nameOf(job)}`, `TimeLimit=${limit}`]
+  await command(settings, job.uid === process.getuid!() ? update : [...identity, ...update])
+}
+
+/** Without slurmdbd, slurmctld rejects this change at random, with an `errno` of an earlier call. */
+export async function setPartitions(
+  settings: OverflowSettings,
+  job: Pick<QueuedJob, 'arrayId' | 'tasks'>,
+  partitions: readonly string[],
+): Promise<void> {
+  const deadline = clock.deadline(10_000)
+  for (let triesLeft = 9; ; triesLeft--) {
+    try {
+      return await updateJob(settings, job, `Partition=${partitions.join()}`)
+    } catch (error) {
+      if (triesLeft === 0 || deadline.aborted) throw error
+    }
+  }
+}
+
+export async function cancelJob(settings: OverflowSettings, job: QueuedJob): Promise<void> {
+  await command(settings, ['scancel', nameOf(job)])
+}
+
+export function queueFormat(separator: string): string {
+  return jobFields.map((field) => `${field}:${separator}`).join()
+}
+
+/** Lists unfinished jobs. With any filter but a single ID, slurmctld would still send all jobs. */
+export async function readJobs(
+  settings: OverflowSettings,
+  id?: number | string,
+): Promise<QueuedJob[]> {
+  const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
+  // Users can read the arguments of a process, but not its environment.
+  const env = {
+    SQUEUE_FORMAT2: queueFormat(separator),
+    SLURM_BITSTR_LEN: '0',
+    // Otherwise squeue hides a requeued task in the row of its array.
+    SQUEUE_ARRAY: '1',
+  }
+  const argv = ['squeue', '--all', '--local', '--noheader', '--states=PD,R,S,CG,CF,ST', '--sort=i']
+  try {
+    return parseQueue(
+      await command(settings, id === undefined ? argv : [...argv, `--jobs=${id}`], env),
+      separator,
+    )
+  } catch (error) {
+    if (codeOf(error) === 'unknown_job') return []
+    throw error
+  }
+}
+
+/** @throws Failure `malformed`, because a missing job would count as finished */
+export function parseQueue(text: string, separator: string): QueuedJob[] {
+  const jobs: QueuedJob[] = []
+  for (let at = 0; at < text.length; at++) {
+    const row = {} as JobRow
+    for (const field of jobFields) {
+      const end = text.indexOf(separator, at)
+      if (end < 0) throw new Failure('malformed', `squeue printed no ${field}`)
+      const value = text.slice(at, end)
+      row[field] = value === '(null)' || value === 'N/A' ? '' : value
+      at = end + separator.length
+    }
+    const [job, last] = [jobOf(row), jobs.at(-1)]
+    // The tasks that have no record of their own yet share an ID.
+    if (job.id === last?.id)
+      jobs[jobs.length - 1] = { ...last, tasks: `${last.tasks},${job.tasks}` }
+    else jobs.push(job)
+  }
+  return jobs
+}
+
+type JobRow = Record<(typeof jobFields)[number], string>
+
+function jobOf(row: JobRow): QueuedJob {
+  const tasks = row.ArrayTaskID
+  if (
+    ![row.JobID, row.ArrayJobID, row.UserID].every((id) => /^\d{1,10}$/.test(id)) ||
+    !/^\d{0,10}$/.test(tasks)
+  ) {
+    throw new Failure('malformed', 'squeue printed an invalid ID')
+  }
+  const resources = row['tres-alloc']
+  const [, memory = '0', unit = 'M'] = /\bmem=(\d{1,9}(?:\.\d+)?)([MGT])/.exec(resources) ?? []
+  const isBatch = row.BatchFlag !== '0'
+  const local = row.HetJobID + row.Licenses + row.ReqNodes + row.Feature + row.Reservation
+  return {
+    id: Number(row.JobID),
+    arrayId: Number(row.ArrayJobID),
+    tasks,
+    uid: Number(row.UserID),
+    account: row.Account,
+    state: row.State,
+    // The long text is how Slurm describes `Resources` if partitions share nodes.
+    isReady:
+      row.State === 'PENDING' && /^(Resources$|Priority$|Nodes required for job)/.test(row.Reason),
+    partitions: row.Partition.split(','),
+    priority: numberOf(row.PriorityLong),
+    nice: numberOf(row.Nice),
+    restarts: numberOf(row.RestartCnt),
+    submitted: parseSeconds(row.SubmitTime),
+    accrued: parseSeconds(row.AccrueTime),
+    starts: parseSeconds(row.StartTime),
+    limitMinutes: Math.ceil((parseTime(row.TimeLimit) ?? 0) / 60),
+    cores: Math.max(1, numberOf(row.NumCPUs)),
+    nodes: Math.max(1, numberOf(row.NumNodes)),
+    memoryMib: row.MinMemory === '0' ? 0 : Math.ceil(Number(memory) * 1_024 ** 'MGT'.indexOf(unit)),
+    gpus: numberOf(/gres\/gpu=(\d+)/.exec(resources)?.[1]) || requestedGpus(row),
+    isBatch,
+    isPortable: isBatch && row.Requeue === '1' && local === '' && exclusivityOf(row) === 'NO',
+    reservation: row.Reservation,
+    hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
+    comment: row.Comment,
+    mark: markOf(row.Comment),
+  }
+}
+
+/** `tres-alloc` has GPUs only if AccountingStorageTRES lists them. */
+function requestedGpus(row: JobRow): number {
+  const count = (text: string): number => numberOf(/\d+$/.exec(gpusIn(text))?.[0])
+  return (
+    count(row['tres-per-job']) ||
+    count(row['tres-per-node']) * numberOf(row.NumNodes) ||
+    count(row['tres-per-task']) * numberOf(row.NumTasks)
+  )
+}
+
+function numberOf(text = ''): number {
+  return Number(/^-?\d{1,12}/.exec(text)?.[0] ?? 0)
+}
+
+function fieldOf(text: string, name: string): string {
+  return new RegExp(`(?:^|\\s)${name}(?:=| += )(\\S*)`).exec(text)?.[1] ?? ''
+}
+
+export function parseNodes(text: string): ProxyNode[] {
+  return text
+    .split('\n')
+    .filter((line) => line.startsWith('NodeName='))
+    .map((line) => ({
+      name: fieldOf(line, 'NodeName'),
+      cores: numberOf(fieldOf(line, 'CPUTot')),
+      coresAllocated: numberOf(fieldOf(line, 'CPUAlloc')),
+      // A reserved node keeps its reason after it is resumed.
+      isSelfDrained:
+        fieldOf(line, 'State').includes('DRAIN') &&
+        / Reason=(Duplicate jobid|batch job complete failure|Kill task failed)/.test(line),
+      isUp: !/DOWN|DRAIN|FAIL|UNKNOWN|NOT_RESPONDING|INVAL|MAINT|\*/.test(fieldOf(line, 'State')),
+    }))
+}
+
+/** Returns only the reservations of the service. */
+export function parseReservations(text: string): Reservation[] {
+  return text
+    .split('\n')
+    .filter((line) => line.startsWith(`ReservationName=${reservationPrefix}`))
+    .map((line) => ({
+      name: fieldOf(line, 'ReservationName'),
+      nodes: fieldOf(line, 'Nodes'),
+      cores: numberOf(fieldOf(line, 'CoreCnt')),
+      isWholeNode: fieldOf(line, 'CoreIDs') === '',
+      ends: parseSeconds(fieldOf(line, 'EndTime')),
+    }))
+}
+
+export function parsePriorityRule(config: string): PriorityRule {
+  if (fieldOf(config, 'PriorityType') === 'priority/basic') return { kind: 'basic' }
+  // Without slurmdbd, Slurm shows the weight but ignores it.
+  const hasAge = fieldOf(config, 'AccountingStorageType') === 'accounting_storage/slurmdbd'
+  return {
+    kind: 'multifactor',
+    ageWeight: hasAge ? numberOf(fieldOf(config, 'PriorityWeightAge')) : 0,
+    ageSecondsMax: parseTime(fieldOf(config, 'PriorityMaxAge')) || 1,
+  }
+}

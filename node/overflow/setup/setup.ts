@@ -1,0 +1,175 @@
+// Installs the hook and the service on the proxy machine, and generates the lines for slurm.conf.
+// It changes nothing in Slurm, and writes nothing until all checks have passed.
+
+import { existsSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { dirname, isAbsolute, resolve } from 'node:path'
+import { Failure } from '../../system/failure.ts'
+import { overflowPaths, parseSettings, type OverflowSettings } from '../settings.ts'
+import { conflictsOf, unsupportedOf, warningsOf } from './conflicts.ts'
+import { confLines, gresOf, planLayout, type Layout, type Offer } from './layout.ts'
+import { installHook } from './node-files.ts'
+import { requireTrusted, requireTrustedTree, untrustedPart, updateFile } from './root-files.ts'
+import { fieldsOf, readSlurmConf, settingOf, type SlurmConf } from './slurm-conf.ts'
+import { liveNodes, outputOf, programPath, slurmRelease, type LiveNode } from './slurm-programs.ts'
+import { installUnit } from './unit.ts'
+
+/** A missing value keeps that of the previous setup. */
+export interface SetupRequest {
+  readonly previous: OverflowSettings | undefined
+  /** The offers of the other sites. */
+  readonly offers: readonly Offer[]
+  readonly partition: string
+  readonly nodeCount: number | undefined
+  readonly address: string | undefined
+  readonly port: number | undefined
+  readonly proxiesMax: number | undefined
+  readonly proxiesPerUserMax: number | undefined
+  readonly launcher: string
+  readonly directory: string
+  /** The administrator's, with which Slurm is found. */
+  readonly env: Readonly<Record<string, string | undefined>>
+  readonly cwd: string
+}
+
+export interface SetupResult {
+  readonly changed: boolean
+  /** slurm.conf has the lines, and slurmctld has read them. */
+  readonly configured: boolean
+  readonly lines: readonly string[]
+  readonly warnings: readonly string[]
+}
+
+const systemPath = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin']
+const programs = [
+  'scontrol',
+  'squeue',
+  'sinfo',
+  'slurmd',
+  'slurmstepd',
+  'cc',
+  'setpriv',
+  'setsid',
+  'flock',
+]
+/** On a configless cluster, slurmd or sackd keeps the last of these current. */
+const confPaths = [
+  '/etc/slurm/slurm.conf',
+  '/etc/slurm-llnl/slurm.conf',
+  '/usr/local/etc/slurm.conf',
+  '/run/slurm/conf/slurm.conf',
+]
+
+/** Must run as root. */
+export async function setUp(request: SetupRequest): Promise<SetupResult> {
+  const { previous, offers, partition, nodeCount, launcher } = request
+  const slurm = findSlurm(request)
+  const conf = readSlurmConf(slurm.slurmConf)
+  await requireTrustedFiles({ ...slurm, launcher }, conf)
+  const nodes = await liveNodes(slurm)
+  const release = await slurmRelease(slurm)
+  const cluster = { conf, release, nodes: nodes.filter((one) => one.partition !== partition) }
+  const layout = planLayout(cluster, offers, {
+    previous,
+    nodeCount,
+  })
+  const settings = parseSettings(
+    {
+      partition,
+      nodes: Array.from({ length: layout.nodeCount }, (_, at) => `${partition}${at + 1}`),
+      address: request.address ?? previous?.address ?? hostname(),
+      port: request.port ?? previous?.port ?? 6_830,
+      cpusPerNode: layout.cpusPerNode,
+      proxiesMax: request.proxiesMax ?? previous?.proxiesMax ?? 500,
+      proxiesPerUserMax: request.proxiesPerUserMax ?? previous?.proxiesPerUserMax ?? 200,
+      launcher,
+      directory: request.directory,
+      ...slurm,
+    },
+    'invalid option',
+  )
+  const live = { lines: (await outputOf(slurm, 'scontrol', 'show', 'config')).split('\n') }
+  const conflicts = [...unsupportedOf(live), ...conflictsOf(settings, conf)]
+  if (conflicts.length > 0) throw new Failure('slurm_conf', conflicts.join('\n'))
+
+  const lines = confLines(cluster, layout, settings)
+  const changes = [
+    installHook(settings, release),
+    updateFile(overflowPaths.settings, `${JSON.stringify(settings, undefined, 2)}\n`),
+    await installUnit(settings),
+  ]
+  return {
+    changed: changes.includes(true),
+    configured: hasLines(conf, lines) && hasNodes(nodes, settings, layout),
+    lines,
+    warnings: warningsOf(settings, conf, offers),
+  }
+}
+
+function findSlurm({ env, cwd, previous }: SetupRequest) {
+  const candidates = [previous?.searchPath, env['PATH'], ...systemPath]
+    .join(':')
+    .split(':')
+    .filter(isAbsolute)
+  const found = programs.map((name) =>
+    dirname(programPath({ searchPath: candidates.join(':') }, name)),
+  )
+  const directories = [
+    ...candidates.filter((one) => found.includes(resolve(one)) && !systemPath.includes(one)),
+    ...systemPath.filter((one) => found.includes(one) || untrustedPart(one) === undefined),
+  ]
+  const slurmConf =
+    env['SLURM_CONF'] || [previous?.slurmConf ?? '', ...confPaths].find((one) => existsSync(one))
+  if (slurmConf === undefined || !existsSync(slurmConf)) {
+    throw new Failure(
+      'slurm_conf',
+      `cannot find ${slurmConf ?? 'slurm.conf'}; set SLURM_CONF to its path. On a configless cluster, ` +
+        'run sackd or slurmd on this machine, so that it has a copy',
+    )
+  }
+  return { searchPath: [...new Set(directories)].join(':'), slurmConf: resolve(cwd, slurmConf) }
+}
+
+async function requireTrustedFiles(
+  settings: Pick<OverflowSettings, 'launcher' | 'searchPath' | 'slurmConf'>,
+  conf: SlurmConf,
+): Promise<void> {
+  requireTrustedTree(dirname(dirname(settings.launcher)))
+  for (const path of [process.execPath, ...Object.values(overflowPaths)]) requireTrusted(path)
+  const slurmUid = Number(
+    await outputOf(settings, '/usr/bin/id', '-u', '--', settingOf(conf, 'slurmuser') || 'root'),
+  )
+  const paths = [
+    ...conf.files,
+    ...settings.searchPath.split(':'),
+    ...programs.map((name) => programPath(settings, name)),
+  ]
+  for (const path of paths) requireTrusted(path, slurmUid)
+}
+
+/** The administrator may have added settings to a line, such as AllowGroups. */
+function hasLines(conf: SlurmConf, lines: readonly string[]): boolean {
+  const present = conf.lines.map(fieldsOf)
+  return lines
+    .map((line) => [...fieldsOf(line)])
+    .every((wanted) =>
+      present.some((one) => wanted.every(([key, value]) => one.get(key) === value)),
+    )
+}
+
+function hasNodes(
+  live: readonly LiveNode[],
+  { nodes, partition }: OverflowSettings,
+  layout: Layout,
+): boolean {
+  const current = live.filter(
+    (one) =>
+      one.partition === partition &&
+      one.cpus === layout.cpusPerNode &&
+      layout.features.every((name) => one.features.includes(name)) &&
+      gresOf(layout)
+        .split(',')
+        .every((gres) => one.gres.includes(gres)),
+  )
+  return nodes.every((node) => current.some(({ name }) => name === node))
+}

@@ -1,0 +1,113 @@
+// Reads Slurm's record of a job, and formats the comment that gridnode keeps in it.
+
+import { clip } from '../../protocol/base/clip.ts'
+import { printable } from '../../protocol/base/printable.ts'
+import { readSlurmTime } from '../../protocol/scripts/options/quantities.ts'
+
+/** Fields of `squeue --Format`. Slurm leaves those empty that it lacks: Container and Exclusive. */
+const fields = [
+  ...(['JobID', 'ArrayJobID', 'ArrayTaskID', 'State', 'Partition', 'RestartCnt'] as const),
+  ...(['StartTime', 'TimeLimit', 'Requeue', 'Account', 'NumNodes', 'NumTasks'] as const),
+  ...(['cpus-per-task', 'MinCpus', 'MinMemory', 'MinTmpDisk', 'OverSubscribe', 'Feature'] as const),
+  ...(['tres-per-node', 'tres-per-job', 'tres-per-task', 'tres-per-socket'] as const),
+  ...(['cpus-per-tres', 'mem-per-tres', 'Licenses', 'Reservation', 'HetJobID'] as const),
+  ...(['BurstBuffer', 'Container', 'Reason', 'WorkDir', 'Command', 'Name', 'Comment'] as const),
+  'Exclusive',
+] as const
+
+export type Field = (typeof fields)[number]
+
+export interface SlurmJob {
+  readonly id: number
+  /** Selects only this job. The ID of an array's last task would select the entire array. */
+  readonly name: string
+  readonly state: 'pending' | 'running' | 'completing' | 'ended'
+  /** A running job lists only the partition in which it runs. */
+  readonly partitions: readonly string[]
+  readonly restarts: number
+  readonly startEpochMs: number
+  /** Undefined if the job has no time limit. */
+  readonly minutes: number | undefined
+  /** A field without a value is ''. */
+  readonly fields: Readonly<Record<Field, string>>
+}
+
+/** Names and comments can contain any printable character, and line breaks. */
+const [fieldEnd, recordEnd] = ['\u001F', '\u001E']
+export const jobFormat = fields.map((name) => `${name}:${fieldEnd}`).join(',') + recordEnd
+
+/** The backfill scheduler gives this limit to a job that has none. */
+export const yearMinutes = 365 * 24 * 60
+const phaseBytesMax = 600
+const endedStates =
+  /^(COMPLETED|CANCELLED|FAILED|TIMEOUT|NODE_FAIL|PREEMPTED|BOOT_FAIL|DEADLINE|OUT_OF_MEMORY)$/
+
+export function parseJobs(text: string): SlurmJob[] {
+  return text.split(`${fieldEnd}${recordEnd}\n`).flatMap((record) => {
+    const values = record.split(fieldEnd).map((one) => one.replace(/^(\(null\)|N\/A)$/, ''))
+    if (values.length < fields.length || !/^\d+$/.test(values[0]!)) return []
+    const named = Object.fromEntries(fields.map((name, at) => [name, values[at]]))
+    const { JobID, ArrayJobID, ArrayTaskID, ...rest } = named as SlurmJob['fields']
+    return {
+      id: Number(JobID),
+      name: ArrayTaskID === '' ? JobID : `${ArrayJobID}_${ArrayTaskID}`,
+      state: stateOf(rest.State),
+      partitions: rest.Partition.split(','),
+      restarts: Number(rest.RestartCnt),
+      startEpochMs: Number(rest.StartTime) * 1_000,
+      minutes: minutesOf(rest.TimeLimit),
+      fields: named as SlurmJob['fields'],
+    }
+  })
+}
+
+function stateOf(state: string): SlurmJob['state'] {
+  if (state === 'COMPLETING') return 'completing'
+  if (endedStates.test(state)) return 'ended'
+  return /^(PENDING|REQUEUE|SPECIAL_EXIT|RESV_DEL_HOLD)/.test(state) ? 'pending' : 'running'
+}
+
+/**
+ * Returns with whom a job must not share its nodes: NO, NODE, USER, MCS or TOPO. Before Slurm 26.05,
+ * OverSubscribe shows this, and its NO means NODE. Since then, it is NO for most jobs.
+ */
+export function exclusivityOf({
+  Exclusive,
+  OverSubscribe,
+}: Readonly<Record<'Exclusive' | 'OverSubscribe', string>>): string {
+  if (Exclusive !== '') return Exclusive
+  return OverSubscribe === 'NO' ? 'NODE' : OverSubscribe.replace(/^(OK|YES)$/, 'NO')
+}
+
+export function resourcesIn(text: string): string[] {
+  return text.split(',').flatMap((one) => one.replace(/^gres[:/]/, '').replace('=', ':') || [])
+}
+
+/** Returns the GPUs among the resources as a value for sbatch, such as `a100:2`. */
+export function gpusIn(text: string): string {
+  return resourcesIn(text)
+    .filter((one) => /^gpu(:|$)/.test(one))
+    .map((one) => (/:\d+$/.test(one) ? one : `${one}:1`).slice('gpu:'.length))
+    .join(',')
+}
+
+export function minutesOf(limit: string): number | undefined {
+  const read = /^\d/.test(limit) ? readSlurmTime(limit) : undefined
+  const minutes = read?.ok ? Math.ceil((read.value.walltimeSeconds ?? Infinity) / 60) : Infinity
+  return minutes < yearMinutes ? minutes : undefined
+}
+
+/** [FORWARD-3] Workflow managers identify their jobs by the comment, so the owner's text stays. */
+export function commentWith(current: string, phase: string): string {
+  const own = current.replace(/(^|; )gridnode: .*$/s, '')
+  return `${own}${own === '' ? '' : '; '}gridnode: ${clip(printable(phase), phaseBytesMax)}`
+}
+
+const marks = ['returned', 'reattaching', 'waiting'] as const
+
+/** The first word of a phase on which the service acts. */
+export type Mark = (typeof marks)[number]
+
+export function markOf(comment: string): Mark | undefined {
+  return marks.find((mark) => comment.includes(`gridnode: ${mark}`))
+}

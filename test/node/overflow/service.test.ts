@@ -1,0 +1,240 @@
+// Tests the decisions of the overflow service, and how it reads input that it cannot trust.
+
+import { execFileSync } from 'node:child_process'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  barAfterReturn,
+  isMovable,
+  lateTasks,
+  nextUser,
+} from '../../../node/overflow/service/candidates.ts'
+import { openCoresOf, type Demand } from '../../../node/overflow/service/gate.ts'
+import { parseOffers, parseSlots } from '../../../node/overflow/service/market.ts'
+import { isOptedIn } from '../../../node/overflow/service/opt-in.ts'
+import { hasForfeited, lostPoints, tiesOf, winsTie } from '../../../node/overflow/service/place.ts'
+import { readSpool } from '../../../node/overflow/service/requests.ts'
+import { nameOf, parseQueue } from '../../../node/overflow/service/slurm.ts'
+import { readStatus, serviceFindings, statusFile } from '../../../node/overflow/service/status.ts'
+import { extendedLimit, scanPauseMs } from '../../../node/overflow/service/watch.ts'
+import { assert, suite } from '../../harness.ts'
+import { queued, queueRow, separator } from './queue-rows.ts'
+
+const t = suite('overflow service')
+
+function open(demand: Partial<Demand>, coresAllocated = 0, isUp = true): number[] {
+  const nodes = [
+    { name: 'a', cores: 64, coresAllocated, isUp, isSelfDrained: false },
+    { name: 'b', cores: 64, coresAllocated: 0, isUp: true, isSelfDrained: false },
+  ]
+  return openCoresOf(nodes, {
+    freeCores: [8],
+    settledCores: 0,
+    proxiesLeft: 99,
+    waiting: [],
+    ...demand,
+  })
+}
+
+t('[ADMIT-2] the open cores are those that one site has free and no proxy claims', () => {
+  assert.equal(open({}), [8, 0])
+  assert.equal(open({ freeCores: [] }), [0, 0])
+  assert.equal(open({ freeCores: [4, 4] }), [4, 0])
+  assert.equal(open({ freeCores: [4, 4] }, 5), [3, 0])
+  assert.equal(open({}, 8), [0, 0])
+  assert.equal(open({ settledCores: 8 }, 8), [8, 0])
+  assert.equal(open({ settledCores: 30 }, 30), [0, 8])
+  assert.equal(open({}, 0, false), [0, 8])
+  assert.equal(open({ freeCores: [999] }), [32, 0])
+})
+
+t('[ADMIT-2] the open cores suit the next job and the limit on proxies', () => {
+  assert.equal(
+    open({
+      waiting: [
+        { cores: 9, nodes: 1 },
+        { cores: 2, nodes: 2 },
+      ],
+    }),
+    [4, 4],
+  )
+  assert.equal(open({ proxiesLeft: 2 }), [2, 0])
+  assert.equal(open({ proxiesLeft: 2, waiting: [{ cores: 6, nodes: 1 }] }), [6, 0])
+  assert.equal(open({ proxiesLeft: 0, waiting: [{ cores: 6, nodes: 1 }] }), [0, 0])
+})
+
+t('[ADMIT-2] only the certain slots of other sites count', () => {
+  const offer = { site: 'b', up: true, coresFree: 8, coresPerTaskMax: 4, expiresInSeconds: 9 }
+  const sites = parseOffers([offer])
+  assert.equal([...sites], [['b', 8]])
+  for (const change of [
+    { own: true },
+    { up: false },
+    { frozen: true },
+    { contended: true },
+    { expiresInSeconds: 0 },
+    { coresPerTaskMax: 0 },
+    { coresFree: '8 Flags=MAINT' },
+  ]) {
+    assert.equal(parseOffers([{ ...offer, ...change }]).size, 0, JSON.stringify(change))
+  }
+  const bid = { site: 'b', verdict: 'bid', slots: 3, tasksMax: 2 }
+  assert.equal(parseSlots({ plans: [{}], sites: [bid, { ...bid, site: 'c' }] }, sites), 2)
+  assert.equal(parseSlots({ plans: [], sites: [bid] }, sites), 0)
+})
+
+t('[ADMIT-4] a job gets the age that it lost, and never more than the full age', () => {
+  const rule = { kind: 'multifactor', ageWeight: 2_000, ageSecondsMax: 1_000 } as const
+  const known = { place: { submitted: 700, accrued: 700, priority: 50 }, since: 1_000, bonus: 0 }
+  assert.equal(
+    [1_000, 1_700, 1_900, 2_000].map((now) => lostPoints(rule, queued(), known, now)),
+    [600, 600, 200, 0],
+  )
+  assert.equal(lostPoints({ kind: 'basic' }, queued({ PriorityLong: '41' }), known, 1_000), 9)
+  assert.equal(
+    [1_121, 9_000].map((at) => hasForfeited(queued({ AccrueTime: `${at}` }), 1_000)),
+    [false, true],
+  )
+})
+
+t('[ADMIT-4] a tie is broken against later jobs only', () => {
+  const place = { submitted: 700, accrued: 700, priority: 1 }
+  const wins = (...times: string[]) =>
+    winsTie(queued(), place, tiesOf(times.map((SubmitTime) => queued({ SubmitTime }))))
+  assert.equal([wins('800'), wins('800', '600'), wins('1000'), wins()], [true, false, false, false])
+})
+
+t('[ADMIT-5] only the owner extends a limit, by at most a day', () => {
+  const extended = (limitMinutes: number, uid = 1_000) =>
+    extendedLimit(queued(), { uid, limitMinutes }, 20)
+  assert.equal(
+    [extended(31), extended(99_999), extended(29), extended(31, 1_001)],
+    [31, 1_460, undefined, undefined],
+  )
+})
+
+t("[ADMIT-6] a user's choice overrides the administrator's", () => {
+  const enrolled = { users: ['ada'], accounts: ['physics'] }
+  for (const [name, choice, account, expected] of [
+    ['ada', 'unset', '', true],
+    ['bob', 'unset', 'physics', true],
+    ['bob', 'unset', 'law', false],
+    ['bob', 'on', 'law', true],
+    ['ada', 'off', 'physics', false],
+  ] as const) {
+    assert.equal(isOptedIn({ name, choice }, account, enrolled), expected)
+  }
+})
+
+t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
+  assert.ok(isMovable(queued(), 'grid', new Map(), 0))
+
+  for (const change of [
+    { Reason: 'Dependency' },
+    { Reason: 'JobHeldUser' },
+    { Reason: 'JobArrayTaskLimit' },
+    { State: 'RUNNING' },
+    { Requeue: '0' },
+    { TimeLimit: 'UNLIMITED' },
+    { BatchFlag: '0' },
+    { HetJobID: '7' },
+    { Reservation: 'course' },
+    { Licenses: 'matlab' },
+    { ReqNodes: 'n1' },
+    { Feature: 'old' },
+    { OverSubscribe: 'NO' },
+    { Partition: 'main,grid' },
+    { Comment: 'mine; gridnode: returned: too large' },
+  ]) {
+    assert.ok(!isMovable(queued(change), 'grid', new Map(), 0), JSON.stringify(change))
+  }
+})
+
+t('[ADMIT-7] a return stops an array for a time that doubles', () => {
+  const task = queued({ JobID: '9', ArrayTaskID: '3' })
+  const barred = new Map([[7, barAfterReturn(queued(), new Map(), 0)]])
+  assert.equal(
+    [599, 600].map((now) => isMovable(task, 'grid', barred, now)),
+    [false, true],
+  )
+  assert.equal(
+    [599, 600].map((now) => barAfterReturn(task, barred, now).until),
+    [600, 1_800],
+  )
+})
+
+t('[ADMIT-7] a job moves only if it gains more than the margin', () => {
+  const late = (now: number, StartTime: string, tasks = '') =>
+    lateTasks({ ...queued({ StartTime }), tasks }, now)
+  assert.equal([late(1_000, '1061'), late(1_000, '1060'), late(5_000, '5030')], [[''], [], []])
+  assert.equal([late(1_059, 'N/A'), late(1_060, 'N/A')], [[], ['']])
+  assert.equal(late(5_000, '5030', '1,3,5,8'), ['3', '5', '8'])
+})
+
+t('[ADMIT-7] the user with the fewest cores is next', () => {
+  const users = [
+    { cores: 4, servedMs: 0 },
+    { cores: 1, servedMs: 9 },
+    { cores: 1, servedMs: 5 },
+  ]
+  assert.equal(nextUser(users), users[2])
+})
+
+t('[ADMIT-8] a long queue is listed rarely', () => {
+  assert.equal(
+    [10, 100_000].map((jobs) => scanPauseMs({ jobs, tookMs: 20 })),
+    [1_000, 200_000],
+  )
+})
+
+t('[ADMIT-9] a comment cannot forge a job, and truncated output is an error', () => {
+  const Comment = `|\n${queueRow({ JobID: '8' }).replaceAll(separator, '|')}`
+  const jobs = parseQueue(queueRow({ Comment }), separator)
+  assert.equal(
+    jobs.map(({ id, memoryMib, gpus }) => [id, memoryMib, gpus]),
+    [[7, 1_536, 2]],
+  )
+  assert.throws(() => parseQueue(queueRow().slice(0, 99), separator), /squeue printed no/)
+})
+
+t('[ADMIT-9] links, pipes and large files in the spool are ignored', (ctx) => {
+  const spool = ctx.tmp()
+  const path = (name: string): string => join(spool, String(process.getuid!()), name)
+  for (const id of '1234') mkdirSync(path(id), { recursive: true })
+  writeFileSync(path('1/limit'), '45\n')
+  symlinkSync(path('1/limit'), path('2/limit'))
+  execFileSync('mkfifo', [path('3/limit'), path('6')])
+  writeFileSync(path('4/limit'), '45\n'.repeat(9_999))
+  symlinkSync(path('1'), path('5'))
+  assert.equal(Object.fromEntries(readSpool(spool, 99).map((one) => [one.id, one.limitMinutes])), {
+    1: 45,
+    2: 0,
+    3: 0,
+    4: 0,
+  })
+  assert.ok(readSpool(spool, 2).length <= 2)
+})
+
+t('a missing or old status means that the service has stopped', (ctx) => {
+  const run = ctx.tmp()
+  const codes = () => serviceFindings(readStatus(run)).map(({ code }) => code)
+  assert.equal(codes(), ['overflow_stopped'])
+  const status = { state: 'full', openCores: 0, proxies: 0, problems: [] }
+  writeFileSync(statusFile(run), JSON.stringify({ ...status, updatedEpochMs: 1 }))
+  assert.equal(codes(), ['overflow_stopped'])
+  writeFileSync(statusFile(run), JSON.stringify({ ...status, updatedEpochMs: Date.now() }))
+  assert.equal(codes(), [])
+})
+
+t('[ADMIT-12] only a hold for a failed launch is released', () => {
+  const reasons = ['launch failed requeued held', 'JobHeldAdmin', 'JobHeldUser']
+  assert.equal(
+    reasons.map((Reason) => queued({ Reason }).hasLaunchFailed),
+    [true, false, false],
+  )
+})
+
+t('the name of several tasks selects no other job', () => {
+  const names = ['', '3', '1,3,4,5'].map((tasks) => nameOf({ arrayId: 26, tasks }))
+  assert.equal(names, ['26', '26_3', '26_[1,3-5]'])
+})
