@@ -1,8 +1,9 @@
-// Reads Slurm's record of a job, and formats the comment that gridnode keeps in it.
+// Reads Slurm's record of a job, and changes the comment and the partitions in it.
 
 import { clip } from '../../protocol/base/clip.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { readSlurmTime } from '../../protocol/scripts/options/quantities.ts'
+import { clock } from '../system/clock.ts'
 
 /** Fields of `squeue --Format`. Slurm leaves those empty that it lacks: Container and Exclusive. */
 const fields = [
@@ -110,4 +111,14 @@ export type Mark = (typeof marks)[number]
 
 export function markOf(comment: string): Mark | undefined {
   return marks.find((mark) => comment.includes(`gridnode: ${mark}`))
+}
+
+/** Without slurmdbd, slurmctld refuses this change at random, with an `errno` of an earlier call. */
+export async function changePartitions<Refusal>(attempt: () => Promise<Refusal | undefined>) {
+  const deadline = clock.deadline(10_000)
+  for (let retriesLeft = 30; ; retriesLeft--) {
+    const refusal = await attempt()
+    if (refusal === undefined || retriesLeft === 0 || deadline.aborted) return refusal
+    await clock.sleep(50)
+  }
 }

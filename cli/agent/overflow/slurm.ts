@@ -1,7 +1,12 @@
 // Runs Slurm's commands as the owner of the forwarded jobs. Concurrent queries share one command, so
 // that the load on the controller does not grow with the number of proxies.
 
-import { jobFormat, parseJobs, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import {
+  changePartitions,
+  jobFormat,
+  parseJobs,
+  type SlurmJob,
+} from '../../../node/overflow/slurm-job.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { openOwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
@@ -22,7 +27,6 @@ export interface Slurm {
 }
 
 const partitionsMsMax = 60_000
-const partitionRetries = 30
 
 export async function openSlurm(context: Context): Promise<Slurm> {
   const { shell, signal } = await openOwnerScheduler(context, 'slurm')
@@ -90,13 +94,9 @@ export async function openSlurm(context: Context): Promise<Slurm> {
       known = { epochMs: now, partitions: parsePartitions(...texts) }
       return known.partitions
     },
-    async update({ name }, setting) {
-      // Without slurmdbd, Slurm 24.11 refuses a change of partitions at random.
-      for (let left = setting.startsWith('Partition=') ? partitionRetries : 0; ; left--) {
-        const refusal = await control('scontrol', 'update', `JobId=${name}`, setting)
-        if (refusal === undefined || left === 0) return refusal
-        await context.terminal.sleep(100)
-      }
+    update({ name }, setting) {
+      const attempt = () => control('scontrol', 'update', `JobId=${name}`, setting)
+      return setting.startsWith('Partition=') ? changePartitions(attempt) : attempt()
     },
     requeue: ({ name }) => control('scontrol', 'requeue', name),
     cancel: ({ name }) => control('scancel', name),

@@ -3,12 +3,19 @@
 //
 // Invariant: such a job is recorded until Slurm forgets it, because a finished job can be requeued.
 
-import { run } from '../../scheduler/processes/exec.ts'
-import { codeOf, Failure } from '../../system/failure.ts'
-import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
+import { codeOf } from '../../system/failure.ts'
+import type { OverflowSettings } from '../settings.ts'
 import { fieldsOf } from '../setup/slurm-conf.ts'
 import { minutesOf } from '../slurm-job.ts'
-import { nameOf, readJobs, scontrol, setPartitions, updateJob, type QueuedJob } from './slurm.ts'
+import {
+  command,
+  nameOf,
+  readJobs,
+  scontrol,
+  setPartitions,
+  updateJob,
+  type QueuedJob,
+} from './slurm.ts'
 import { nowSeconds, type Service } from './state.ts'
 
 /** Limits are for one job, and are Infinity if there is none. */
@@ -20,7 +27,6 @@ export interface HomePartition {
   readonly minutesUsual: number
 }
 
-const timeoutMs = 60_000
 const lookupSeconds = 300
 const lookupsPerPassMax = 8
 
@@ -101,7 +107,7 @@ export async function readHomePartitions(
   const { qos } = await readRequest(settings, job)
   // Only a cluster with accounting has a QOS.
   const argv = ['sacctmgr', '-nP', 'show', 'qos', 'format=Name,MaxWall,Flags']
-  const rows = qos === '' ? [] : (await output(settings, argv)).split('\n')
+  const rows = qos === '' ? [] : (await command(settings, argv)).split('\n')
   const qosNamed = (wanted = '') => {
     const [, wall = '', flags = ''] =
       rows.find((row) => row.startsWith(`${wanted}|`))?.split('|') ?? []
@@ -131,14 +137,7 @@ export async function readRequest(
   job: QueuedJob,
 ): Promise<{ readonly mayRequeue: boolean; readonly qos: string }> {
   const argv = ['squeue', '--all', '--local', '-h', '-r', '-t', 'all', '-j', nameOf(job)]
-  const text = await output(settings, [...argv, '-O', 'Requeue:|,QOS:'])
+  const text = await command(settings, [...argv, '-O', 'Requeue:|,QOS:'])
   const [flag, qos = ''] = text.trim().split('|')
   return { mayRequeue: flag !== '0', qos: qos === '(null)' ? '' : qos }
-}
-
-async function output(settings: OverflowSettings, argv: readonly string[]): Promise<string> {
-  const env = slurmEnvironment(settings)
-  const { code, stdout, stderr } = await run(argv, { timeoutMs, env, cwd: '/' })
-  if (code === 0) return stdout
-  throw new Failure('slurm', `${argv[0]}: ${stderr.trim().slice(0, 300)}`)
 }

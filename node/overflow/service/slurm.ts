@@ -5,11 +5,10 @@
 import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { parseSeconds, parseTime } from '../../scheduler/slurm/output.ts'
-import { clock } from '../../system/clock.ts'
 import { entropy } from '../../system/entropy.ts'
 import { codeOf, Failure } from '../../system/failure.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
-import { exclusivityOf, gpusIn, markOf, type Mark } from '../slurm-job.ts'
+import { changePartitions, exclusivityOf, gpusIn, markOf, type Mark } from '../slurm-job.ts'
 import { readLogin } from './opt-in.ts'
 
 const jobFields = [
@@ -112,7 +111,7 @@ export const reservationPrefix = 'gridnode-overflow-'
 const timeoutMs = 60_000
 const outputBytesMax = 400 * 2 ** 20
 
-async function command(
+export async function command(
   settings: OverflowSettings,
   argv: readonly string[],
   more: Readonly<Record<string, string>> = {},
@@ -165,20 +164,14 @@ export async function setLimitAsOwner(
   await command(settings, job.uid === process.getuid!() ? update : [...identity, ...update])
 }
 
-/** Without slurmdbd, slurmctld rejects this change at random, with an `errno` of an earlier call. */
 export async function setPartitions(
   settings: OverflowSettings,
   job: Pick<QueuedJob, 'arrayId' | 'tasks'>,
   partitions: readonly string[],
 ): Promise<void> {
-  const deadline = clock.deadline(10_000)
-  for (let triesLeft = 9; ; triesLeft--) {
-    try {
-      return await updateJob(settings, job, `Partition=${partitions.join()}`)
-    } catch (error) {
-      if (triesLeft === 0 || deadline.aborted) throw error
-    }
-  }
+  const change = `Partition=${partitions.join()}`
+  const error = await changePartitions(() => updateJob(settings, job, change).catch((one) => one))
+  if (error) throw error
 }
 
 export async function cancelJob(settings: OverflowSettings, job: QueuedJob): Promise<void> {
