@@ -292,7 +292,10 @@ export function parseQueue(text: string): ListedRow[] {
     if (/^[1-9]/.test(component)) return []
     const row = rowOf({ id, index, user, state, start, end, exit, priority, nodes, own, reason })
     if (!row) throw unreadable('squeue', line)
-    return row
+    // Rounded up, so that the row does not change with every backfill cycle.
+    const expected = Math.ceil(parseSeconds(start) / 60) * 60_000
+    const isExpected = expected > 0 && row.row.state === 'ready' && row.row.tasks === ''
+    return isExpected ? { ...row, row: { ...row.row, expected_ms: expected } } : row
   })
 }
 

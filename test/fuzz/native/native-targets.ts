@@ -60,6 +60,7 @@ export const nativeTargets: readonly Target[] = [
     'squeue',
     () => [
       '12|N/A|ann|RUNNING|1795197600|1795197900|0|4294|n1|N/A|None|\n' +
+        '15|N/A|ann|PENDING|1795197601|1795197901|0|4294||N/A|15|Resources|\n' +
         '13|2|ann|PENDING|N/A|N/A|0|0||N/A|JobHeldUser|\n' +
         '14|N/A|bob|FAILED|1795197600|1795197605|768|1|n2|0|NonZeroExitCode|\n',
     ],

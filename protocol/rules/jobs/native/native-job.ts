@@ -40,6 +40,7 @@ export const nativeRowShape = record({
   exit_code: optional(integer({ min: 0, max: 255 })),
   started_ms: optional(count),
   ended_ms: optional(count),
+  expected_ms: optional(count),
   cpu_ms: optional(count),
   memory_kib: optional(count),
   /** 1: a proxy node forwarded the finished task, so another job has its usage. */
