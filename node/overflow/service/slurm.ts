@@ -170,7 +170,9 @@ export async function setPartitions(
   partitions: readonly string[],
 ): Promise<void> {
   const change = `Partition=${partitions.join()}`
-  const error = await changePartitions(() => updateJob(settings, job, change).catch((one) => one))
+  const error = await changePartitions(() =>
+    updateJob(settings, job, change).catch((one: unknown) => one),
+  )
   if (error) throw error
 }
 
