@@ -5,6 +5,7 @@ import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
+import { warnOfMisses } from '../compat/missed-files/fetched-jobs.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { unfinishedText } from '../jobs/fetch-warnings.ts'
@@ -82,6 +83,7 @@ async function runFetch(context: Context): Promise<number> {
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
   await printResult(context, { job, ...fetched }, () => text + uploadsText(fetched))
   await terminal.err.write(warnings + errors)
+  await warnOfMisses(context, job, home.name.tasks)
   return code
 }
 

@@ -1,6 +1,7 @@
 // Prepares a job for `submit` and `rent`: reads its inputs, warns about likely mistakes, and creates
 // its document.
 
+import type { SharePolicy } from '../../protocol/api/quotes.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { rerunNonce } from '../../protocol/base/rerun-nonce.ts'
@@ -12,6 +13,7 @@ import type { AsOwner } from '../../protocol/rules/jobs/users/as-owner.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { OptionLayers } from '../../protocol/scripts/option-layers.ts'
+import { overrideJobOptions, type JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { createdDirectories } from '../../protocol/scripts/shell/created-directories.ts'
 import { spellingsOf, type OptionTable } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
@@ -50,7 +52,16 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
   readonly returning: { readonly planned: JobShare; readonly manifest: Manifest } | undefined
   readonly asOwner?: AsOwner | undefined
   readonly rerunOf?: string
-  describe(user: JobRequest['user'], nonce: string): JobDocument
+  /** What the check for missed files needs. `epochMs` is the time before any file was listed. */
+  readonly sent?: {
+    readonly planned: JobShare
+    readonly policy: SharePolicy
+    readonly epochMs: number
+    readonly hasScript: boolean
+    readonly hasInputs: boolean
+    readonly seenAt: string | undefined
+  }
+  describe(user: JobRequest['user'], nonce: string, added?: JobOptions): JobDocument
 }
 
 interface JobCommand {
@@ -76,6 +87,7 @@ export async function prepareJob(
   if (!json && !args.flag('quiet')) await warnOfScriptOptions(context, command)
   await reportVariables(terminal, layers.merged)
   const line = liveLine(terminal)
+  const epochMs = terminal.nowEpochMs()
   const inputs = await resolveWorkInputs(context, work, layers)
   const { data } = inputs
   const dry = args.flag('dry-run')
@@ -114,9 +126,9 @@ export async function prepareJob(
   }
   const constraints = constraintsOf(merged, terminal.nowEpochMs())
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
-  const describe = (user: JobRequest['user'], nonce: string): JobDocument =>
+  const describe = (user: JobRequest['user'], nonce: string, added: JobOptions = {}): JobDocument =>
     jobDocument({
-      options: withPropagatedLimits(merged),
+      options: overrideJobOptions(withPropagatedLimits(merged), added),
       fallbackName: work.fallbackName,
       script: carriedScript({ text: withShellSetup(planned), isUtf8: work.isUtf8 }),
       args: work.args,
@@ -132,19 +144,23 @@ export async function prepareJob(
       roots,
     })
   const returning = returnsToRoots(planned) ? { planned, manifest } : undefined
-  return { options: merged, data, snapshot, line, constraints, returning, asOwner, describe }
+  const [hasScript, hasInputs] = [work.source !== undefined, inputs.local.length > 0]
+  const sent = { planned, policy, epochMs, hasScript, hasInputs, seenAt }
+  return { options: merged, data, snapshot, line, constraints, returning, asOwner, sent, describe }
 }
 
 /** Creates the user's document, with the budget and the notes from the daemon. */
 export async function checkedJob(
   context: Context,
   prepared: PreparedJob,
+  added?: JobOptions,
 ): Promise<Preflight & { readonly user: User }> {
   const user = openUser(context.terminal)
   const publicKeyHex = toHex(user.signer.key.publicKey)
   const draft = prepared.describe(
     { name: user.name, publicKeyHex },
     rerunNonce(freshNonce(), prepared.rerunOf),
+    added,
   )
   return { user, ...(await preflight(context, draft, prepared.options)) }
 }

@@ -14,6 +14,7 @@ import type { OptionTable } from '../../base/arguments.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
+import { checkOfSubmission, warnOfMisses } from '../../compat/missed-files/fetched-jobs.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { watchJob } from '../../jobs/watch.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
@@ -59,13 +60,15 @@ export async function submitPrepared(
     }
     return printDraft(context, prepared)
   }
-  const { user, document, notes } = await checkedJob(context, prepared)
+  const check = checkOfSubmission(context, prepared)
+  const { user, document, notes } = await checkedJob(context, prepared, check?.options)
   const pieces = isQuoted
     ? piecesOf({ ...snapshot, dataList: data?.list, owner: document.key })
     : undefined
   const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged), pieces }
   const choice = await choiceOf(context, request)
   const { note, sid } = signJob(document, user.signer)
+  await check?.store(jobIdOf(sid))
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared
@@ -111,13 +114,16 @@ export async function waitOnRequest(
   const { args, json } = context
   if (!waits(context)) return exitCodes.done
   const { job } = submitted
+  let isAbandoned = false
   const code = await watchJob(context, {
     job,
     label: jobLabel(submitted),
     fetchInto: args.value('fetch'),
     announce: json,
     quiet: args.flag('quiet'),
+    onAbandoned: () => (isAbandoned = true),
   })
+  if (!isAbandoned) await warnOfMisses(context, job)
   await copyBack?.(context, job)
   return code
 }

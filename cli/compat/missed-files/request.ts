@@ -53,9 +53,8 @@ export function withCheck(
   planned: JobShare,
   job: Job,
 ): { readonly planned: JobShare; readonly snapshot?: Snapshot } {
-  const { draft, options, roots } = planned
+  const { draft, options } = planned
   const { policy, hasHome, epochMs } = job
-  const { env } = context.terminal
   const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
   // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
   if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
@@ -68,33 +67,46 @@ export function withCheck(
   const covered = new Set([...draft.covered, ...planned.share.excluded])
   const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
   const share = { ...planned.share, parts: [...planned.share.parts, ...added] }
-  const whole = share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : []))
+  const snapshot = snapshotOf(context, { ...planned, share }, epochMs)
   const isPartial =
     draft.scan.incomplete !== undefined ||
-    draft.selection.withheld.some((path) => !whole.some((one) => path.startsWith(`${one}/`)))
+    draft.selection.withheld.some(
+      (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
+    )
   // Otherwise, a task at the home sees the files that were not sent. A partial copy covers them.
   const home =
     !!policy && (isPartial || policy.homeAccess === 'sandbox' || !!context.client().remote)
   const waits = helperMayRun(context.terminal)
   const fails = earlyCopiesOf(context.terminal).earlyNames === 'final'
   const request = checkVariable({ home, waits, required: isPartial && hasHome, fails })
-  const entries = Object.entries(env)
-    .filter(([name]) => searchPathNames.test(name))
-    .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
   return {
     planned: { ...planned, share, options: { ...options, environment: [...others, request] } },
     snapshot: {
-      epochMs,
-      whole,
-      links: roots?.links.map(({ path }) => path) ?? [],
-      searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
-      matched: matchedDirectories(draft.scan),
+      ...snapshot,
       extensible,
       key,
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
     },
+  }
+}
+
+/** Returns what [MISS-3] needs to know of a plan. */
+export function snapshotOf(
+  { terminal }: Context,
+  { share, roots, draft }: JobShare,
+  epochMs: number,
+): Snapshot {
+  const entries = Object.entries(terminal.env)
+    .filter(([name]) => searchPathNames.test(name))
+    .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
+  return {
+    epochMs,
+    whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
+    links: roots?.links.map(({ path }) => path) ?? [],
+    searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+    matched: matchedDirectories(draft.scan),
   }
 }
 
@@ -110,7 +122,7 @@ function matchedDirectories({ paths }: Scan): string[] {
   return directories.slice(0, matchedMax).map((one) => resolveLinks(one).real)
 }
 
-function usesTracer({ commands, wrappers }: Scan): boolean {
+export function usesTracer({ commands, wrappers }: Scan): boolean {
   return [...wrappers, ...commands].some(({ words }) =>
     words.some(
       (word, at) => (at === 0 && tracers.test(basename(word))) || word.startsWith('-fsanitize='),

@@ -38,6 +38,7 @@ if [ "$gn_mode" = --traced ]; then
   (cd "$PWD" || :) 2>/dev/null
   # The owner compares the lookups below this directory with their own.
   [ -e "${HOME:-}/.gridnode-home" ]
+  [ -e .gridnode-directory ]
   # The shell's message about a signal is discarded. A launcher may use any descriptor.
   for gn_fd in 9 8 7 6 5 4 3 ''; do [ -e "/proc/self/fd/$gn_fd" ] || break; done
   if [ -z "$gn_fd" ]; then "$@"

@@ -2,8 +2,14 @@
 # strace. A call without a directory argument is resolved against the last known directory of its
 # process, or else against the one that any process has used last.
 
+# The directory that the host has chosen stands for the owner's, wherever it is.
+function isUnshared(path) {
+  if (chosen != "" && index(path "/", chosen "/") == 1) path = "." substr(path, length(chosen) + 1)
+  return path ~ unshared
+}
+
 function note(kind, path) {
-  if (path !~ /^\// || (kind, path) in seen || path ~ unshared) return
+  if (path !~ /^\// || (kind, path) in seen || isUnshared(path)) return
   if (++count[kind] > 4096) return kind == "created" ? 0 : note("incomplete", "/")
   seen[kind, path] = 1
   print kind " " path
@@ -12,7 +18,7 @@ function note(kind, path) {
 
 # A job that probes for many names in one directory has in effect listed it.
 function miss(path,  parent) {
-  if (("missing", path) in seen || path ~ unshared) return
+  if (("missing", path) in seen || isUnshared(path)) return
   # zsh examines the directory of the host's account, and the home may have an account of that name.
   if (path == ENVIRON["gn_account_home"]) return
   parent = path
@@ -148,6 +154,7 @@ BEGIN { unshared = "^/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys
   isSource = error == "" && call ~ /^(rename|link)/ && index(watched, "/")
   if (error == "" && !isSource && call !~ /^(getdents|f?chdir|mkdir)/) next
   if (match(rest, /\/[.]gridnode-home"/)) { note("home", substr(rest, 2, RSTART - 2) "/."); next }
+  if (index(rest, "\".gridnode-directory\"") == 1 && index(watched, ",moved,")) note("directory", chosen = latest)
   if (index(rest, "\"/.gridnode-end\"") == 1) exit
   if (call == "ptrace") { if (error == "EPERM") note("traced", "/"); next }
   if (call ~ /^getdents/) { note(($1 in times) && times[$1] < 0 ? "imported" : (($1 in isProgram) && isProgram[$1]) ? "listed" : "globbed", base); next }

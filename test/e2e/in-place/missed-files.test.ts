@@ -4,6 +4,7 @@ import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, type Place } from '../batch-place.ts'
+import { program } from '../site.ts'
 import { ended, newPlace, occupy, openSites, ownHome, read, rowOf, sbatch } from './two-sites.ts'
 
 const t = suite('missed files at an embedded site')
@@ -132,3 +133,32 @@ t(
     assert.equal([(await ended(id)).state, read(here, 'used')], ['done', 'weightsweights'])
   },
 )
+
+t('[MISS-8] submit, wait and fetch name a file that a task has replaced by a default', () => {
+  const up = `cat ${computed('../settings/rate')} >rate || echo default >rate`
+  const here = newPlace({
+    'job.sh': `#!/bin/sh\n${up}\n`,
+    'quiet.sh': '#!/bin/sh\ncp /etc/passwd rate\n',
+    rate: '',
+  })
+  put(join(here.directory, '../settings/rate'), '0.3')
+  const warning =
+    /^warning: job \d+: its results may be wrong: it needed \S*settings\/rate, which was not sent; to send it/m
+  const submit = (...args: string[]) =>
+    attempt(here, [program, 'submit', '-q', '--out=rate', ...args])
+  const first = submit('--sites=remote', '--fetch=first', 'job.sh')
+  assert.equal(read(here, 'first/rate'), 'default\n')
+  assert.match(first.err, warning)
+  const id = first.out.trim()
+  assert.match(attempt(here, [program, 'fetch', id, 'later']).err, warning)
+  assert.match(attempt(here, [program, 'wait', id]).err, warning)
+  assert.match(submit('--sites=home', '--wait', 'job.sh').err, warning)
+  const shared = submit(
+    '--sites=remote',
+    '--share=../settings,readonly',
+    '--fetch=second',
+    'job.sh',
+  )
+  assert.equal([read(here, 'second/rate'), /warning/.test(shared.err)], ['0.3', false])
+  assert.equal(submit('--sites=remote', '--wait', 'quiet.sh').err, '')
+})

@@ -24,7 +24,8 @@ const pathLengthMax = 4_096
  * created by a command that fails if it exists. `globbed`: a directory was read, probably by a shell.
  * `read`: a file with a watched name was opened for reading. `denied`: a write failed because of a mode.
  * `appended`: a file that the task has not read was opened for appending. `rewritten`: `/NAME`, if a
- * file with the name of such a file was also changed in another way.
+ * file with the name of such a file was also changed in another way. `directory`: where a task with
+ * the option `moved` started.
  */
 export const lookupKinds = [
   'missing',
@@ -42,6 +43,7 @@ export const lookupKinds = [
   'denied',
   'appended',
   'rewritten',
+  'directory',
 ] as const
 
 export interface Lookup {
@@ -63,9 +65,11 @@ export interface Check {
   readonly required: boolean
   /** [EARLY-5] A task that has missed a file fails, because it must not run again. */
   readonly fails: boolean
+  /** The job has no `seen_at`, so its record names the directory that the host has chosen. */
+  readonly moved?: boolean
 }
 
-const checkOptions = ['home', 'waits', 'required', 'fails'] as const
+const checkOptions = ['home', 'waits', 'required', 'fails', 'moved'] as const
 
 /** [MISS-2] The report of an owner who has checked the lookups of a task. */
 export const checkedShape = record({
@@ -81,7 +85,7 @@ export type Checked = Shaped<typeof checkedShape>
 
 export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Check | undefined {
   const words = job.environment.find(({ name }) => name === lookupsVariable)?.value.split(',')
-  if (!words || job.seen_at === undefined) return undefined
+  if (!words || (job.seen_at === undefined && !words.includes('moved'))) return undefined
   const [home = false, waits = false, required = false, fails = false] = checkOptions.map((one) =>
     words.includes(one),
   )
