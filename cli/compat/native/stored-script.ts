@@ -7,7 +7,8 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { stateDirectory } from '../../base/state-directory.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { schedulerName, type OwnRequest } from './translated-arguments.ts'
+import type { OwnRequest } from './submit-commands.ts'
+import { schedulerName } from './translated-arguments.ts'
 import { translatedScript, type TranslatedJob } from './translated-script.ts'
 
 export interface StoredScript {

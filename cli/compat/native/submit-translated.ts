@@ -30,13 +30,12 @@ import { satisfies } from './awaited-parents.ts'
 import { travelOptions, type NativeReading } from './native-job.ts'
 import { openNativeRecords, type AwaitedParents } from './native-records.ts'
 import { removeScript, storeScript } from './stored-script.ts'
-import { callersEnvironment, type SubmitCommand } from './submit-commands.ts'
+import { callersEnvironment, type Condition, type SubmitCommand } from './submit-commands.ts'
 import {
   conditionArguments,
   isByPosition,
   ownArguments,
   resourceArguments,
-  type Condition,
 } from './translated-arguments.ts'
 import { bash, marks, translatedScript } from './translated-script.ts'
 

@@ -9,16 +9,18 @@ import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { decodeVariables, isPlainName } from '../../../protocol/rules/jobs/job-variables.ts'
 import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { NativeKind } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { streamFiles } from '../../results/stream-files.ts'
 import type { BatchJob } from '../batch/submission.ts'
+import { nativeCommands } from './submit-commands.ts'
 
 export interface TranslatedJob {
   readonly job: BatchJob
   readonly document: JobDocument
   readonly site: string
-  readonly scheduler: string
+  readonly scheduler: NativeKind
   /** Finds the scheduler's own commands. */
   readonly hostPath: string
   readonly env: Terminal['env']
@@ -41,31 +43,15 @@ const markedNumbers = {
 /** dash would remove exported functions from the environment. With -p, bash passes them on. */
 export const bash = '/bin/bash'
 
-const identities: Readonly<Record<string, string>> = {
-  slurm: 'gn_id=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID} gn_task=$SLURM_ARRAY_TASK_ID',
-  'grid-engine': 'gn_id=$JOB_ID gn_task=$SGE_TASK_ID',
-  pbs: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=$PBS_ARRAY_INDEX',
-  torque: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=',
-  lsf: 'gn_id=$LSB_JOBID gn_task=$LSB_JOBINDEX',
-  htcondor: 'gn_id=$1 gn_task=$2',
-}
-
 /** The other schedulers set these for every job. */
 const accountVariables = ['HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG']
 /** These belong to the submitting shell, or describe what the scheduler allocates. */
 const uncarriedVariables =
   /^(_|SHLVL|(OLD)?PWD|(SHELL|BASH)OPTS|E?UID|PPID|_CONDOR_.*|GPU_DEVICE_ORDINAL|.*_VISIBLE_DEVICES)$/
 
-/** Grid Engine would requeue the job, or leave it in an error state. */
-const reservedCodes: Readonly<Record<string, string>> = {
-  'grid-engine': `case $gn_code in 99 | 100)
-  echo "gridnode: exit code $gn_code is reported as 1, because Grid Engine reserves it" >&2
-  gn_code=1
-esac`,
-}
-
 export async function translatedScript(translated: TranslatedJob): Promise<string> {
   const { job, scheduler, document } = translated
+  const { identity, beforeExit = '' } = nativeCommands[scheduler]
   // The steps on other nodes need these files too.
   const bases = nodesOf(document) > 1 ? '"$HOME"' : '"${TMPDIR:-/tmp}" "$HOME"'
   const { preface, script } = await programsOf(translated)
@@ -77,7 +63,7 @@ ${enter}
 exec "$gn_script" "$@"
 `
   return `#!/bin/sh
-${identities[scheduler]}
+${identity}
 ${taskSetup(translated)}
 ${accountSetup(translated)}
 ${enter}
@@ -100,7 +86,7 @@ ${decoded(script)} >"$gn_own/job-script" && chmod 700 "$gn_own/job-script" &&
   ${bash} ${job.wholeEnvironment ? '-p' : '-l'} "$gn_own/start" "$gn_dir"
 gn_code=$?
 rm -rf "$gn_dir"
-${reservedCodes[scheduler] ?? ''}
+${beforeExit}
 exit "$gn_code"
 `
 }

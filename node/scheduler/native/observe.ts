@@ -11,6 +11,7 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import { isEndedRow, type NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { NativeKind } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { failureOf, requireSuccess } from '../batch/shell.ts'
 import { refusalOf as gridEngineRefusal } from '../grid-engine/output.ts'
 import { refusalOf as htcondorRefusal } from '../htcondor/output.ts'
@@ -35,18 +36,24 @@ import { torqueNative } from './torque.ts'
 
 export type { NativeDialect, NativeShell }
 
-const dialects: Readonly<Record<string, NativeDialect>> = {
-  slurm: slurmNative,
-  'grid-engine': gridEngineNative,
-  pbs: pbsNative,
-  torque: torqueNative,
-  lsf: lsfNative,
-  htcondor: htcondorNative,
+interface NativeScheduler {
+  readonly dialect: NativeDialect
+  /** Returns undefined unless an error of the submission command is a rejection. */
+  refusalOf(message: string): unknown
+}
+
+const schedulers: Readonly<Record<NativeKind, NativeScheduler>> = {
+  slurm: { dialect: slurmNative, refusalOf: slurmRefusal },
+  'grid-engine': { dialect: gridEngineNative, refusalOf: gridEngineRefusal },
+  pbs: { dialect: pbsNative, refusalOf: pbsRefusal },
+  torque: { dialect: torqueNative, refusalOf: pbsRefusal },
+  lsf: { dialect: lsfNative, refusalOf: lsfRefusal },
+  htcondor: { dialect: htcondorNative, refusalOf: htcondorRefusal },
 }
 
 export function nativeDialectOf(scheduler: string): NativeDialect | undefined {
-  const dialect = dialects[scheduler]
-  return dialect && withPositions(dialect)
+  if (!Object.hasOwn(schedulers, scheduler)) return undefined
+  return withPositions(schedulers[scheduler as NativeKind].dialect)
 }
 
 /** Returns whether the error of a command leaves its outcome unknown. */
@@ -55,12 +62,8 @@ export function isUnanswered(message: string): boolean {
 }
 
 /** Returns whether the error of a submission command shows that no job was created. */
-export function isRejection(scheduler: string, message: string): boolean {
-  if (isUnanswered(message)) return false
-  if (scheduler === 'slurm') return slurmRefusal(message) !== undefined
-  if (scheduler === 'grid-engine') return gridEngineRefusal(message) !== undefined
-  if (scheduler === 'htcondor') return htcondorRefusal(message) !== undefined
-  return (scheduler === 'lsf' ? lsfRefusal : pbsRefusal)(message) !== undefined
+export function isRejection(scheduler: NativeKind, message: string): boolean {
+  return !isUnanswered(message) && schedulers[scheduler].refusalOf(message) !== undefined
 }
 
 /** Returns a shell for the owner's process, which finds the commands itself. */

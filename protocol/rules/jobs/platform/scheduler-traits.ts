@@ -19,6 +19,8 @@ export const schedulerKinds = [
   'none',
 ] as const
 export type SchedulerKind = (typeof schedulerKinds)[number]
+/** [NATIVE-1] The schedulers to which users submit jobs themselves. A new kind is one unless it is listed. */
+export type NativeKind = Exclude<SchedulerKind, 'embedded' | 'kubernetes' | 'federation' | 'none'>
 
 interface SchedulerTraits {
   /** The name in messages. */
