@@ -11,6 +11,7 @@ import {
   type Directives,
 } from '../../../protocol/scripts/directives.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { nativeKeys } from '../../../protocol/scripts/options/option-table.ts'
 import { gridDirective } from '../../../protocol/scripts/options/script-lines.ts'
 import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
 import { readAtMost } from '../../base/bounded-read.ts'
@@ -135,35 +136,7 @@ export function understood(
   return (read.ok ? read.value : read.refusal.understood) ?? { options: {}, switches: {} }
 }
 
-/** These affect only a run at another site, so the scheduler need not know them. */
-export const travelOptions = new Set<string>([
-  'sites',
-  'place',
-  'isPlaceFromSites',
-  'budget',
-  'policy',
-  'rank',
-  'atMost',
-  'sitesMax',
-  'startWithinSeconds',
-  'share',
-  'noShare',
-  'inputs',
-  'outputs',
-  'checkpoint',
-  'interruptible',
-] satisfies (keyof JobOptions)[])
-
-/** Even as defaults, these cannot be left to the scheduler. */
-const hostOptions = [
-  'image',
-  'requirements',
-  'maySubmit',
-  'allocation',
-  'deadline',
-  'startBy',
-  'environment',
-] satisfies (keyof JobOptions)[]
+const travelOptions = new Set<string>(nativeKeys('travel'))
 
 /**
  * Returns whether the job has gridnode options that the scheduler's command would ignore.
@@ -171,7 +144,7 @@ const hostOptions = [
  * @param defaults the options of the site and of $GRIDNODE_BATCH_OPTIONS
  */
 export function hasOwnOptions(script: string, defaults: JobOptions): boolean {
-  if (hostOptions.some((name) => defaults[name] !== undefined)) return true
+  if (nativeKeys('host').some((name) => defaults[name] !== undefined)) return true
   const options = gridOptions(script)
   if (!options) return true
   const hasSource = options.inputs?.some(({ source, name }) => (source ?? name) !== undefined)

@@ -14,6 +14,7 @@ import {
   overrideJobOptions,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
+import { nativeKeys } from '../../../protocol/scripts/options/option-table.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
@@ -27,7 +28,7 @@ import type { BatchScript } from '../batch/script.ts'
 import type { BatchJob } from '../batch/submission.ts'
 import { variableOptions } from '../batch/variables.ts'
 import { satisfies } from './awaited-parents.ts'
-import { travelOptions, type NativeReading } from './native-job.ts'
+import type { NativeReading } from './native-job.ts'
 import { openNativeRecords, type AwaitedParents } from './native-records.ts'
 import { removeScript, storeScript } from './stored-script.ts'
 import { callersEnvironment, type Condition, type SubmitCommand } from './submit-commands.ts'
@@ -72,37 +73,7 @@ interface NativeSteps {
   ): Promise<string | undefined>
 }
 
-/** The generated script and the scheduler's arguments cover these. */
-const translatedOptions = new Set<string>([
-  'name',
-  'cores',
-  'memoryMib',
-  'memoryMibPerCore',
-  'walltimeSeconds',
-  'array',
-  'environment',
-  'gpus',
-  'chunks',
-  'licences',
-  'dependencies',
-  'hold',
-  'begin',
-  'notify',
-  'notifyTo',
-  'priority',
-  'queue',
-  'project',
-  'rerun',
-  'stdoutPath',
-  'stderrPath',
-  'appendStdout',
-  'appendStderr',
-  'joinStreams',
-  'wholeEnvironment',
-  'runVariables',
-  'shell',
-  'workDirectory',
-] satisfies (keyof JobOptions)[])
+const translatable = new Set<string>([...nativeKeys('translated'), ...nativeKeys('travel')])
 
 /** Only the daemon's tasks can requeue or cancel themselves. */
 const ownControl = /^[^#\n]*\b(requeue|scancel|qdel|qrerun|qmod|bkill|brequeue)\b/m
@@ -144,7 +115,7 @@ export async function submitTranslated(
 function isTranslatable({ job, directives: { switches } }: BatchScript): boolean {
   const { options, streams } = job
   return (
-    Object.keys(options).every((name) => translatedOptions.has(name) || travelOptions.has(name)) &&
+    Object.keys(options).every((name) => translatable.has(name)) &&
     !switches.testOnly &&
     switches.clusters === undefined &&
     job.isUtf8 &&

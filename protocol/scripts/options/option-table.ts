@@ -4,7 +4,7 @@
 import { ok, type Outcome } from '../../base/outcome.ts'
 import type { JobChange } from '../../rules/jobs/request.ts'
 import { withoutConflicts, type BadValue, type JobOptions, type Read } from './job-options.ts'
-import type { OptionAlias, OptionEntry } from './table/entry.ts'
+import type { NativeUse, OptionAlias, OptionEntry } from './table/entry.ts'
 import { fileOptions } from './table/files.ts'
 import { placementOptions } from './table/placement.ts'
 import { resourceOptions } from './table/resources.ts'
@@ -75,6 +75,31 @@ export function readAlteration(
   if (text === 'none' && entry.alter?.none) return ok({ change: entry.alter.none, options: {} })
   const read = (entry.alter?.read ?? entry.read)(text)
   return read.ok ? ok({ change: entry.changeOf(read.value), options: read.value }) : read
+}
+
+/** The fields that are not the `key` of an option, such as those of a scheduler's directives. */
+const otherKeys: Readonly<Record<NativeUse, readonly (keyof JobOptions)[]>> = {
+  travel: ['isPlaceFromSites'],
+  host: [],
+  translated: [
+    'memoryMibPerCore',
+    'chunks',
+    'rerun',
+    'stdoutPath',
+    'stderrPath',
+    'appendStdout',
+    'appendStderr',
+    'joinStreams',
+    'wholeEnvironment',
+    'runVariables',
+    'shell',
+    'workDirectory',
+  ],
+}
+
+export function nativeKeys(use: NativeUse): (keyof JobOptions)[] {
+  const entries = Object.values(optionTable).filter(({ native }) => native.includes(use))
+  return [...entries.map(({ key }) => key), ...otherKeys[use]]
 }
 
 const listKeys = Object.values(optionTable).flatMap(({ kind, key }) => (kind === 'list' ? key : []))

@@ -11,6 +11,13 @@ import type { BadValue, JobOptions, Read } from '../job-options.ts'
 type Parser = (text: string) => Read
 type StoredJob = JobDocument & Constraints
 
+/**
+ * `travel`: the option affects only a run at another site, so the home's scheduler need not know it.
+ * `host`: even as a default, it cannot be left to that scheduler. `translated`: the script and the
+ * arguments of a translated job cover it [NATIVE-11].
+ */
+export type NativeUse = 'travel' | 'host' | 'translated'
+
 export interface OptionAlias {
   readonly name: string
   /** Describes how `convert` interprets the value, for the help. */
@@ -33,6 +40,8 @@ interface Definition<Value> {
   readonly format: ((value: Value) => string | undefined) | null
   /** The name of that row, if it is not the option's name. It must never change. */
   readonly row?: string
+  /** [NATIVE-1] With `[]`, a job that sets the option goes through the daemon's queue. */
+  readonly native: readonly NativeUse[]
   /** [API-1] How many values `POST /v1/jobs` accepts, or the alternative if it rejects the option. */
   readonly api: 'one' | 'many' | { readonly instead: string }
   /**

@@ -31,6 +31,7 @@ export const placementOptions = {
         ? badValue("an expression such as 'cores_total >= 64'", text)
         : ok({ requirements: text }),
     format: String,
+    native: ['host'],
     api: 'one',
     stored: { field: 'requirements', text: ({ requirements }) => requirements },
     alter: { change: (requirements) => ({ requirements }), none: { requirements: '' } },
@@ -41,6 +42,7 @@ export const placementOptions = {
         ? badValue("an expression such as 'speed_permille'", text)
         : ok({ rank: text }),
     format: String,
+    native: ['travel'],
     api: 'one',
     stored: { field: 'rank', text: ({ rank = '' }) => rank },
     alter: null,
@@ -48,6 +50,7 @@ export const placementOptions = {
   policy: option('policy', {
     read: (text) => readWord(text, ['cheapest', 'soonest', 'balanced'], (policy) => ({ policy })),
     format: String,
+    native: ['travel'],
     api: 'one',
     stored: { field: 'policy', text: ({ policy }) => policy },
     alter: null,
@@ -55,6 +58,7 @@ export const placementOptions = {
   budget: option('budget', {
     read: (text) => readCredits(text, (budget) => ({ budget })),
     format: formatCredits,
+    native: ['travel'],
     api: 'one',
     stored: { field: 'budget', text: ({ budget }) => creditsText(budget) },
     alter: { change: (budget) => ({ budget }) },
@@ -65,6 +69,7 @@ export const placementOptions = {
         ? ok({ allocation: projectKey(text) })
         : badValue('the name of an allocation, such as physics-2026', text),
     format: String,
+    native: ['host'],
     api: 'one',
     stored: { field: 'allocation', text: ({ allocation = '' }) => allocation },
     alter: null,
@@ -73,6 +78,7 @@ export const placementOptions = {
     read: (text) => readCredits(text, (maySubmit) => ({ maySubmit })),
     format: (amount) => (amount > 0n ? formatCredits(amount) : undefined),
     row: 'may submit',
+    native: ['host'],
     api: { instead: 'a token cannot create the token of a job' },
     stored: { field: 'may_submit', omitted: 'permission to submit jobs' },
     alter: { change: (may_submit) => ({ may_submit }) },
@@ -85,6 +91,7 @@ export const placementOptions = {
     },
     format: String,
     row: 'max sites',
+    native: ['travel'],
     api: 'one',
     stored: { field: 'sites_max', text: ({ sites_max: max }) => (max ? String(max) : '') },
     alter: { change: (sites_max) => ({ sites_max }), none: { sites_max: 0 } },
@@ -93,6 +100,7 @@ export const placementOptions = {
     kind: 'flag',
     read: (text) => readFlag(text, (interruptible) => ({ interruptible })),
     format: (isSet) => (isSet ? 'hosts may preempt its tasks' : undefined),
+    native: ['travel'],
     api: 'one',
     stored: { field: 'interruptible', text: (job) => (job.interruptible === 1 ? 'true' : '') },
     alter: null,
@@ -102,6 +110,7 @@ export const placementOptions = {
     read: readCeilings,
     format: ceilingsText,
     row: 'at most',
+    native: ['travel'],
     api: 'one',
     stored: {
       field: 'at_most',
@@ -115,6 +124,7 @@ export const placementOptions = {
   place: option('place', {
     read: (text) => readWord(text, places, (place) => ({ place })),
     format: String,
+    native: ['travel'],
     api: 'one',
     stored: { field: 'place', text: ({ place }) => place },
     alter: null,
@@ -125,6 +135,7 @@ export const placementOptions = {
       return place ? ok({ place, isPlaceFromSites: true }) : readSites(text)
     },
     format: (sites) => sites.join(', '),
+    native: ['travel'],
     api: 'one',
     stored: { field: 'sites', text: ({ sites }) => sites.join(',') },
     alter: { read: readSites, change: (sites) => ({ sites }), none: { sites: [] } },
@@ -133,6 +144,7 @@ export const placementOptions = {
     read: (text) => readSeconds(text, (startWithinSeconds) => ({ startWithinSeconds })),
     format: formatDuration,
     row: 'start within',
+    native: ['travel'],
     api: 'one',
     stored: { field: 'start_within_seconds', text: (job) => secondsText(job.start_within_seconds) },
     alter: null,

@@ -45,6 +45,7 @@ export const resourceOptions = {
   name: option('name', {
     read: readName,
     format: String,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'name', text: ({ name }) => name },
     alter: { name: 'rename', change: (name) => ({ name }) },
@@ -53,6 +54,7 @@ export const resourceOptions = {
     read: readArray,
     format: arrayText,
     row: 'tasks',
+    native: ['translated'],
     api: 'one',
     stored: {
       field: 'tasks',
@@ -64,6 +66,7 @@ export const resourceOptions = {
   each: option('each', {
     read: (text) => dataOption(text, readEach, (each) => ({ each })),
     format: String,
+    native: [],
     api: { instead: needsClient },
     stored: null,
     alter: null,
@@ -71,6 +74,7 @@ export const resourceOptions = {
   image: option('image', {
     read: (text) => dataOption(text, readImage, (image) => ({ image })),
     format: (image) => (isUrl(image) ? withoutQuery(image) : image),
+    native: ['host'],
     api: { instead: needsClient },
     stored: null,
     alter: null,
@@ -79,6 +83,7 @@ export const resourceOptions = {
   nodes: option('nodes', {
     read: (text) => readCount(text, nodesMax, (nodes) => ({ nodes })),
     format: null,
+    native: [],
     api: 'one',
     stored: null,
     alter: null,
@@ -87,6 +92,7 @@ export const resourceOptions = {
     read: (text) => readCount(text, coresMax, (processesPerNode) => ({ processesPerNode })),
     format: String,
     row: 'processes per node',
+    native: [],
     api: 'one',
     stored: null,
     alter: null,
@@ -95,6 +101,7 @@ export const resourceOptions = {
     aliases: [slurmAliases.cpus],
     read: readCores,
     format: String,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'cores', text: ({ cores }) => String(cores) },
     alter: null,
@@ -103,6 +110,7 @@ export const resourceOptions = {
     aliases: [slurmAliases.mem],
     read: readMemory,
     format: mib,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'memory_mib', text: (job) => `${job.memory_mib}MiB` },
     alter: null,
@@ -111,6 +119,7 @@ export const resourceOptions = {
     read: (text) => readCount(text, coresMax, (gpus) => ({ gpus })),
     format: (gpus) => (gpus > 0 ? String(gpus) : undefined),
     row: 'GPUs',
+    native: ['translated'],
     api: 'one',
     stored: { field: 'gpus', text: ({ gpus = 0 }) => String(gpus) },
     alter: null,
@@ -119,6 +128,7 @@ export const resourceOptions = {
     aliases: [slurmAliases.time],
     read: readWalltime,
     format: formatDuration,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'walltime_seconds', text: (job) => secondsText(job.walltime_seconds) },
     alter: { change: (walltime_seconds) => ({ walltime_seconds }) },
@@ -127,6 +137,7 @@ export const resourceOptions = {
     shownAs: 'licenses',
     read: readLicenses,
     format: (licences) => licenseTexts(licences).join(', '),
+    native: ['translated'],
     api: 'one',
     stored: { field: 'licences', text: ({ licences = [] }) => licenseTexts(licences).join(',') },
     alter: null,
@@ -134,6 +145,7 @@ export const resourceOptions = {
   queue: option('queue', {
     read: readQueue,
     format: String,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'queue', text: ({ queue = '' }) => queue },
     alter: { name: 'to-queue', change: (queue) => ({ queue }) },
@@ -141,6 +153,7 @@ export const resourceOptions = {
   project: option('project', {
     read: readProject,
     format: String,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'project', text: ({ project = '' }) => project },
     alter: null,

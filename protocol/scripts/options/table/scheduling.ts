@@ -23,6 +23,7 @@ export const schedulingOptions = {
   after: option('dependencies', {
     read: readSlurmDependency,
     format: dependenciesText,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'after', omitted: 'dependencies' },
     alter: { change: null, none: { after: [], after_any: 0 } },
@@ -30,6 +31,7 @@ export const schedulingOptions = {
   begin: option('begin', {
     read: readTime,
     format: beginText,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'begin_ms', omitted: 'begin time' },
     alter: { change: null },
@@ -38,6 +40,7 @@ export const schedulingOptions = {
     read: (text) => readAs('deadline', readTime(text)),
     format: beginText,
     row: 'done by',
+    native: ['host'],
     api: 'one',
     stored: { field: 'deadline_ms', omitted: 'deadline' },
     alter: { change: null, none: { deadline_ms: 0 } },
@@ -46,6 +49,7 @@ export const schedulingOptions = {
     read: (text) => readAs('startBy', readTime(text)),
     format: beginText,
     row: 'start by',
+    native: ['host'],
     api: 'one',
     stored: { field: 'start_by_ms', omitted: 'latest start time' },
     alter: { change: null, none: { start_by_ms: 0 } },
@@ -54,6 +58,7 @@ export const schedulingOptions = {
     read: (text) => readWord(text, ['end', 'finish'], (late) => ({ late })),
     format: String,
     row: 'late tasks',
+    native: [],
     api: 'one',
     stored: { field: 'late', omitted: 'handling of late tasks' },
     alter: { change: (late) => ({ late }) },
@@ -63,6 +68,7 @@ export const schedulingOptions = {
     isCommandOnly: true,
     read: (text) => readFlag(text, (hold) => ({ hold })),
     format: (hold) => (hold ? 'until gridnode job release' : undefined),
+    native: ['translated'],
     api: 'one',
     stored: { field: 'hold', omitted: 'initial job hold' },
     alter: null,
@@ -70,6 +76,7 @@ export const schedulingOptions = {
   priority: option('priority', {
     read: (text) => readCount(text, priorityMax, (priority) => ({ priority })),
     format: String,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'priority', text: ({ priority }) => String(priority ?? '') },
     alter: { read: readNewPriority, change: (priority) => ({ priority }) },
@@ -80,6 +87,7 @@ export const schedulingOptions = {
       return notify ? ok({ notify }) : badValue(`${everyNoticeKind.join(', ')}, all or none`, text)
     },
     format: null,
+    native: ['translated'],
     api: 'many',
     stored: { field: 'notify', text: ({ notify = [] }) => notify.join(',') },
     alter: { change: (notify) => ({ notify }), none: { notify: [] } },
@@ -90,6 +98,7 @@ export const schedulingOptions = {
         ? ok({ notifyTo: text })
         : badValue('up to ten comma-separated email addresses', text),
     format: null,
+    native: ['translated'],
     api: 'one',
     stored: { field: 'notify_to', text: (job) => job.notify_to ?? '' },
     alter: { change: (notify_to) => ({ notify_to }) },
