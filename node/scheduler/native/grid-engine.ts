@@ -1,6 +1,8 @@
 // Observes and controls users' own Grid Engine jobs.
 
 import { formatRanges } from '../../../protocol/base/ranges.ts'
+import { readArguments } from '../../../protocol/scripts/directives.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { BatchRow } from '../batch/dialect.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import { isUnreachable, parseAccounting, parseJobs } from '../grid-engine/output.ts'
@@ -9,7 +11,9 @@ import {
   cancelPlaceholders,
   listedRow,
   type NativeDialect,
+  type NativeShell,
   type NativeTarget,
+  type TaskRequest,
 } from './native-dialect.ts'
 
 /** qacct reads its entire file for each call, and accepts one user. */
@@ -57,14 +61,37 @@ export const gridEngineNative: NativeDialect = {
     const isRefused = result.code !== 0 || /denied|not restartable|can not be applied/i.test(output)
     return isRefused ? output : undefined
   },
-  async settings(shell, { id }, signal) {
-    const result = await shell.run({ argv: ['qstat', '-j', String(id)] }, signal)
-    if (result.code === 0) return [result.stdout.match(settingLines)?.join('\n') ?? '']
-    if (/do not exist/.test(result.stdout + result.stderr)) return []
-    throw failed('qstat', result)
+  settings: async (shell, { id }, signal) =>
+    (await details(shell, id, signal)).map((text) => text.match(settingLines)?.join('\n') ?? ''),
+  requests: {
+    dialect: 'grid_engine',
+    read: async (shell, { id }, signal) => (await details(shell, id, signal)).map(requestOf),
   },
   // A job that depends on another starts however that one has ended.
   settle: cancelPlaceholders,
+}
+
+async function details(shell: NativeShell, id: number, signal: AbortSignal): Promise<string[]> {
+  const result = await shell.run({ argv: ['qstat', '-j', String(id)] }, signal)
+  if (result.code === 0) return [result.stdout]
+  if (/do not exist/.test(result.stdout + result.stderr)) return []
+  throw failed('qstat', result)
+}
+
+/** All tasks of an array have one record. Its resources have the syntax of `qsub -l`. */
+function requestOf(text: string): TaskRequest {
+  const resources = /^hard[ _]resource_list: *(.*)/m.exec(text)?.[1]?.trim().split(',') ?? []
+  const optionsOf = (list: readonly string[]): JobOptions => {
+    const read = readArguments('grid_engine', ['-l', list.join(',')])
+    return read.ok ? read.value.options : {}
+  }
+  return {
+    isPending: true,
+    walltimeSeconds: optionsOf(resources.filter((one) => /^[hs]_rt=/.test(one))).walltimeSeconds,
+    cores: Number(/^parallel environment:.* range: *(\d+)/m.exec(text)?.[1] ?? 1),
+    // Separately, because a resource that only this cluster has is an error.
+    memoryMib: { core: Math.max(0, ...resources.map((one) => optionsOf([one]).memoryMib ?? 0)) },
+  }
 }
 
 function ownerAsTag(_name: string, owner: string): string {

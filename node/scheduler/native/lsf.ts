@@ -15,6 +15,7 @@ import {
   parseRecords,
   parseSeconds,
 } from '../lsf/output.ts'
+import { lsfConventions, lsfRequestOf, requestFields } from './lsf-request.ts'
 import {
   cancelPlaceholders,
   listedRow,
@@ -56,6 +57,16 @@ export const lsfNative: NativeDialect = {
     const error = failure(program[0]!, result)
     if (isUnreachable(result.stderr)) throw error
     return error.message
+  },
+  requests: {
+    dialect: 'lsf',
+    async read(shell, { id, env, text }, signal) {
+      const all = await records(shell, requestFields, [String(id)], signal)
+      const conventions = await lsfConventions(shell, env, signal)
+      // Without -M, the limit is the queue's, which may be the memory of an entire node.
+      const limit = /(^|\s)-M/.test(text) ? {} : { MEMLIMIT: '' }
+      return all.map((record) => lsfRequestOf({ ...record, ...limit }, conventions))
+    },
   },
   async dependentOf(shell, { id, user }, signal) {
     const all = await records(shell, 'jobid job_name dependency', ['-u', user], signal)

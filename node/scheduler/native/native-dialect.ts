@@ -3,7 +3,9 @@
 
 import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { HostVerb } from '../../../protocol/machine/model/control-records.ts'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { Read } from '../../../protocol/scripts/options/job-options.ts'
 import type { BatchRow, BatchShell } from '../batch/dialect.ts'
 import { unreadable } from '../batch/shell.ts'
 
@@ -45,7 +47,32 @@ export interface SettledJob extends NativeTarget, NativeName {
   readonly unsuccessful: Ranges
 }
 
-/** Each method throws a SchedulerFailure if its outcome is unknown. */
+/** [NATIVE-15] What the scheduler's record requests for some of a job's tasks. */
+export interface TaskRequest {
+  /** Also if they are held. */
+  readonly isPending: boolean
+  /** Undefined if there is no limit. */
+  readonly walltimeSeconds?: number | undefined
+  /** On all nodes. */
+  readonly cores: number
+  /** On all nodes, on each node, and for each core. The largest applies. */
+  readonly memoryMib: { readonly job?: number; readonly node?: number; readonly core?: number }
+  readonly whyMemoryUnknown?: string
+}
+
+export interface SubmittedJob extends NativeName {
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** The arguments of the submission command, and the script. */
+  readonly text: string
+}
+
+export interface RequestReader {
+  /** The dialect of the scheduler's own scripts. */
+  readonly dialect: Dialect
+  /** Returns nothing if the job is not in the queue. */
+  read(shell: NativeShell, job: SubmittedJob, signal: AbortSignal): Promise<TaskRequest[]>
+}
+
 /** How a cluster prepares each job. Programs are given by their paths. */
 export interface JobStart {
   /** The programs that can set a job's variables. */
@@ -58,6 +85,7 @@ export interface JobStart {
   readonly privateDirectories: readonly string[]
 }
 
+/** Each method throws a SchedulerFailure if its outcome is unknown. */
 export interface NativeDialect {
   /** Fixes the locale and the time format of the commands. */
   readonly environment: Readonly<Record<string, string>>
@@ -80,6 +108,8 @@ export interface NativeDialect {
    * depend on holds or on the progress of other tasks.
    */
   settings?(shell: NativeShell, job: NativeName, signal: AbortSignal): Promise<string[]>
+  /** Absent if all of the scheduler's native jobs are translated. */
+  readonly requests?: RequestReader
   /** Returns whether users cannot see the jobs or the usage of others. */
   hidesJobs?(shell: NativeShell, signal: AbortSignal): Promise<boolean>
   /** Absent if a user cannot find out. */
@@ -129,6 +159,10 @@ export async function cancelPlaceholders(
 ): Promise<void> {
   const error = await this.control(shell, { ...job, verb: 'cancel', signal: '' }, signal)
   if (error !== undefined) throw new Error(error)
+}
+
+export function secondsOf(time: Read): number | undefined {
+  return time.ok ? time.value.walltimeSeconds : undefined
 }
 
 /** Converts a row whose tag is its user, and whose positions count from task `first`. */

@@ -31,6 +31,7 @@ import type {
 } from './native-dialect.ts'
 import { pbsNative } from './pbs.ts'
 import { withPositions } from './positions.ts'
+import { slurmRequests } from './slurm-request.ts'
 import { slurmNative } from './slurm.ts'
 import { torqueNative } from './torque.ts'
 
@@ -43,7 +44,7 @@ interface NativeScheduler {
 }
 
 const schedulers: Readonly<Record<NativeKind, NativeScheduler>> = {
-  slurm: { dialect: slurmNative, refusalOf: slurmRefusal },
+  slurm: { dialect: { ...slurmNative, requests: slurmRequests }, refusalOf: slurmRefusal },
   'grid-engine': { dialect: gridEngineNative, refusalOf: gridEngineRefusal },
   pbs: { dialect: pbsNative, refusalOf: pbsRefusal },
   torque: { dialect: torqueNative, refusalOf: pbsRefusal },

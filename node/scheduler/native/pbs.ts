@@ -1,6 +1,7 @@
 // Observes and controls users' own jobs in OpenPBS and PBS Pro, and provides what Torque shares.
 
 import { formatRanges, rangesOf, subtractRanges } from '../../../protocol/base/ranges.ts'
+import { pbsMib, readPbsTime } from '../../../protocol/scripts/options/quantities.ts'
 import type { BatchRow } from '../batch/dialect.ts'
 import { failed, unreadable } from '../batch/shell.ts'
 import {
@@ -16,11 +17,13 @@ import {
 import {
   cancelPlaceholders,
   listedRow,
+  secondsOf,
   type ListedRow,
   type NativeCommand,
   type NativeDialect,
   type NativeName,
   type NativeShell,
+  type TaskRequest,
 } from './native-dialect.ts'
 
 export const pbsNative: NativeDialect = {
@@ -58,11 +61,44 @@ export const pbsNative: NativeDialect = {
         names.map((name) => resourceAt(attributes, 'Resource_List', name)).join('|'),
       )
   },
+  requests: {
+    dialect: 'pbs',
+    read: async (shell, job, signal) =>
+      (await status(shell, [], [job], signal)).map(({ attributes }) =>
+        pbsRequest(textAt(attributes, 'job_state'), (name) =>
+          resourceAt(attributes, 'Resource_List', name),
+        ),
+      ),
+  },
   async dependentOf(shell, job, signal) {
     const [own] = await status(shell, [], [job], signal)
     return dependentIn((own && textAt(own.attributes, 'depend')) ?? '')
   },
   settle: cancelPlaceholders,
+}
+
+/** `ncpus` and `mem` are sums over all chunks. Only Torque has `procs` and `pmem`. */
+export function pbsRequest(
+  state: string | undefined,
+  resource: (name: string) => string | undefined,
+): TaskRequest {
+  const mib = (name: string): number => {
+    const read = pbsMib(resource(name) ?? '')
+    return read.ok ? read.value : 0
+  }
+  const inNodes = (resource('nodes') ?? '')
+    .split('+')
+    .map(
+      (part) =>
+        Number(/^\d+(?=:|$)/.exec(part)?.[0] ?? 1) * Number(/:ppn=(\d+)/.exec(part)?.[1] ?? 1),
+    )
+    .reduce((sum, cores) => sum + cores)
+  return {
+    isPending: /^[QHW]$/.test(state ?? ''),
+    walltimeSeconds: secondsOf(readPbsTime(resource('walltime') ?? '', true)),
+    cores: Math.max(inNodes, Number(resource('ncpus')) || 0, Number(resource('procs')) || 0),
+    memoryMib: { job: mib('mem'), core: mib('pmem') },
+  }
 }
 
 const remainingName = 'array_indices_remaining'

@@ -17,7 +17,7 @@ import {
   type NativeName,
   type NativeShell,
 } from './native-dialect.ts'
-import { dependentIn, errorOf, ownerOf, pbsRow, programOf } from './pbs.ts'
+import { dependentIn, errorOf, ownerOf, pbsRequest, pbsRow, programOf } from './pbs.ts'
 
 export const torqueNative: NativeDialect = {
   environment: { LC_ALL: 'C', TZ: 'UTC' },
@@ -53,6 +53,17 @@ export const torqueNative: NativeDialect = {
       .map((one) =>
         names.map((name) => valueAt(valueAt(one, 'Resource_List') ?? '', name)).join('|'),
       )
+  },
+  requests: {
+    dialect: 'torque',
+    read: async (shell, job, signal) =>
+      (await status(shell, selectionOf([job]), signal))
+        .filter((one) => numberOf(one) === job.id)
+        .map((one) =>
+          pbsRequest(valueAt(one, 'job_state'), (name) =>
+            valueAt(valueAt(one, 'Resource_List') ?? '', name),
+          ),
+        ),
   },
   async dependentOf(shell, job, signal) {
     // A dependency on an array is listed only in the job that waits.

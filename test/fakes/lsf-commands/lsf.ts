@@ -1,5 +1,5 @@
 // Fakes the subset of the IBM Spectrum LSF 10.1 commands that a driver uses: bsub, bjobs, bkill,
-// bstop, bresume, brequeue, bacct, bhosts, bqueues and lshosts, with LSF's terms, times in minutes,
+// bstop, bresume, brequeue, bacct, bhosts, bparams, bqueues and lshosts, with LSF's terms, times in minutes,
 // JSON and messages. Array indexes start at 1; a job that is not an array has index 0.
 
 import {
@@ -56,9 +56,18 @@ const submitWords = {
   '-I': 'flag',
 } as const
 
-export function lsf(machine: FakeMachine): Dialect {
+/** The settings of lsf.conf and lsb.params that decide what a memory request means. */
+export interface LsfSettings {
+  readonly unit?: 'MB' | 'GB'
+  readonly reservesPerTask?: boolean
+}
+
+export function lsf(machine: FakeMachine, settings: LsfSettings = {}): Dialect {
   const answers: Readonly<Record<string, (call: Call) => Answer>> = {
-    bsub: (call) => bsub(machine, call),
+    bsub: (call) => bsub(machine, call, settings),
+    bparams: () => ({
+      stdout: `\tRESOURCE_RESERVE_PER_TASK = ${settings.reservesPerTask ? 'Y' : 'N'}\n`,
+    }),
     bjobs: (call) => bjobs(machine, call),
     bkill: (call) => each(machine, call, { '-s': 'value', '-r': 'flag', '-u': 'value' }, kill),
     bstop: (call) => each(machine, call, { '-u': 'value' }, stop),
@@ -104,7 +113,7 @@ function splitCommand(words: readonly string[]): [readonly string[], readonly st
   return [words.slice(0, at), words.slice(at)]
 }
 
-function bsub(machine: FakeMachine, call: Call): Answer {
+function bsub(machine: FakeMachine, call: Call, { unit }: LsfSettings): Answer {
   const [own, command] = splitCommand(call.words)
   const options = dashed(submitWords, own)
   if (options.fault !== undefined) {
@@ -160,7 +169,13 @@ function bsub(machine: FakeMachine, call: Call): Answer {
       directory: valueOf(options, '-cwd') ?? call.directory,
       stdout: valueOf(options, '-o') ?? '/dev/null',
       stderr: valueOf(options, '-e') ?? valueOf(options, '-o') ?? '/dev/null',
-      attributes: {},
+      attributes: {
+        limit: (valueOf(options, '-M') ?? '').replace(
+          /^(\d+)(\w?)\w?$/,
+          (_, count: string, own: string) => `${count} ${own || (unit ?? 'K')[0]}`,
+        ),
+        requirement: options.given.flatMap((one) => (one.name === '-R' ? one.value : [])).join(' '),
+      },
     },
     text,
   )
@@ -418,6 +433,10 @@ function showTask(task: FakeTask): Record<string, string> {
     CPU_USED: ran ? '0.2 second(s)' : '',
     MAX_MEM: ran ? '3 Mbytes' : '',
     PEND_REASON: task.state === 'queued' ? pending : '',
+    RUNTIMELIMIT: job.walltimeSeconds === undefined ? '' : (job.walltimeSeconds / 60).toFixed(1),
+    MEMLIMIT: job.attributes['limit'] ?? '',
+    COMBINED_RESREQ: `select[type == local] order[r15s:pg] ${job.attributes['requirement'] ?? ''}`,
+    MIN_REQ_PROC: String(job.coresPerNode),
     DEPENDENCY: job.parent ? `done(${job.parent.id})` : '',
   }
 }
