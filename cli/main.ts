@@ -132,14 +132,20 @@ async function runLoaded(
   }
 }
 
-/** Commands that query jobs restart a copy-back helper that was killed, as by a reboot. */
+/** Commands that query jobs restart an agent that was killed. */
 async function resumeCopyBack(name: string, context: Context): Promise<void> {
   if (!['status', 'logs', 'why', 'wait', 'fetch', 'cancel', 'submit', 'compat'].includes(name))
     return
+  // An agent that has failed must not start the next one.
+  if (name === 'compat' && context.args.value('as') === 'own/bring') return
   if (!hasOpenJobs(context.terminal) && !hasUnreadNotes(context.terminal)) return
-  const { resumeHelper } = await import('./results/start-agent.ts')
+  const { resumeAgent } = await import('./results/start-agent.ts')
   // A state directory that cannot be written must not fail the command.
-  await resumeHelper(context, { printsExpired: name !== 'compat' }).catch(() => undefined)
+  await resumeAgent(context, { printsExpired: name !== 'compat' }).catch((error: unknown) =>
+    context.terminal.err.write(
+      `gridnode: cannot start your agent: ${printable(messageOf(error))}\n`,
+    ),
+  )
 }
 
 /** An invalid token or login must not break the commands that explain or replace it. */

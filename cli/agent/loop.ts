@@ -12,7 +12,7 @@ import { userName } from '../base/user-key.ts'
 import { openChanges } from '../results/job-changes.ts'
 import type { Duty, Round } from './duty.ts'
 
-export type Reporter = Pick<Round, 'note' | 'failed' | 'succeeded'>
+type Reporter = Pick<Round, 'note' | 'failed' | 'succeeded'>
 
 interface Runner {
   readonly duty: Duty
@@ -113,7 +113,8 @@ export async function runDuties(
 
   const runRounds = async (runner: Runner): Promise<void> => {
     const { duty } = runner
-    const round: Round = { ...reporter, signal, wake: () => runner.alarm.abort() }
+    const { note, failed, succeeded } = reporter
+    const round: Round = { note, failed, succeeded, signal, wake: () => runner.alarm.abort() }
     for (let retryMs = retryMsMin; !signal.aborted;) {
       runner.alarm = new AbortController()
       const startedEpochMs = terminal.nowEpochMs()

@@ -4,11 +4,25 @@
 // stores its record before it checks for the agent, and the agent checks for records again after
 // it releases its lock.
 
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { minuteMs } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
-import { exitCodes, messageOf } from '../base/failure.ts'
+import { exitCodes } from '../base/failure.ts'
+import { lock } from '../base/lock-file.ts'
+import { prune, stateDirectory } from '../base/state-directory.ts'
+import { withStoredScheduler } from '../jobs/native/scheduler-location.ts'
+import { agentFiles } from '../results/agent/agent-files.ts'
+import { openAgentLog, type AgentLog } from '../results/agent/agent-log.ts'
+import {
+  cancelRestarts,
+  postponeRestarts,
+  renewEntryMs,
+  requestRestarts,
+} from '../results/agent/restarts.ts'
 import { openRecords } from '../results/records.ts'
 import type { Duty } from './duty.ts'
-import { runDuties, type Reporter } from './loop.ts'
+import { runDuties } from './loop.ts'
 import { nativeCompanion } from './native/tend-jobs.ts'
 import { resultDuties } from './result-duties.ts'
 
@@ -17,22 +31,68 @@ export interface Companion {
   run(signal: AbortSignal): Promise<void>
 }
 
+/** Limit on what killed processes and former containers have left. */
+const leftoversMax = 1_000
+const exitSubject = 'the agent has exited'
+
 /** Runs the agent until no job that was submitted to this daemon needs it. */
-export async function runAgent(context: Context): Promise<number> {
-  const records = openRecords(context.terminal)
-  const note = (text: string): void => void context.terminal.err.write(`${text}\n`)
-  const reporter: Reporter = {
-    note,
-    failed: (subject, error) => note(`${subject}: ${messageOf(error)}`),
-    succeeded() {},
+export async function runAgent(given: Context): Promise<number> {
+  const log = openAgentLog(given)
+  const err = { ...given.terminal.err, write: async (text: unknown) => log.warn(String(text)) }
+  const context = withStoredScheduler({ ...given, terminal: { ...given.terminal, err } })
+  const onCrash = (error: unknown): void => log.failed(exitSubject, error)
+  process.once('uncaughtExceptionMonitor', onCrash)
+  try {
+    await serve(context, log)
+    return exitCodes.done
+  } catch (error) {
+    onCrash(error)
+    postponeRestarts(context)
+    return exitCodes.failed
+  } finally {
+    process.off('uncaughtExceptionMonitor', onCrash)
   }
-  const duties = [...resultDuties(context, records), ...nativeDuties(context)]
-  while (duties.some((duty) => duty.isNeeded())) {
-    const release = await records.helperLock(context.directory)
-    if (!release) break
-    await runDuties(context, duties, { reporter }).finally(release)
+}
+
+async function serve(context: Context, log: AgentLog): Promise<void> {
+  const { terminal } = context
+  const files = agentFiles(context)
+  files.create()
+  const records = openRecords(terminal)
+  for (const one of [...files.directories, join(stateDirectory(terminal), 'parts')]) {
+    prune(one, leftoversMax)
   }
-  return exitCodes.done
+  const duties = [...resultDuties(context, records), ...nativeDuties(context), upkeep(context, log)]
+  do {
+    const release = await lock(files.lock, terminal, 0)
+    rmSync(files.starting, { force: true })
+    if (!release) return
+    try {
+      log.note(`started as process ${process.pid} for ${context.directory}`)
+      await runDuties(context, duties, { reporter: log })
+      log.note('no job needs the agent')
+      rmSync(files.errors, { force: true })
+      cancelRestarts(context)
+    } finally {
+      release()
+    }
+  } while (duties.some((duty) => duty.isNeeded()))
+}
+
+function upkeep(context: Context, log: AgentLog): Duty {
+  return {
+    name: 'upkeep',
+    isNeeded: () => false,
+    jobs: () => [],
+    round({ failed, succeeded }) {
+      const subject = 'arranging its restart'
+      log.expire()
+      return requestRestarts(context).then(
+        () => (succeeded(subject), renewEntryMs),
+        (error: unknown) => (failed(subject, error), 5 * minuteMs),
+      )
+    },
+  }
 }
 
 function nativeDuties(context: Context): Duty[] {

@@ -28,7 +28,7 @@ import type { Terminal } from './terminal.ts'
 
 export type Release = () => void
 
-interface Holder {
+export interface Holder {
   /** The file whose removal breaks the lock. */
   readonly path: string
   /** Changes with every renewal. */
@@ -133,7 +133,7 @@ function hold(entry: string, sinceAcquiredMs: () => number, isAdvisory: boolean)
   }
 }
 
-function holderOf(path: string): Holder | undefined {
+export function holderOf(path: string): Holder | undefined {
   try {
     const [name] = readdirSync(path)
     if (name === undefined) return undefined

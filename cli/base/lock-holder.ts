@@ -5,8 +5,8 @@ import { readProcess } from '../../node/scheduler/processes/process-table.ts'
 import { bootId, machineName } from '../../node/system/machine-identity.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 
-/** `unknown`: the process is stopped, or runs on another node or in another pid namespace. */
-export type Liveness = 'alive' | 'dead' | 'unknown'
+/** `unknown`: the process runs on another node or in another pid namespace. */
+export type Liveness = 'alive' | 'stopped' | 'dead' | 'unknown'
 
 type Identity = Readonly<Record<'machine' | 'boot' | 'namespace' | 'born', string>>
 
@@ -33,7 +33,7 @@ export function livenessOf(holder: string): Liveness {
   if (!born || !own.born) return isOwnProcess(Number(pid)) ? 'unknown' : 'dead'
   if (readProcess(Number(pid))?.born !== Number(born)) return 'dead'
   const status = orEmpty(() => readFileSync(`/proc/${pid}/status`, 'latin1'))
-  return /^State:\s+t/im.test(status) ? 'unknown' : 'alive'
+  return /^State:\s+t/im.test(status) ? 'stopped' : 'alive'
 }
 
 /** Returns whether this user has a process with this id. */

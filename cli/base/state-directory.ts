@@ -32,7 +32,7 @@ export function provisionalDirectory(terminal: Pick<Terminal, 'env'>, job: strin
   return join(stateDirectory(terminal), 'running', job)
 }
 
-/** Returns whether this account has jobs that need its background process. It creates nothing. */
+/** Returns whether this account has jobs that need its agent. It creates nothing. */
 export function hasOpenJobs(terminal: Terminal): boolean {
   return awaitsCopyBack(terminal) || hasNativeJobs(terminal)
 }

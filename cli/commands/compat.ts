@@ -23,6 +23,7 @@ const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
 const internalSet: typeof ownSet = {
   ...ownSet,
   bring: async () => (await import('../agent/run-agent.ts')).runAgent,
+  resume: async () => (await import('../results/start-agent.ts')).resumeAgents,
   forward: async () => (await import('../agent/overflow/run-agent.ts')).runAgent,
 }
 

@@ -9,6 +9,7 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
+import { agentLines, withAgent } from '../jobs/agent-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
 import { detailsHint, listText } from '../jobs/list-text.ts'
 
@@ -132,7 +133,10 @@ async function runStatus(context: Context): Promise<number> {
       : `only the newest ${limit} are ` +
         `shown${limit < localJobsMax ? '; --limit N shows more' : ''}\n`
   const assigned = own === undefined || isPart ? [] : await assignedRentals(context, own)
-  const jobs = [...assigned.filter(({ user }) => user !== own), ...listed]
+  const { jobs, agent } = await withAgent(context, [
+    ...assigned.filter(({ user }) => user !== own),
+    ...listed,
+  ])
   await warnOfQuarantine(context)
   if (json) await terminal.out.write(jsonText(jobs))
   else if (jobs.length > 0) {
@@ -141,7 +145,10 @@ async function runStatus(context: Context): Promise<number> {
         detailsHint(context, jobs) +
         older +
         (await assignmentsText(context, jobs)) +
-        (await allowanceWarnings(context, jobs)),
+        (await allowanceWarnings(context, jobs)) +
+        agentLines(agent)
+          .map((line) => `${line}\n`)
+          .join(''),
     )
   } else {
     await terminal.out.write(

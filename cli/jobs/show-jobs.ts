@@ -38,6 +38,7 @@ import {
   shortWords,
 } from '../base/output.ts'
 import { provisionalDirectory } from '../base/state-directory.ts'
+import { agentLines, withAgent, type WithAgent } from './agent-text.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failingPlacesText, failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
@@ -63,8 +64,9 @@ export async function showJobs(context: Context): Promise<number> {
     const detail = await withLiveUsage(context, home)
     details.push(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks))
   }
-  return printResult(context, details.length === 1 ? details[0] : details, () =>
-    details.map((detail, at) => detailText(context, detail, isSelection[at]!)).join('\n'),
+  const { jobs } = await withAgent(context, details)
+  return printResult(context, jobs.length === 1 ? jobs[0] : jobs, () =>
+    jobs.map((detail, at) => detailText(context, detail, isSelection[at]!)).join('\n'),
   )
 }
 
@@ -98,7 +100,7 @@ function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, n
   ]
 }
 
-function detailText(context: Context, detail: JobDetail, isSelection: boolean): string {
+function detailText(context: Context, detail: WithAgent<JobDetail>, isSelection: boolean): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const width = Math.min(terminal.out.columns(), 100)
@@ -148,6 +150,9 @@ function detailText(context: Context, detail: JobDetail, isSelection: boolean): 
   for (const rerun of detail.reruns ?? [])
     fact('rerun as', `job ${related(rerun.job, rerun.number)}: ${rerunText(rerun)}`)
   for (const text of nativeLines(detail)) fact('native', printable(text))
+  lines.push(
+    ...agentLines(detail.agent).map((line) => `  ${style.dim('agent'.padEnd(10))} ${line}`),
+  )
   if (detail.isPurged) fact('results', 'purged')
   for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
   // A path is not wrapped, so that it can be copied.

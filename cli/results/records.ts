@@ -26,7 +26,7 @@ import type { CopyBackReport } from '../../protocol/rules/jobs/data/copy-back-re
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { failure } from '../base/failure.ts'
-import { confirmLocks, isLocked, lock, type Release } from '../base/lock-file.ts'
+import { confirmLocks, lock, type Release } from '../base/lock-file.ts'
 import { loginNodeId } from '../base/lock-holder.ts'
 import { replaceThrough, revalidate, uniqueSuffix } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
@@ -180,9 +180,6 @@ export interface Records {
    * too, because they can write to the same paths. Returns undefined after a timeout.
    */
   lockFiles(root: string): Promise<Release | undefined>
-  /** Acquires this login node's helper lock for a daemon. Returns undefined if a helper is running. */
-  helperLock(node: string): Promise<Release | undefined>
-  helperRuns(node: string): boolean
 }
 
 /** The result file in which a DRMAA job records how its command ended. It is not copied back. */
@@ -192,8 +189,6 @@ export const endRecordName = '.gridnode-drmaa-end'
 export const expiredJobs = 'expired'
 
 const recordsMax = 20_000
-/** Limit on what killed processes have left: temporary files, and the locks of former containers. */
-const leftoversMax = 1_000
 const lockWaitMs = 20_000
 /** Limit per job. Further notes appear only in the error files of its tasks. */
 const notesBytesMax = 16 * 1024
@@ -209,14 +204,12 @@ export function openRecords(terminal: Terminal): Records {
   const notesDirectory = join(directory, 'notes')
   const scanDirectory = join(directory, 'scans')
   const appendDirectory = join(directory, 'append')
-  const helperDirectory = join(directory, 'helpers')
   const partDirectory = join(directory, 'parts')
   const overdueDirectory = join(directory, 'overdue')
   const numberDirectory = join(directory, 'numbers')
   for (const one of [
     numberDirectory,
     overdueDirectory,
-    helperDirectory,
     partDirectory,
     openDirectory,
     completeDirectory,
@@ -255,8 +248,6 @@ export function openRecords(terminal: Terminal): Records {
   }
   const lockNamed = (name: string): Promise<Release | undefined> =>
     lock(join(directory, `lock-${sha256Hex(name).slice(0, 16)}`), terminal, lockWaitMs)
-  const helperPath = (node: string): string =>
-    join(helperDirectory, `${sha256Hex(node).slice(0, 16)}-${loginNodeId()}`)
   const remove = (job: string): void => {
     rmSync(join(openDirectory, job), { force: true })
     rmSync(join(sentDirectory, job), { force: true })
@@ -360,11 +351,6 @@ export function openRecords(terminal: Terminal): Records {
       const all = held.move()
       return () => all.dispose()
     },
-    helperLock(node) {
-      for (const one of [helperDirectory, partDirectory]) prune(one, leftoversMax)
-      return lock(helperPath(node), terminal, 0)
-    },
-    helperRuns: (node) => isLocked(helperPath(node)),
   }
 }
 

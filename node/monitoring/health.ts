@@ -24,6 +24,7 @@ import { manualDrain } from '../views/site/admission-status.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { claimCommand, peerRows } from '../views/site/site-view.ts'
 import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './account-findings.ts'
+import { checkAgents } from './agent-contacts.ts'
 import { checkClockSkew, checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { creditNoteChecks } from './credit-note-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
@@ -112,6 +113,7 @@ const checks: Readonly<Checks> = {
 
   submissions: checkSubmissions,
   partitions: checkPartitions,
+  agents: checkAgents,
   task_failures: checkLocalFailures,
   failing_hosts: checkFailingHosts,
   probe: checkProbe,

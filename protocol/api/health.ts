@@ -14,6 +14,7 @@ export const healthChecks = {
   partitions: 'warning',
   overflow_nodes: 'warning',
   overflow_settings: 'warning',
+  agents: 'warning',
   task_failures: 'warning',
   failing_hosts: 'warning',
   probe: 'warning',

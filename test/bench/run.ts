@@ -19,6 +19,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   start: async () => (await import('./start.ts')).startFigures(),
   history: async () => (await import('./history.ts')).historyFigures(),
   polling: async () => (await import('./polling.ts')).pollingFigures(),
+  agent: async () => (await import('./agent.ts')).agentFigures(),
   sizes: () => measure('sizes', 'current'),
   failover: async () => (await import('./failover.ts')).failoverFigures(),
   'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),

@@ -32,6 +32,9 @@ export function stageTree({ program, tree }: { program: string; tree: string }):
   writeFiles(tree, {
     'opt/gridnode/data-directory': '/srv/gridnode\n',
     'usr/lib/systemd/system/gridnode.service': read('docs/deploy/systemd/gridnode.service'),
+    'usr/lib/systemd/system/gridnode-agents.service': read(
+      'docs/deploy/systemd/gridnode-agents.service',
+    ),
     'usr/share/bash-completion/completions/gridnode': gridnode('completion', 'bash'),
     'usr/share/zsh/site-functions/_gridnode': gridnode('completion', 'zsh'),
     'usr/share/fish/vendor_completions.d/gridnode.fish': gridnode('completion', 'fish'),

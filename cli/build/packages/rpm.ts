@@ -84,6 +84,7 @@ ${sections.join('\n')}
 /opt/gridnode
 /usr/bin/gridnode
 /usr/lib/systemd/system/gridnode.service
+/usr/lib/systemd/system/gridnode-agents.service
 /usr/share/bash-completion
 /usr/share/fish
 /usr/share/zsh

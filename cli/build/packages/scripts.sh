@@ -12,6 +12,7 @@ archive_entries='cli docs lib node node_modules package.json LICENSE README.md'
 data=/srv/gridnode
 unit=gridnode.service
 local_unit=/etc/systemd/system/$unit
+agents_unit=gridnode-agents.service
 overflow_unit=gridnode-overflow.service
 overflow_settings=/etc/gridnode-overflow/settings.json
 was_running=/run/gridnode-package.restart
@@ -178,6 +179,9 @@ before_removal() {
   stop_service
   rm -f $was_running
   if command -v systemctl >/dev/null; then systemctl disable $unit || true; fi
+  if [ -h /etc/systemd/system/multi-user.target.wants/$agents_unit ]; then
+    systemctl disable --now $agents_unit || true
+  fi
   delete_retained_modules
   # Commands that root runs write their compile cache here.
   rm -rf $program/node_modules/.cache

@@ -29,6 +29,8 @@ import { printable } from '../../base/output.ts'
 import { findRealCommand } from '../../base/real-command.ts'
 import { freshNonce, openUser, userName } from '../../base/user-key.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
+import { storeSchedulerLocation } from '../../jobs/native/scheduler-location.ts'
+import { diesAtLogout } from '../../results/agent/restarts.ts'
 import { helperMayRun, startHelper } from '../../results/start-agent.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
@@ -283,7 +285,8 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     if (!document) throw new Error(`an array can have at most ${limits.tasksPerJob} tasks`)
     const { note, sid } = signJob(document, openUser(terminal).signer)
     const job = jobIdOf(sid)
-    const stays = whyStays(context, accepted)
+    const stays = whyStays(context, accepted) ?? (await whyNoAgent(context))
+    storeSchedulerLocation(context)
     const record: NativeRecord = {
       registration: {
         job: note,
@@ -325,11 +328,15 @@ function whyStays(context: Context, accepted: Accepted): string | undefined {
   }
   if (array?.atOnce === 1 && rangesSize(array.tasks) > 1) return 'its tasks run one at a time'
   if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
-  const differs = accepted.translation
+  return accepted.translation
     ? undefined
     : whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
-  if (differs !== undefined) return differs
-  return helperMayRun(context.terminal) ? undefined : 'GRIDNODE_BATCH_HELPER is off'
+}
+
+async function whyNoAgent({ terminal }: Context): Promise<string | undefined> {
+  if (!helperMayRun(terminal)) return 'GRIDNODE_BATCH_HELPER is off'
+  if (!(await diesAtLogout(terminal))) return undefined
+  return "a logout would end your agent; run 'loginctl enable-linger', or ask for gridnode-agents.service"
 }
 
 /** Without -cwd or -wd, Grid Engine starts a job in the home directory. */

@@ -17,6 +17,7 @@ import { findRealCommand } from '../../base/real-command.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
 import { userName } from '../../base/user-key.ts'
 import { taskRanges } from '../task-rows.ts'
+import { schedulerEnvironment, withStoredScheduler } from './scheduler-location.ts'
 
 export type OwnerScheduler = Awaited<ReturnType<typeof openOwnerScheduler>>
 
@@ -25,7 +26,8 @@ const defaultsOfCommands = /^(SQUEUE|SACCT|SCANCEL|SCONTROL)_/
 const commandMsMax = 60_000
 const lockWaitMs = 10_000
 
-export async function openOwnerScheduler({ terminal }: Context, kind: string) {
+export async function openOwnerScheduler(context: Context, kind: string) {
+  const terminal = { ...context.terminal, env: schedulerEnvironment(context) }
   const { nativeDialectOf, observeJobs, shellWith } =
     await import('../../../node/scheduler/native/observe.ts')
   const dialect = nativeDialectOf(kind)
@@ -66,7 +68,7 @@ export async function executeCommands(context: Context): Promise<void> {
     const { scheduler: kind, work } = await nativeJobs(context)
     const due = work.filter(({ commands }) => commands.length > 0)
     if (due.length === 0) return
-    const scheduler = await openOwnerScheduler(context, kind)
+    const scheduler = await openOwnerScheduler(withStoredScheduler(context), kind)
     for (const job of due) await executeAll(context, scheduler, job)
   } finally {
     release()

@@ -39,6 +39,7 @@ import {
 import { refused, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
+import { noteAgent } from '../../monitoring/agent-contacts.ts'
 import { clock } from '../../system/clock.ts'
 import { batchJobsMax, batchText } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
@@ -398,6 +399,7 @@ export const jobEndpoints = [
     }),
     async (node, { jobs, agent, since, wait }, caller) => {
       const reader = readerOf(node, caller)
+      if (agent !== undefined) noteAgent(node.tables, agent, clock.now())
       const isVisible = (job: JobId): boolean =>
         (jobs !== undefined || get(node.tables, 'jobs', job)?.user === (agent ?? null)) &&
         maySee(node.tables, job, reader, 'summary')

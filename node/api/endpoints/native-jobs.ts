@@ -22,6 +22,7 @@ import { count, json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, viewOf } from '../../loop/tables.ts'
+import { noteAgent } from '../../monitoring/agent-contacts.ts'
 import { clock } from '../../system/clock.ts'
 import { taskLookups } from '../../views/jobs/failures/task-lookups.ts'
 import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
@@ -129,8 +130,11 @@ export const nativeJobEndpoints = [
     'GET /v1/native-jobs/reads',
     access,
     query({ user: stringParam }),
-    async (node, { user = '' }, caller) =>
-      ok(await node.outputRelay.take(user, ownedBy(node, caller), caller.signal)),
+    async (node, { user = '' }, caller) => {
+      // An agent of version 0.5.0 does not name its user when it waits for changes.
+      noteAgent(node.tables, user, clock.now())
+      return ok(await node.outputRelay.take(user, ownedBy(node, caller), caller.signal))
+    },
   ),
 
   /** [MISS-1] */

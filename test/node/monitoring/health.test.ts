@@ -1,6 +1,7 @@
 // Tests that each health check detects its fault, and that a healthy site has no findings.
 
 import { poolCounts } from '../../../node/monitoring/account-findings.ts'
+import { checkAgents, noteAgent } from '../../../node/monitoring/agent-contacts.ts'
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
 import { gatewayFindings } from '../../../node/scheduler/federation/findings.ts'
@@ -142,6 +143,12 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const failures = { findings, periods: [], workedEpochMs: 0, suspendedUntilEpochMs: 0 }
     const record = { kept: 0, missed: 0, epochMs: nowMs, failures }
     home.tables.set('startRecords', new Map([[host.name, record]]))
+  },
+  agents({ world: { nowMs }, home }) {
+    const native = { ready: [], away: [[0, 0]], commands: [] }
+    const job = { user: 'ada', native, state: { kind: 'open' }, submittedEpochMs: 0 }
+    home.tables.set('jobs', new Map([['a', job]]))
+    return { startedEpochMs: nowMs - hourMs }
   },
   clock_step: ({ world }) => ({
     clockStep: { byMs: 7_200_000, sinceEpochMs: world.nowMs, isProvisional: false },
@@ -351,6 +358,16 @@ for (const [check, severity] of Object.entries(healthChecks)) {
     assert.equal(state, severity === 'info' ? 'ok' : severity)
   })
 }
+
+t('a missing agent is reported only after five minutes without contact', () => {
+  const at = scene()
+  const facts = factsOf(at, wrongs.agents(at) ?? {})
+  noteAgent(facts.tables, 'ada', facts.now)
+  noteAgent(facts.tables, 'bob', facts.now + 240_000)
+  assert.equal(checkAgents({ ...facts, now: facts.now + 240_000 }), undefined)
+  assert.match(checkAgents({ ...facts, now: facts.now + 300_000 })!.text, ': ada')
+  assert.equal(checkAgents({ ...facts, tables: at.host.tables }), undefined)
+})
 
 t('a host reports the work that it lost with a lease for one day', () => {
   const at = scene()

@@ -6,8 +6,10 @@ import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { siteClient } from '../../../../cli/base/client.ts'
 import type { Context as Command } from '../../../../cli/base/command.ts'
+import { lock } from '../../../../cli/base/lock-file.ts'
 import { selectSite } from '../../../../cli/base/site-selection.ts'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { agentFiles } from '../../../../cli/results/agent/agent-files.ts'
 import { openRecords } from '../../../../cli/results/records.ts'
 import { rescanDelayMs, rescanDue } from '../../../../cli/results/rescan.ts'
 import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
@@ -29,7 +31,9 @@ async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Prom
       sleep: () => Promise.resolve(),
     }) as unknown as Terminal
   const { directory } = rig.node
-  ctx.after((await openRecords(terminalAt(0)).helperLock(directory))!)
+  const agent = agentFiles({ terminal: terminalAt(0), directory })
+  agent.create()
+  ctx.after((await lock(agent.lock, terminalAt(0), 0))!)
   return async (afterMs) => {
     const terminal = terminalAt(afterMs)
     const client = siteClient(await selectSite(directory, terminal))

@@ -1,5 +1,7 @@
 # False on a compute node, which gets only the job accounts.
 gridnode_daemon: true
+# True on a login node, which gets the program and the service that restarts the users' agents.
+gridnode_login_node: false
 
 # A DEB or RPM file on the control node. Without one, gridnode_package comes from your repositories.
 gridnode_package_file: ""

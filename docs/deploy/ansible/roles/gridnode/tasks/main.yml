@@ -3,7 +3,14 @@
 
 - name: Install the program
   ansible.builtin.include_tasks: package.yml
-  when: gridnode_daemon | bool
+  when: gridnode_daemon | bool or gridnode_login_node | bool
+
+- name: Restart the users' agents
+  ansible.builtin.systemd:
+    name: gridnode-agents
+    enabled: true
+    state: started
+  when: gridnode_login_node | bool and (gridnode_program.stat.exists or not ansible_check_mode)
 
 # In check mode on a new host, neither the program nor its account exists.
 - name: Set up the daemon

@@ -1,0 +1,64 @@
+// Stores where a submission has found the scheduler, so that an agent that was started from the bare
+// environment of cron or systemd controls the same one.
+
+import { resolve } from 'node:path'
+import type { Context } from '../../base/command.ts'
+import { openTable } from '../../base/state-table.ts'
+import type { Terminal } from '../../base/terminal.ts'
+
+type Place = Pick<Terminal, 'env' | 'cwd'>
+type Location = Terminal['env']
+
+const locating = new RegExp(
+  '^(LD_LIBRARY_PATH|SLURM_(CONF|CONF_SERVER|CLUSTERS)|PBS_(CONF_FILE|DEFAULT|SERVER|EXEC|HOME)|' +
+    'LSF_(ENV|SERVER|BIN|LIB)DIR|EGO_\\w+DIR|SGE_(ROOT|CELL|CLUSTER_NAME|QMASTER_PORT|EXECD_PORT)|' +
+    'CONDOR_CONFIG|_(condor|CONDOR)_(SCHEDD_(HOST|NAME)|COLLECTOR_HOST)|FLUX_URI)$',
+)
+const plansReadMax = 100
+
+export function storeSchedulerLocation(context: Context): void {
+  const [table, location] = [locations(context), locationOf(context.terminal)]
+  if (JSON.stringify(table.get('last')) !== JSON.stringify(location)) table.put('last', location)
+}
+
+/** Returns a context for work on jobs that another process has submitted. */
+export function withStoredScheduler(context: Context): Context {
+  return Object.assign({ usesStoredScheduler: true }, context)
+}
+
+/** Returns the environment for the scheduler's commands. */
+export function schedulerEnvironment(context: Context): Terminal['env'] {
+  const { env } = context.terminal
+  const stored = 'usesStoredScheduler' in context && storedLocation(context)
+  if (!stored) return env
+  // This process's variables may locate another cluster, where the same IDs mean other jobs.
+  const others = Object.entries(env).filter(([name]) => !locating.test(name))
+  // An upgrade of the scheduler may have moved its commands.
+  const PATH = [stored['PATH'], env['PATH']].filter(Boolean).join(':')
+  return { ...Object.fromEntries(others), ...stored, PATH }
+}
+
+function storedLocation(context: Context): Location | undefined {
+  const stored = locations(context).get('last')
+  if (stored) return stored
+  // Version 0.5.0 has stored the environment only with a job that may leave.
+  const jobs = openTable<{ readonly plan?: Place }>(context, 'native')
+  for (const job of jobs.keys().slice(0, plansReadMax)) {
+    const plan = jobs.get(job)?.plan
+    if (!plan) continue
+    // A placeholder outlasts its plan.
+    locations(context).put('last', locationOf(plan))
+    return locationOf(plan)
+  }
+  return undefined
+}
+
+function locations(context: Context) {
+  return openTable<Location>(context, 'native-scheduler')
+}
+
+function locationOf({ env, cwd }: Place): Location {
+  const PATH = env['PATH']?.split(':').map((entry) => resolve(cwd, entry))
+  const variables = Object.entries(env).filter(([name]) => locating.test(name))
+  return { ...Object.fromEntries(variables.toSorted()), PATH: PATH?.join(':') ?? '' }
+}
