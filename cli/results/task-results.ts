@@ -106,6 +106,8 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
 function checkNotes(context: Context, one: Task, tree: ResultTree): string[] {
   const { terminal } = context
   const { record, row, task } = one
+  // The commands that wait for such a job, or fetch it, report its misses.
+  if (record.returnsOnlyRoots) return []
   const { lookups, given } = tree
   const { startedEpochMs, site } = row.taskRows.find((other) => other.task === task)!
   if (lookups) {

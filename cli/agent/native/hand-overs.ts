@@ -40,6 +40,7 @@ const passingCodes = [
   'state',
   'spool_full',
   'not_run',
+  'not_found',
 ]
 /** The failure of any other action says nothing about the job. */
 const judgingActions: readonly Action['kind'][] = ['prepare', 'compare', 'claim', 'throttle']

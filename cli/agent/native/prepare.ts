@@ -9,6 +9,7 @@ import type { Context } from '../../base/command.ts'
 import { asDetail, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import { requireMovable } from './movable.ts'
 import { quoteJob } from './quote.ts'
+import { planWithRequest } from './recorded-request.ts'
 import { storeSnapshot, uploadJob, type PlannedJob } from './snapshot.ts'
 
 export interface Preparation {
@@ -25,9 +26,10 @@ const smallBytesMax = 64 * 2 ** 20
 export function openPreparer(): (job: PlannedJob, preparation: Preparation) => Promise<Outcome> {
   const [quotes, small, large] = [openLane(), openLane(), openLane()]
   return async (planned, { scheduler, signal, ask }) => {
-    const job = { ...planned, context: withSignal(planned.context, signal) }
+    let job = { ...planned, context: withSignal(planned.context, signal) }
     const verdict = await quotes(signal, async () => {
       await requireMovable(job, scheduler)
+      job = { ...job, plan: await planWithRequest(job.context, scheduler, job.work, job.plan) }
       return quoteJob(job)
     })
     if (verdict.kind === 'waits')

@@ -37,7 +37,7 @@ const taskCap = 61_000n
 
 function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '1-3', array: 1 }) {
   const [world, home, host] = pair.federation(2, [self]) as [pair.World, pair.Site, pair.Site]
-  const light = jobWith({ ...size, place: 'home', inputs: '', inputs_bytes: 0 })
+  const light = jobWith({ policy: 'soonest', ...size, place: 'home', inputs: '', inputs_bytes: 0 })
   const { id } = light
   let requests = 0
   const respond = (event: object) => {
@@ -69,10 +69,40 @@ function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '
         kind: 'verbRequested',
         asked: { verb, job: id, nonce: String(++requests).padStart(32, '0'), ...more },
       })?.kind,
+    /** Gets the tasks copies, lets those reach their gates, and reports the tasks as held. */
     leave(tasks: string, change: Partial<JobDocument> = {}, defaulted: string[] = []) {
-      const isFirst = job().contracts.length === 0
-      const signed = isFirst && { signed: jobWith({ ...size, place: 'remote', ...change }) }
-      return update({ leave: { tasks, defaulted } }, { ...signed })
+      pair.pass(world, 15_000)
+      const capacity = pair.capacity({ gates: 'all', observedEpochMs: world.nowMs })
+      pair.dispatch(world, host, { kind: 'capacityObserved', capacity })
+      pair.pass(world, 15_000)
+      respond({ kind: 'offerReceived', kept: pair.view(host).get('offers', host.name) })
+      respond({ kind: 'nativeObserved', rows: [{ tasks, state: 'ready' }], isIncomplete: false })
+      const isFirst = !job().native!.idAtHosts
+      const signed = isFirst && {
+        signed: jobWith({ policy: 'soonest', ...size, place: 'remote', ...change }),
+      }
+      if (update({ copy: { defaulted } }, { ...signed }) !== 'done') return 'refused'
+      for (const one of pair.hostTranches(host).filter(({ phase }) => phase === 'staging')) {
+        const tranche = one.id
+        const status = { kind: 'queued', isAtGate: true } as const
+        pair.dispatch(world, host, { kind: 'trancheStaged', tranche })
+        pair.dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+        const observed = [{ tranche, task: one.tasks[0]![0], status }]
+        pair.dispatch(world, host, { kind: 'tasksObserved', tasks: observed })
+      }
+      pair.pass(world, 1_000)
+      return update({ leave: { tasks, at_gate: 1 } })
+    },
+    /** Ends a task that has left. */
+    endAway(task: number, ended: { how: string; exitCode: number }, ranMs = 60_000) {
+      const { tranche } = pair.view(home).get('homeTasks', taskKey(id, task))!
+      const times = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs + ranMs }
+      const tasks = [{ tranche, task, status: { kind: 'ended', ...ended, ...times } }]
+      const result = { tranche, task, tree: 'cd'.repeat(32), treeBytes: 1, missing: [] }
+      pair.dispatch(world, host, { kind: 'tasksObserved', tasks } as never)
+      pair.dispatch(world, host, { kind: 'taskCollected', ...result } as never)
+      pair.pass(world, 1_000)
+      pair.takeAll(world, home)
     },
     ran: (tasks: string, exit_code = 0): NativeRow => ({
       tasks,
@@ -139,40 +169,65 @@ t('[NATIVE-4] only the tasks that have left are placed, at another site', () => 
   assert.equal(leave('2-3', { place: 'anywhere' }), 'refused')
   assert.equal(leave('2-3'), 'done')
   assert.equal(
-    pair.hostTranches(host).map(({ tasks }) => formatRanges(tasks)),
-    ['2-3'],
+    pair
+      .hostTranches(host)
+      .map(({ tasks }) => formatRanges(tasks))
+      .sort(),
+    ['2', '3'],
   )
   observe([{ tasks: '2-3', state: 'held' }, ran('1')])
-  pair.runAll(world, host)
+  pair.runOpen(world, host)
   pair.takeAll(world, home)
   assert.equal([job().done, task(1).host, task(2).host], [3, home.name, host.name])
 })
 
-t('[NATIVE-5] tasks that no site takes return to the scheduler', () => {
-  const { job, leave, task, update } = scene()
-  leave('3', { cores: 1_000 })
-  assert.equal([job().waiting, task(3).state], [[[3, 3]], 'waiting'])
-  update({ recall: 1 })
-  assert.equal([job().waiting, job().native!.away, task(3).isNative], [[], [], true])
+t('[NATIVE-5] a task that its host loses returns to the scheduler, and at last stays', () => {
+  const { job, leave, task, endAway } = scene({}, {})
+  for (let attempt = 1; attempt < limits.taskAttempts; attempt++) {
+    assert.equal(
+      [job().native!.staysBecause, leave('0'), task(0).attempts],
+      [undefined, 'done', attempt],
+    )
+    endAway(0, { how: 'lost', exitCode: -1 })
+    assert.equal([job().waiting, job().native!.away, task(0).isNative], [[], [], true])
+  }
+  assert.match(job().native!.staysBecause!, 'lost')
 })
 
-t('[NATIVE-6] a task that is killed at a limit that it did not request returns', () => {
-  for (const defaulted of [['walltime'], ['memory']]) {
-    const { world, home, host, job, leave, task } = scene({}, {})
-    leave('0', {}, defaulted)
-    const tranche = pair.hostTranches(host)[0]!.id
-    const times = { startedEpochMs: world.nowMs, endedEpochMs: world.nowMs + 60_000 }
-    const status = { kind: 'ended', how: 'walltime', exitCode: 143, ...times } as const
-    const result = { tranche, task: 0, tree: 'cd'.repeat(32) as never, treeBytes: 1, missing: [] }
-    pair.dispatch(world, host, { kind: 'trancheStaged', tranche })
-    pair.dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
-    pair.dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
-    pair.dispatch(world, host, { kind: 'taskCollected', ...result })
-    pair.carry(world)
-    pair.takeAll(world, home)
-    const returns = defaulted[0] === 'walltime'
-    assert.equal(task(0).state, returns ? 'queued' : 'failed')
-    assert.equal([job().spent > 0n, job().native!.staysBecause !== undefined], [true, returns])
+t('[NATIVE-6] a task returns once if it may succeed at its home', () => {
+  const cases = [
+    ['walltime', 60_000, ['walltime'], 'default walltime limit'],
+    ['walltime', 60_000, ['memory'], undefined],
+    ['memory', 600_000, [], 'memory limit exceeded'],
+    ['exited', 300_000, [], 'exit code 143'],
+    ['exited', 301_000, [], undefined],
+  ] as const
+  for (const [how, ranMs, defaulted, why] of cases) {
+    const { job, leave, task, endAway } = scene({}, { walltime_seconds: 600 })
+    leave('0', {}, [...defaulted])
+    endAway(0, { how, exitCode: 143 }, ranMs)
+    assert.equal([task(0).state, job().spent > 0n], [why ? 'queued' : 'failed', true], how)
+    if (why) assert.match(job().native!.staysBecause!, why)
+  }
+  const { leave, task, endAway } = scene({}, {})
+  leave('0', { rerun: 0 })
+  endAway(0, { how: 'exited', exitCode: 1 })
+  assert.equal(task(0).state, 'failed')
+})
+
+t('[NATIVE-6] an array avoids a host only if most of its tasks fail there', () => {
+  for (const codes of [
+    [0, 1],
+    [1, 0],
+  ]) {
+    const { job, leave, endAway, task } = scene()
+    leave('2-3')
+    for (const [at, exitCode] of codes.entries()) endAway(2 + at, { how: 'exited', exitCode })
+    const failed = 2 + codes.indexOf(1)
+    assert.equal([job().native!.kept, job().native!.staysBecause], [[[failed, failed]], undefined])
+    assert.equal(job().refusedBy !== undefined, codes[0] === 1)
+    leave(String(failed))
+    assert.equal(task(failed).isNative, true)
   }
 })
 
@@ -220,8 +275,6 @@ t('[MISS-2] a running task that lacks a file is stopped once, and then returns',
     pair.dispatch(world, host, { kind: 'tasksObserved', tasks } as never)
     pair.carry(world)
   }
-  pair.dispatch(world, host, { kind: 'trancheStaged', tranche })
-  pair.dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
   observe({ kind: 'running' })
   for (const miss of ['needed x', 'needed y']) update({ checked: { task: 0, miss } })
   assert.equal(pair.view(home).get('trancheOrders', tranche)!.last, 1)
@@ -247,22 +300,20 @@ t('[MISS-2] a task that is cancelled or not rerunnable does not run again', () =
   assert.equal([task(0).state, job().state.kind], ['done', 'ended'])
 })
 
-t(
-  '[MISS-5] a task whose file is now sent waits for another site, until it has no attempts left',
-  () => {
-    const { world, home, host, job, task, update } = recorded()
-    for (let attempt = 1; attempt < limits.taskAttempts; attempt++) {
-      assert.equal(update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } }), 'done')
-      assert.equal([task(0).isNative, job().native!.staysBecause], [undefined, undefined])
-      pair.runOpen(world, host)
-      const result = { job: job().id, task: 0, tranche: task(0).tranche, hasLookups: true } as const
-      pair.dispatch(world, home, { kind: 'resultTaken', ...result })
-      pair.carry(world)
-    }
-    update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } })
-    assert.equal([task(0).state, task(0).isNative], ['queued', true])
-  },
-)
+t('[MISS-5] a task whose file is now sent may leave again, until it has no attempts left', () => {
+  const { world, home, host, job, task, update, leave } = recorded()
+  for (let attempt = 1; attempt < limits.taskAttempts - 1; attempt++) {
+    assert.equal(update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } }), 'done')
+    assert.equal([task(0).isNative, job().native!.staysBecause], [true, undefined])
+    leave('0')
+    pair.runOpen(world, host)
+    const result = { job: job().id, task: 0, tranche: task(0).tranche, hasLookups: true } as const
+    pair.dispatch(world, home, { kind: 'resultTaken', ...result })
+    pair.carry(world)
+  }
+  update({ checked: { task: 0, miss: 'needed x', is_sent: 1 } })
+  assert.match(job().native!.staysBecause!, 'needed x')
+})
 
 t('[MISS-2] the outcome of a task stands if its owner does not check it within a week', () => {
   const { world, home, job, task } = recorded()
@@ -283,7 +334,7 @@ t(
       const steps = [
         () => one.leave(some()),
         () => one.leave(String(random.between(1, 4))),
-        () => one.update({ recall: 1 }),
+        () => one.update({ withdraw: 'unheld' }),
         () => one.update({ executed: { n: job().native!.lastCommand } }),
         () => one.observe([{ tasks: String(random.between(1, 4)), state: random.pick(states) }]),
         () => one.observe([one.ran(String(random.between(1, 4)))]),
@@ -307,7 +358,6 @@ t(
       }
       one.ask('release')
       for (let round = 0; round < 6; round++) {
-        one.update({ recall: 1 })
         one.observe([one.ran('')])
         pair.runOpen(world, host)
         pair.takeAll(world, home)

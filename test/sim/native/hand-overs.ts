@@ -3,6 +3,7 @@
 // at which a copy is at its gate.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { requireThat } from '../checks/oracle.ts'
@@ -242,7 +243,12 @@ function check(
         'law 2',
         () => `task ${task} of ${name} ran at ${sites.join(' and ')}`,
       )
-      requireThat(state !== 'held', 'NATIVE-5', () => `task ${task} of ${name} is still held: ${stateText(machines[owner.site]!, own.id, task)}`)
+      requireThat(
+        state !== 'held',
+        'NATIVE-5',
+        () =>
+          `task ${task} of ${name} is still held: ${stateText(machines[owner.site]!, own.id, task)}`,
+      )
       requireThat(sites.length === 1, 'law 1', () => `task ${task} of ${name} has not run`)
     }
     const isDone = !record || (record.state.kind === 'ended' && record.state.how === 'done')
@@ -259,7 +265,8 @@ function check(
   }
 }
 
-function stateText(machine: Machine, job: string, task: number): string {
-  const { state, host, detail } = (machine.disk.get('homeTasks', taskKey(job, task)) ?? {}) as Partial<HomeTask>
+function stateText(machine: Machine, job: JobId, task: number): string {
+  const { state, host, detail } = (machine.disk.get('homeTasks', taskKey(job, task)) ??
+    {}) as Partial<HomeTask>
   return `the daemon has it as ${state} at ${host} (${detail})`
 }

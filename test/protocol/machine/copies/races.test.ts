@@ -13,6 +13,7 @@ import {
   carry,
   dispatch,
   federation,
+  commit,
   homeTranches,
   hostTranches,
   meet,
@@ -357,6 +358,15 @@ t('[RACE-6] the copies of one user are bounded, and leave capacity for other use
     pass(world, 1_000)
   }
   assert.equal(homeTranches(home).filter(({ copy }) => copy).length, copyLimits.perUser)
-  assert.ok(isWithinBounds({ view: view(home) }, 'other', copyLimits.bytesPerUser))
-  assert.ok(!isWithinBounds({ view: view(home) }, 'other', copyLimits.bytesPerUser + 1))
+  const allows = (user: string, copy: object) => isWithinBounds({ view: view(home) }, user, copy)
+  const { user } = job.document
+  assert.equal([allows(user, {}), allows(user, { hasSlot: true })], [false, true])
+  assert.ok(allows('other', { seconds: 2 * copyLimits.transferSecondsPerUser }))
+  const one = homeTranches(home).find(({ copy }) => copy)!
+  const value = { ...one, copy: { ...one.copy!, seconds: copyLimits.transferSecondsPerUser } }
+  commit(home, [{ table: 'homeTranches', key: one.id, value }])
+  assert.equal(
+    [0, 1].map((seconds) => allows(user, { hasSlot: true, seconds })),
+    [true, false],
+  )
 })

@@ -1,7 +1,7 @@
-// Tests the copies of tasks that wait in the home's scheduler, and the return of tasks that wait elsewhere.
+// Tests the copies of tasks that wait in the home's scheduler.
 
-import { nativeJobsOf } from '../../../../node/views/jobs/native/native-view.ts'
-import { snapshotsMax } from '../../../../protocol/machine/home/native/copy-rounds.ts'
+import { nativeJobsOf, nativeSummary } from '../../../../node/views/jobs/native/native-view.ts'
+import { promptSnapshots } from '../../../../protocol/machine/home/native/copies.ts'
 import { taskKey, type CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../../protocol/machine/model/turn.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
@@ -62,14 +62,15 @@ function scene(change: Partial<JobDocument> = {}, load: Partial<CapacityRecord> 
     allWork,
     live,
     hostOf,
+    stays: () => nativeSummary(pair.view(home), job()).native!.staysBecause,
     work: () => allWork()[0]!,
     task: () => pair.view(home).get('homeTasks', taskKey(id, 0))!,
     observe: (state: string, tasks = '') => observe(id, state, tasks),
     openedGates: () =>
       hosts.flatMap(pair.hostTranches).filter(({ gate }) => gate === 'open').length,
     /** Sends a new snapshot, and lets the hosts queue what they get. */
-    upload(report: object = { copy: {} }) {
-      const outcome = update(report, { signed: sign({ place: 'remote' }) })
+    upload(report: object = { copy: {} }, isNew = true) {
+      const outcome = update(report, isNew ? { signed: sign({ place: 'remote' }) } : {})
       for (const one of live()) {
         send(hostOf(one), { kind: 'trancheStaged', tranche: one.id })
         send(hostOf(one), { kind: 'trancheSubmitted', tranche: one.id, localId: '1' })
@@ -79,7 +80,7 @@ function scene(change: Partial<JobDocument> = {}, load: Partial<CapacityRecord> 
     report(status: object, tranche = live()[0]!) {
       send(hostOf(tranche), {
         kind: 'tasksObserved',
-        tasks: [{ tranche: tranche.id, task: 0, status }],
+        tasks: [{ tranche: tranche.id, task: tranche.tasks[0]![0], status }],
       })
       pass(1)
       return tranche
@@ -130,9 +131,9 @@ t('[NATIVE-13] without the owner, the copies end, none follows, and a late hold 
   assert.equal([s.live(), s.openedGates(), s.job().round, s.task().isNative], [[], 0, 1, true])
 })
 
-t('[NATIVE-14] outdated copies never start, and are renewed a limited number of times', () => {
+t('[NATIVE-14] outdated copies never start, and are renewed ever more slowly', () => {
   const s = scene()
-  for (let snapshot = 0; snapshot < snapshotsMax; snapshot++) {
+  for (let snapshot = 0; snapshot < promptSnapshots; snapshot++) {
     assert.equal([s.work().copies.isDue, s.upload(), s.live().length], [true, 'done', 2])
     s.report(atGate)
     s.update({ withdraw: 'stale' })
@@ -140,7 +141,10 @@ t('[NATIVE-14] outdated copies never start, and are renewed a limited number of 
     s.update({ copy: {} })
     assert.equal([s.live(), s.openedGates(), s.task().isNative], [[], 0, true])
   }
-  assert.equal([s.work().copies.isDue, s.work().uncertainSites], [false, []])
+  s.pass(20)
+  assert.equal(s.work().copies.isDue, false)
+  s.pass(10)
+  assert.equal(s.work().copies.isDue, true)
 })
 
 t('[NATIVE-12] no snapshot is requested that could not be used', () => {
@@ -164,54 +168,75 @@ t('[NATIVE-12] a further round waits for its pause', () => {
   assert.equal(s.live().length, 2)
 })
 
-t(
-  '[NATIVE-4] only the bulk of an array leaves for a site that has other jobs and takes copies',
-  () => {
-    const s = scene({ tasks: '1-5', array: 1 }, { ...full, coresFree: 4 })
-    assert.equal([s.work().copies.isDue, s.work().uncertainSites.length], [false, 0])
-    s.observe('running', '1')
-    assert.equal([s.work().copies.isDue, s.work().uncertainSites.length], [true, 3])
-    s.upload()
-    assert.equal(
-      s
-        .job()
-        .races!.map(({ task, copies }) => `${task}:${copies.length}`)
-        .join(),
-      '2:2,3:2,4:2,5:2',
-    )
-    assert.equal(scene({}, { gates: 'all' }).work().uncertainSites, [])
-    assert.equal(scene({}, { coresFree: 4 }).work().uncertainSites, [])
-  },
-)
+t('[NATIVE-13] a report of a hold does not count after a later withdrawal', () => {
+  const s = scene()
+  s.upload()
+  const late = { leave: { ...leave.leave, fence: s.work().fence } }
+  s.update({ withdraw: 'unheld', unheld: '0' })
+  s.pass(30)
+  s.upload({ copy: {} }, false)
+  s.report(atGate)
+  s.update(late)
+  assert.equal([s.work().copies.atGate, s.openedGates()], ['0', 0])
+  s.update({ leave: { ...leave.leave, fence: s.work().fence } })
+  assert.equal(s.openedGates(), 1)
+})
 
-t('[NATIVE-5] a task that waits at its host returns, unless it starts first', () => {
-  for (const starts of [false, true]) {
-    const s = scene({}, { coresFree: 4 })
-    s.upload({ leave: { tasks: '0' } })
-    const tranche = s.report({ kind: 'queued' })
-    assert.equal(s.work().queuedAway, '0')
-    s.update({ stalled: '0' })
-    const execute = (n: number) =>
-      pair.dispatch(s.world, s.hostOf(tranche), {
-        kind: 'commandDone',
-        tranche: tranche.id,
-        n,
-        words: '',
-      })
-    execute(1)
-    assert.equal(s.task().tranche, tranche.id)
-    s.report(
-      starts ? { kind: 'running', startedEpochMs: s.world.nowMs } : { kind: 'queued', held: true },
-    )
-    if (starts) {
-      assert.equal([s.task().state, s.work().away], ['running', '0'])
-      continue
-    }
-    execute(2)
-    const now = { startedEpochMs: s.world.nowMs, endedEpochMs: s.world.nowMs }
-    s.report({ kind: 'ended', how: 'cancelled', exitCode: -1, ...now }, tranche)
-    s.observe('ready')
-    assert.equal([s.task().isNative, s.job().round, s.job().spent], [true, 1, 0n])
-    assert.equal([s.work().isSent, s.work().uncertainSites.length], [false, 3])
+t('[NATIVE-4] no task leaves for a free slot, also with an agent of version 0.5.0', () => {
+  const s = scene({}, { coresFree: 4 })
+  assert.equal([s.work().copies.isDue, s.work().uncertainSites.length], [false, 4])
+  assert.match(s.stays()!, 'no other site accepts copies')
+  s.upload({ leave: { tasks: '0' } })
+  assert.equal([s.live(), s.work().away, s.task().isNative], [[], '', true])
+})
+
+t('[NATIVE-12] the window of an array holds its last tasks, and grows as they start', () => {
+  const s = scene({ tasks: '1-100', array: 1 }, { gates: 'all' })
+  const waiting = () => s.live().filter(({ copy }) => copy && !copy.isGranted)
+  const window = () =>
+    [...new Set(waiting().map(({ tasks }) => tasks[0]![0]))].sort((a, b) => a - b)
+  s.upload({ copy: { tasks_max: 1 } })
+  assert.equal([window(), s.work().copies.isDue], [[100], false])
+  for (const [first, last] of [
+    [95, 99],
+    [85, 94],
+  ] as const) {
+    for (const one of waiting()) s.report(atGate, one)
+    s.update({ leave: { tasks: s.work().copies.atGate, at_gate: 1 } })
+    assert.equal(s.work().copies.isDue, true)
+    s.upload({ copy: {} }, false)
+    assert.equal([window()[0], window().at(-1)], [first, last])
   }
+})
+
+t('[NATIVE-12] no transfer begins that would end after the expected start at home', () => {
+  for (const [minutes, copies] of [
+    [2, 0],
+    [20, 2],
+  ] as const) {
+    const s = scene({}, { gates: 'all' })
+    const rows = [{ tasks: '', state: 'ready', expected_ms: s.world.nowMs + minutes * 60_000 }]
+    pair.dispatch(s.world, s.home, {
+      kind: 'nativeObserved',
+      job: s.job().id,
+      rows,
+      isIncomplete: false,
+    } as never)
+    const signed = jobWith({ policy: 'soonest', place: 'remote', inputs_bytes: 10 * 2 ** 30 })
+    s.update({ copy: {} }, { signed })
+    assert.equal(s.live().length, copies)
+  }
+})
+
+t("[RACE-6] the inputs of a user's waiting copies take at most half of a host's spool", () => {
+  const s = scene({}, { ...full, spoolBytesFree: 10 * 2 ** 30 })
+  const accepted = [6, 4, 1].map((gib, at) => {
+    const job = at === 0 ? s.job().id : s.submit()
+    const inputs = { inputs: `0${at}`.repeat(32), inputs_bytes: gib * 2 ** 30 }
+    const signed = jobWith({ policy: 'soonest', place: 'remote', ...inputs })
+    s.update({ copy: {} }, { job, signed })
+    s.pass(1)
+    return s.live().some((one) => one.job === job && one.open.length > 0)
+  })
+  assert.equal(accepted, [true, false, true])
 })

@@ -1,7 +1,7 @@
 // Tests that hosts which do not start a task cannot end a job that its home can run, whether it waits
 // in the home's scheduler, behind a proxy or in the daemon's queue.
 
-import { nativeJobsOf } from '../../../../node/views/jobs/native/native-view.ts'
+import { nativeJobsOf, nativeSummary } from '../../../../node/views/jobs/native/native-view.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { minuteMs } from '../../../../protocol/base/units.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
@@ -95,7 +95,7 @@ function scene(hostCount = 1, hostLoad: Partial<CapacityRecord> = {}) {
     work: () =>
       nativeJobsOf(beginTurn(home.self, pair.view(home), world.nowMs), job().user, () => true)
         .work[0]!,
-    submitNative(report: object = { leave: { tasks: '0' } }): void {
+    submitNative(report: object = { copy: {} }): void {
       const native = { id: 7, scheduler: 'slurm' }
       submit({ place: 'home', inputs: '', inputs_bytes: 0 }, { native })
       markReady()
@@ -128,15 +128,15 @@ function scene(hostCount = 1, hostLoad: Partial<CapacityRecord> = {}) {
 for (const [name, refuse] of Object.entries({ ...lasting, ...temporary })) {
   const isLasting = name in lasting
 
-  t(`[TRANCHE-10] a native task returns to its scheduler, and stays there: ${name}`, () => {
-    const s = scene(2)
+  t(`[TRANCHE-10] a native task keeps its place in its scheduler: ${name}`, () => {
+    const s = scene(2, { gates: 'all' })
     s.submitNative()
     s.pass(15_000, s.atHosts(refuse))
     const { isNative, attempts } = s.task()
     assert.equal([isNative, attempts, s.job().native!.away, s.contracts()], [true, 0, [], [1, 1]])
-    s.markReady()
+    assert.equal([s.job().races, s.job().reserved], [undefined, 0n])
     s.pass(11 * minuteMs, s.atHosts(refuse))
-    assert.ok(s.hosts.every(({ name }) => s.work().uncertainSites.includes(name)))
+    if (!isLasting) assert.ok(s.work().copies.isDue)
   })
 
   t(`[TRANCHE-10] a forwarded job does not fail: ${name}`, () => {
@@ -175,7 +175,7 @@ for (const [name, refuse] of Object.entries({ ...lasting, ...temporary })) {
 }
 
 t('[TRANCHE-10] a task that one host refuses runs at another that has bid', () => {
-  for (const begin of ['submitNative', 'submitForwarded', 'submit'] as const) {
+  for (const begin of ['submitForwarded', 'submit'] as const) {
     const s = scene(2)
     s[begin]()
     const first = s.task().host
@@ -203,12 +203,13 @@ t('[TRANCHE-10] a host gets the job again if the home can no longer run it', () 
   }
 })
 
-t('[TRANCHE-10] a host that has refused a copy gets neither another nor the task', () => {
+t('[TRANCHE-10] a host that has refused a copy gets no other, and the owner learns why', () => {
   const s = scene(1, { coresFree: 0, gates: 'all' })
   s.submitNative({ copy: {} })
   s.pass(15 * minuteMs, s.atHosts(lasting.staging))
-  const { copies, uncertainSites } = s.work()
-  assert.equal([s.contracts(), copies.isDue, uncertainSites], [[1], false, [s.hosts[0]!.name]])
+  assert.equal([s.contracts(), s.work().copies.isDue], [[1], false])
+  const { staysBecause } = nativeSummary(pair.view(s.home), s.job()).native!
+  assert.match(staysBecause!, /could not run it: .*cannot mount the roots/)
 })
 
 t('[TRANCHE-10] a task that stays in the queue of a host until it stalls uses no attempt', () => {
