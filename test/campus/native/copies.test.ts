@@ -138,7 +138,7 @@ t('[NATIVE-13] the last tasks of an array in Grid Engine start in Slurm', async 
   await copiesAt('slurm', 0)
 })
 
-t('[NATIVE-5] tasks that have left for free slots return if they do not start', async () => {
+t('[NATIVE-12] tasks keep their places while a host does not fill its free slots', async () => {
   await fill()
   const limit = "qconf -ssconf | sed 's/^maxujobs.*/maxujobs 1/' >conf; qconf -Msconf conf"
   await campus.site('sge').user('root').run(limit)
@@ -146,10 +146,12 @@ t('[NATIVE-5] tasks that have left for free slots return if they do not start', 
   const ada = await slurmUser('stalled')
   ada.write('job.sh', script('[ -z "$GRIDNODE_SITE" ] || sleep 500'))
   const job = await ada.run('sbatch --parsable -t 10 -a 1-5 job.sh')
-  await ada.until(job, ({ native }) => native!.away === '1-5')
+  await ada.until(job, ({ native }) => native!.away !== '')
+  await copiesAt('sge', 5)
+  assert.equal(await ada.plain(`squeue -h -r -j ${job} -o %r | grep -c 'Held\\|Begin'`), '1')
   await free('slurm')
-  const { native } = await ada.until(job, ({ tasks }) => tasks.done === 4)
-  assert.equal([native!.away, await ada.plain("grep -cx 'at ' ran")], ['1', '4'])
+  await ada.until(job, ({ tasks }) => tasks.done === 4)
+  assert.equal(await ada.plain("grep -cx 'at ' ran"), '4')
   await copiesAt('sge', 1)
   await ada.run(`scancel ${job}`)
 })

@@ -44,9 +44,9 @@ exit $2
 `
 
 /** Submits a single job, an array and their dependents to a full cluster, and returns the first two. */
-async function submitAll(directory: string, submit: (args: string) => Promise<string>) {
+async function submitAll(directory: string, submit: (args: string) => Promise<string>, text = script) {
   await ada.enter(directory)
-  ada.write('job.sh', script)
+  ada.write('job.sh', text)
   await fill(campus.site('slurm'))
   const [single, array] = [await submit('job.sh single 3'), await submit('-a 1-3 job.sh task 0')]
   await submit(`-d afternotok:${single} job.sh notok 0`)
@@ -68,14 +68,13 @@ async function untilRefused(job: string): Promise<void> {
   assert.match(givenBack![0]!.words, "contains this site's job files")
 }
 
-t('[TRANCHE-10] jobs that have left the scheduler return to it, and run there', async () => {
+t('[TRANCHE-10] jobs keep their place in the scheduler, and run there', async () => {
   const { single, array } = await submitAll('native', (args) =>
     ada.run(`sbatch --parsable ${args}`),
   )
   for (const job of [single, array]) await untilRefused(job)
-  const reasons = () => ada.plain(`squeue -h -j ${single},${array} -o %r`)
-  await eventually(async () => !/Held|BeginTime/.test(await reasons()))
-  assert.match(await ada.run(`gridnode status ${single}`), 'returned by embedded.example')
+  assert.equal(await ada.plain(`squeue -h -j ${single},${array} -o %r | grep -c Held || :`), '0')
+  assert.match(await ada.run(`gridnode status ${single}`), 'embedded.example could not run it')
   await free(campus.site('slurm'))
   await requireOneRunEach()
   assert.equal(await exitOf(single), 'FAILED 3:0')
@@ -85,7 +84,9 @@ t('[TRANCHE-10] jobs that have left the scheduler return to it, and run there', 
 for (const name of ['fixed', 'holdable']) {
   t(`[NATIVE-4] jobs that their owner may not modify stay, with the reason: ${name}`, async () => {
     const submit = (args: string) => ada.run(`sbatch --parsable -J ${name} ${args}`)
-    const { single, array } = await submitAll(name, submit)
+    // The host accepts a job that names no path in the home directory.
+    const portable = script.replace('hostname >~/results/host\n', '')
+    const { single, array } = await submitAll(name, submit, portable)
     for (const job of [single, array]) await ada.until(job, ({ native }) => native?.staysBecause)
     const { out, err } = await ada.attempt(`gridnode status ${single}`)
     assert.match(

@@ -71,10 +71,11 @@ function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '
       })?.kind,
     /** Gets the tasks copies, lets those reach their gates, and reports the tasks as held. */
     leave(tasks: string, change: Partial<JobDocument> = {}, defaulted: string[] = []) {
-      pair.pass(world, 15_000)
+      // This ends the pause between two rounds.
+      world.nowMs += 15_000
       const capacity = pair.capacity({ gates: 'all', observedEpochMs: world.nowMs })
       pair.dispatch(world, host, { kind: 'capacityObserved', capacity })
-      pair.pass(world, 15_000)
+      pair.pass(world, 1_000)
       respond({ kind: 'offerReceived', kept: pair.view(host).get('offers', host.name) })
       respond({ kind: 'nativeObserved', rows: [{ tasks, state: 'ready' }], isIncomplete: false })
       const isFirst = !job().native!.idAtHosts

@@ -19,7 +19,6 @@ import type { Copy, Placement, Race, RaceStage } from '../../model/race-records.
 import { taskKey } from '../../model/tables.ts'
 import { change, count, isUp, setTimer, type Turn } from '../../model/turn.ts'
 import { scheduleStartCheck, strictTimes } from '../deadlines.ts'
-import { takeHome } from '../native/native-tasks.ts'
 import { trackTranche } from '../queue/backlog.ts'
 import { holdForRecall } from '../queue/recalled-tasks.ts'
 import { budgetLeft, changeJob, documentOf } from '../records.ts'
@@ -177,18 +176,10 @@ function replaceOriginal(
   const heir = ready ?? race.copies.find(({ host }) => host === turn.self.site)
   const funds = budgetLeft(turn, jobOf(turn, known)) + reservedByCopies(turn, race)
   const isLive = heir && turn.view.get('homeTranches', heir.tranche)!.state.kind === 'live'
-  if (!heir || !isLive || heir.taskCap > funds) {
-    const left = withoutCopies(turn, race, race.copies)
-    return isNative && race.stage.kind === 'holding' ? returnNative(turn, left, known) : undefined
-  }
+  if (!heir || !isLive || heir.taskCap > funds) return void withoutCopies(turn, race, race.copies)
   const granted = grant(turn, race, heir)
   change(turn, 'homeTasks', taskKey(known.job, known.task), { attempts: known.attempts + 1 })
   return isNative ? granted : undefined
-}
-
-function returnNative(turn: Turn, race: Race, { job, task }: HomeTask): Race {
-  takeHome(turn, job, only(task))
-  return { ...race, copies: [], stage: { kind: 'queued' } }
 }
 
 /** [COPY-3] */
@@ -249,7 +240,8 @@ function followWinner(turn: Turn, race: Race, known: HomeTask): Race | undefined
   if (isStarting && !race.hasOriginalStarted) return awaitStart(turn, race, known)
   const isReturned = rangesHave(jobOf(turn, known).waiting, task)
   const tranche = view.get('homeTranches', original.tranche)
-  if (!tranche) return isReturned && !known.checkpoint ? returnNative(turn, race, known) : undefined
+  // A native task that is unplaced returns to its scheduler [NATIVE-5].
+  if (!tranche) return undefined
   if (isActive(tranche) && backloggedHost(turn, [{ tranche }])) return race
   const { state, reported } = view.get('homeTranches', winner.tranche)!
   // A silent winner keeps its reservation, because its run may still be adopted.

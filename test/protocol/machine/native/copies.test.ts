@@ -5,6 +5,7 @@ import { promptSnapshots } from '../../../../protocol/machine/home/native/copies
 import { taskKey, type CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../../protocol/machine/model/turn.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import { unknownPieces } from '../../../../protocol/rules/market/locality/pieces.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import * as pair from '../pair.ts'
@@ -223,7 +224,7 @@ t('[NATIVE-12] no transfer begins that would end after the expected start at hom
       isIncomplete: false,
     } as never)
     const signed = jobWith({ policy: 'soonest', place: 'remote', inputs_bytes: 10 * 2 ** 30 })
-    s.update({ copy: {} }, { signed })
+    s.update({ copy: {} }, { signed, pieces: unknownPieces(signed.document) })
     assert.equal(s.live().length, copies)
   }
 })
