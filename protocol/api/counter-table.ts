@@ -14,7 +14,8 @@ export const counterGroups: readonly CounterGroup[] = [
       copies_queued: 'copies of waiting tasks that were queued at further sites',
       copies_started: 'copies that received the right to run',
       copies_cancelled: 'copies that ended without the right to run',
-      native_recalls: "tasks that returned to the home's scheduler after a host did not finish them",
+      native_recalls:
+        "tasks that returned to the home's scheduler after a host did not finish them",
       'recalls_…': 'recalls of queued tasks from their hosts',
       answer_unasked: 'bids that arrived late or match no auction of this site',
       answer_malformed: 'malformed bids',

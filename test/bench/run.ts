@@ -52,6 +52,7 @@ const endToEnd = [
   'many-sites',
   'slurm-array',
   'slurm-jobs',
+  'native-array',
   'forward',
   'relays',
   'verify',

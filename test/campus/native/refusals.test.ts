@@ -44,7 +44,11 @@ exit $2
 `
 
 /** Submits a single job, an array and their dependents to a full cluster, and returns the first two. */
-async function submitAll(directory: string, submit: (args: string) => Promise<string>, text = script) {
+async function submitAll(
+  directory: string,
+  submit: (args: string) => Promise<string>,
+  text = script,
+) {
   await ada.enter(directory)
   ada.write('job.sh', text)
   await fill(campus.site('slurm'))

@@ -132,7 +132,8 @@ t('[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow'
   assert.equal([ada.read('b'), ada.exists('input')], ['one\none\n', false])
   assert.equal((await ada.until(never, hasEnded)).state, 'cancelled')
   await ada.until(stays, (detail) => detail.native?.staysBecause)
-  assert.equal((await ada.attempt(`sbatch -W -t 2 -d afterok:${first} --wrap 'exit 7'`)).code, 7)
+  const failing = `sbatch -W -t 2 --no-requeue -d afterok:${first} --wrap 'exit 7'`
+  assert.equal((await ada.attempt(failing)).code, 7)
   const late = await ada.attempt(`scontrol update JobId=${stays} Dependency=afterok:${first}`)
   assert.match(late.err, 'Job dependency problem')
   await empty()
@@ -211,7 +212,7 @@ t('[NATIVE-4] a job stays for a secret that it names, and a failure lists the ot
   await ada.enter('secrets')
   const empty = await fill(8)
   const withToken = (script: string) =>
-    ada.run(`MY_TOKEN=x sbatch --parsable -t 2 --wrap '${script}'`)
+    ada.run(`MY_TOKEN=x sbatch --parsable -t 2 --no-requeue --wrap '${script}'`)
   const [named, unnamed] = [await withToken('echo $MY_TOKEN'), await withToken('exit 1')]
   await ada.until(named, ({ native }) => native?.staysBecause?.includes('MY_TOKEN') === true)
   const output = `slurm-${unnamed}.out`

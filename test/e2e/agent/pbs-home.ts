@@ -10,7 +10,11 @@ import { follow, place } from '../batch-place.ts'
 import { openFederation, type FederationPlan } from '../federation.ts'
 import { program } from '../site.ts'
 
-export async function openPbsHome(ctx: Context, others: FederationPlan['sites']) {
+export async function openPbsHome(
+  ctx: Context,
+  others: FederationPlan['sites'],
+  within: readonly string[] = [],
+) {
   const directory = ctx.tmp()
   const machine = new FakeMachine({ directory })
   ctx.after(() => machine.close())
@@ -22,7 +26,8 @@ export async function openPbsHome(ctx: Context, others: FederationPlan['sites'])
   ctx.after(() => service.close())
   const set = { 'scheduler.bin': JSON.stringify(service.binDirectory), 'accounts.in_place': 'true' }
   const sites = [...others, { name: 'home.example', scheduler: 'pbs', set } as const]
-  const site = (await openFederation(ctx, { sites, isRemote: false })).site('home.example')
+  const federation = await openFederation(ctx, { sites, isRemote: false, within })
+  const site = federation.site('home.example')
 
   /** @param own another version of the program */
   const userIn = async (folder: string, variables: Record<string, string>, own = program) => {
@@ -46,6 +51,7 @@ export async function openPbsHome(ctx: Context, others: FederationPlan['sites'])
     const state = join(bare.HOME, '.local/state/gridnode/batch')
     return {
       state,
+      cwd,
       /** Returns the pid of the holder of the agent's lock. */
       agent(): number | undefined {
         const locks = join(state, 'helpers')
@@ -59,7 +65,7 @@ export async function openPbsHome(ctx: Context, others: FederationPlan['sites'])
       gridnode: (...words: string[]) => run([own, ...words, '--dir', site.directory]),
     }
   }
-  return { machine, site, userIn }
+  return { machine, federation, site, userIn }
 }
 
 function isRunning(pid: number): boolean {
