@@ -149,7 +149,13 @@ function commonPart(job: Job, path: Path): Job {
   // does, and pass on the user's environment.
   const ofBatch = ['inputs', 'inputs_bytes', 'outputs', 'seen_at', 'streams', 'environment']
   const omitted = path === 'batch' ? [...signing, ...ofBatch] : signing
-  return Object.fromEntries(Object.entries(job).filter(([name]) => !omitted.includes(name)))
+  // [MISS-8] Only the commands have local files that a task can miss.
+  const environment = (job['environment'] as readonly { name: string }[]).filter(
+    ({ name }) => name !== 'GRIDNODE_RECORD_LOOKUPS',
+  )
+  return Object.fromEntries(
+    Object.entries({ ...job, environment }).filter(([name]) => !omitted.includes(name)),
+  )
 }
 
 let fixture: Fixture
