@@ -7,48 +7,16 @@ import type { TreeListing } from '../../../protocol/api/batch.ts'
 import { unrecordedName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { Context } from '../../base/command.ts'
 import { noLine } from '../../base/progress.ts'
+import { addMissed } from '../../compat/missed-files/add-missed.ts'
 import { requestValue } from '../../jobs/job-home.ts'
 import type { Miss } from '../../results/misses/find-misses.ts'
 import { openRecords, type JobRecord } from '../../results/records.ts'
 import { listingOf } from '../../results/rescan.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
-import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
 import { listShare, selectorOf } from '../../submit/share/list-share.ts'
-import { addPart, type Part, type Selector } from '../../submit/share/select-files.ts'
+import { addPart } from '../../submit/share/select-files.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
-
-/** Adds each directory with a miss whole if it fits, and otherwise the missed entry. */
-export function addMissed(
-  selector: Selector,
-  extensible: readonly string[],
-  misses: readonly Miss[],
-): Part[] {
-  const { rules, covered } = selector
-  const added: Part[] = []
-  const tooLarge = new Set<string>()
-  for (const { kind, path } of misses) {
-    const directory = extensible.findLast((one) => isUnder(path, [one]))
-    const isAdded = added.some((one) => isUnder(path, [one.path]))
-    if (kind === 'unwritable' || directory === undefined || isAdded) continue
-    const isExcluded =
-      rules.privacyOf(path) ||
-      rules.isIgnored(path, statusOf(path)?.isDirectory()) ||
-      isUnder(path, [...covered]) ||
-      // A walk checks where a link leads.
-      resolveLinks(path).real !== path
-    for (const one of [directory, ...(isExcluded ? [] : [path])]) {
-      const part = { path: one, extent: 'whole' } as const
-      if (tooLarge.has(one) || !addPart(selector, part)) {
-        tooLarge.add(one)
-        continue
-      }
-      added.push(part)
-      break
-    }
-  }
-  return added
-}
 
 export interface Lack {
   readonly misses: readonly Miss[]

@@ -145,6 +145,22 @@ t("[NATIVE-1] a job that its allowance does not cover needs the home's queue", (
   assert.equal(needsHomeQueue(reader(), light.document), true)
 })
 
+t("[NATIVE-1] a job that names a site without copies needs the home's queue", () => {
+  for (const acceptsCopies of [true, false]) {
+    const { reader, light, home, host } = scene()
+    const offered = pair.view(home).get('offers', host.self.site)!
+    const { copies: _, ...offer } = offered.offer
+    const turn = reader()
+    turn.view.put('offers', host.self.site, {
+      ...offered,
+      offer: acceptsCopies ? { ...offer, copies: 1 } : offer,
+    })
+    const sites = [home.self.site, host.self.site]
+    assert.equal(needsHomeQueue(turn, { ...light.document, sites }), !acceptsCopies)
+    assert.equal(needsHomeQueue(turn, light.document), false)
+  }
+})
+
 t("[NATIVE-2] the owner's report counts only while the daemon cannot see the job", () => {
   const { observe, ran, task, update } = scene()
   update({ rows: [ran('1')] })

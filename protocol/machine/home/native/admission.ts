@@ -1,6 +1,7 @@
 // [NATIVE-1] Decides whether a job may go straight to the home's scheduler. A job that the home's own
 // rules would reject or delay must pass through its queue instead.
 
+import type { SiteName } from '../../../base/ids.ts'
 import { rangesSize } from '../../../base/ranges.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -18,6 +19,12 @@ export function needsHomeQueue(
   const { queues } = turn.self
   // Any other name is a partition or queue of the scheduler.
   if (queues?.queues.some(({ name }) => name === queue)) return true
+  // A native job reaches other sites only as a copy. A site without an offer may yet accept those.
+  const takesNoCopies = (site: SiteName): boolean => {
+    const offer = site === turn.self.site ? undefined : turn.view.get('offers', site)?.offer
+    return offer !== undefined && offer.copies !== 1
+  }
+  if (document.sites.some(takesNoCopies)) return true
   const tasks = rangesSize(tasksOf(document))
   if (queueRefusal(turn, plain, tasks) ?? whyOutsideTerm(turn, plain)) return true
   const cost = ownTaskCap(turn, plain) * BigInt(tasks)
