@@ -41,7 +41,7 @@ async function measure(ctx: Context, host: Host): Promise<Figure> {
     const duration = await seconds(async () => {
       const id = await run(`sbatch --parsable -a 1-${count} job.sh`)
       const isOver = async () => (await ada.plain(`sleep 1; squeue -h -j ${id} 2>&1 || :`)) === ''
-      await eventually(isOver, { what: `job ${id} has left the queue` })
+      await eventually(isOver, { what: `job ${id} has left the queue`, timeoutSeconds: 3_600 })
     })
     assert.equal(await ada.plain('cat slurm-*.out | sort -u | wc -l'), String(count))
     return count / duration

@@ -1,10 +1,11 @@
-// `npm run scenarios`: runs all scheduling scenarios, or the named ones. `queue`, `native` and
-// `native-limit` are groups. It prints each result beside its goal or its peer, and asserts nothing.
+// `npm run scenarios`: runs all scheduling scenarios, or the named ones. `queue`, `native`,
+// `native-in-order` and `native-limit` are groups. It prints each result beside its goal or its peer,
+// and asserts nothing.
 //
 //   --before COMMIT   also run the same scenarios against the sources of that commit
 //   --size N          the size of each scenario, in its own unit
 //   --cpu SECONDS     the limit of CPU time for each run
-//   --seed N          the seed (default: 1)
+//   --seed N          run only this seed (default: 1, or 1 to 8 for the native scenarios)
 
 import { parseArgs } from 'node:util'
 import { benchContext } from '../../bench/context.ts'

@@ -43,7 +43,10 @@ t('a job starts where cores are free first, and keeps its place at home', () => 
     assert.equal(waitMinutes(replayModel(load, 'everywhere'), ours), minutes)
     const of = measure(load)
     assert.equal(Math.floor(of('mean wait').value), minutes)
-    assert.equal([of('submissions per job').value, of('cancellations per job').value], [3, 2])
+    assert.equal(
+      [of('submissions per job').value, of('cancellations per job').value],
+      [2, guests === 'last' ? 2 : 1],
+    )
   }
 })
 

@@ -69,7 +69,7 @@ export function openNewSites(
   const run: NewSites['run'] = (isDone, untilMs) => {
     for (let step = 1; !isDone(); step++) {
       // Reading the CPU time costs more than an idle second does.
-      if (nowMs() >= untilMs || (step % 10 === 0 && cpuSeconds() > cpuSecondsEnd)) return false
+      if (nowMs() >= untilMs || (step % 100 === 0 && cpuSeconds() > cpuSecondsEnd)) return false
       time.runUntil(zeroEpochMs + Math.min(untilMs, nowMs() + 1_000))
     }
     return true

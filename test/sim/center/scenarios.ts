@@ -12,6 +12,8 @@ import { replayTraces } from './traces.ts'
 export interface Scenario extends Omit<RunOptions, 'seed'> {
   /** The unit of `size`. */
   readonly unit: string
+  /** The number of seeds over which its results are averaged. Default: 1. */
+  readonly seeds?: number
   readonly run: (options: RunOptions) => readonly Measure[]
 }
 
@@ -36,7 +38,10 @@ const queue: Scenarios = {
 }
 
 const native: Scenarios = Object.fromEntries(
-  nativeRuns.map(({ name, run }) => [name, { size: 5, unit: 'days', cpuSecondsMax: 300, run }]),
+  nativeRuns.map(({ name, run }) => [
+    name,
+    { size: 5, unit: 'days', cpuSecondsMax: 300, seeds: 8, run },
+  ]),
 )
 
 export const scenarios: Scenarios = {
@@ -50,6 +55,7 @@ export const queueScenarios = Object.keys(queue)
 
 export const groups: ReadonlyMap<string, readonly string[]> = new Map([
   ['queue', queueScenarios],
-  ['native', Object.keys(native).filter((name) => !name.endsWith('-limit'))],
-  ['native-limit', Object.keys(native).filter((name) => name.endsWith('-limit'))],
+  ['native', Object.keys(native).filter((name) => name.endsWith('-last'))],
+  ['native-in-order', Object.keys(native).filter((name) => name.endsWith('-in-order'))],
+  ['native-limit', Object.keys(native).filter((name) => name.endsWith('-last-limit'))],
 ])

@@ -63,22 +63,23 @@ export function sitesForCopies(turn: Turn, job: Job): CalledSite[] {
     return []
   if (!snapshotOf(job) && hasFixedInputs(turn, job)) return []
   const races = openRaces(turn, job, lastReadyTasks(job))
-  if (races.length === 0 || !isWithinBounds(turn, job.user, { hasSlot: true })) return []
-  const mayQueue = idleMs >= pauseMs && isWithinBounds(turn, job.user)
+  const wanted = [...view.entries('offers')].flatMap(([, stored]) => {
+    const { site, cores_free: coresFree } = stored.offer
+    const open = stored.expiresEpochMs > now ? races.filter((one) => mayTry(turn, one, site)) : []
+    const mayQueue = idleMs >= pauseMs && open.some((race) => wantsQueueSlot(job, race))
+    return mayQueue || (open.length > 0 && coresFree > 0) ? { stored, mayQueue } : []
+  })
+  if (wanted.length === 0 || !isWithinBounds(turn, job.user, { hasSlot: true })) return []
   const request = auctionRequestFor(turn, job)
   const document = { ...request.document, place: 'remote' as const }
   const budgetLeft = microcredits(microcreditsMax)
   const judge = siteJudge(turn, { ...request, document, budgetLeft })
-  return [...view.entries('offers')].flatMap(([, stored]) => {
+  return wanted.flatMap(({ stored, mayQueue }) => {
     const { site } = stored.offer
-    const isUsable = stored.expiresEpochMs > now && acceptsCopyOf(turn, job, site)
-    const open = isUsable ? races.filter((race) => mayTry(turn, race, site)) : []
-    const candidate = open.length > 0 && judge(stored)?.candidate
+    const candidate = acceptsCopyOf(turn, job, site) && judge(stored)?.candidate
     if (!candidate) return []
     const hasSlot = freeSlots(document, candidate) > 0
-    return hasSlot || (mayQueue && open.some((race) => wantsQueueSlot(job, race)))
-      ? { site, hasSlot }
-      : []
+    return hasSlot || (mayQueue && isWithinBounds(turn, job.user)) ? { site, hasSlot } : []
   })
 }
 

@@ -1,0 +1,92 @@
+// Tests the order of the hand-over's actions where a response is lost. The simulator covers the rest.
+
+import type {
+  Action,
+  HandOver,
+  Observation,
+  Outcome,
+} from '../../../protocol/agent/hand-over-types.ts'
+import { doubtMs, handOver, stateOf } from '../../../protocol/agent/hand-over.ts'
+import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('the hand-over')
+const tasks = [[0, 0]] as const
+const [done, failed]: [Outcome, Outcome] = [{ kind: 'done', tasks }, { kind: 'failed' }]
+const plan = { beginEpochMs: 0, throttle: undefined, isUntried: false, isChanged: false }
+
+function seen(copies: object = {}, work: object = {}): Observation {
+  const all = { snapshot: 's', isDue: false, isQueued: false, atGate: '', ...copies }
+  const counts = { running: 0, unfinishedAway: 0, fence: 1 }
+  const own = { here: '0', ready: '0', away: '', ...counts, copies: all, ...work }
+  return { isOpen: true, work: own as NativeWork, plan, isDelivered: false }
+}
+const atGate = seen({ atGate: '0', isQueued: true })
+const away = seen({}, { here: '', ready: '', away: '0', unfinishedAway: 1 })
+
+/** Follows the actions until there is none. `effects` has the outcome and the next observation of some. */
+function follow(
+  start: HandOver,
+  first: Observation,
+  effects: Partial<Record<Action['kind'], [Outcome, Observation?]>> = {},
+  now = 1e6,
+) {
+  const kinds: string[] = []
+  let [step, current] = [handOver(start, first, now), first]
+  while (step.action) {
+    const [outcome = done, next = current] = effects[step.action.kind] ?? []
+    kinds.push(step.action.kind)
+    assert.ok(kinds.length < 20 && (step.action.kind !== 'claim' || step.record.claim))
+    current = next
+    step = handOver(step.record, { ...current, outcome }, now)
+  }
+  return { kinds: kinds.join(' '), record: step.record, state: stateOf(step.record, current) }
+}
+
+t(
+  '[NATIVE-13] a task is held last, and its placeholder stays until the results are in place',
+  () => {
+    const { kinds, record, state } = follow({}, atGate, { leave: [done, away] })
+    assert.equal([kinds, state], ['compare lock observe claim leave unlock', 'away'])
+    const ended = { ...away, isOpen: false, work: undefined }
+    assert.equal(follow(record, ended).state, 'delivering')
+    const closed = follow(record, { ...ended, isDelivered: true })
+    assert.equal([closed.kinds, closed.state], ['finish close', 'closed'])
+  },
+)
+
+t('[NATIVE-14] a task is not held for a copy with outdated files', () => {
+  const stale = { kind: 'stale', path: 'fit.py' } as const
+  const effects = { compare: [stale], report: [done, seen({ snapshot: undefined })] } as const
+  const { kinds, state } = follow({}, atGate, effects as never)
+  assert.equal([kinds, state], ['compare report', 'home'])
+})
+
+t('[NATIVE-5] after a lost report, a task is released only if the fence finds it unplaced', () => {
+  for (const [after, last] of [
+    [seen(), 'report release'],
+    [away, 'report'],
+  ] as const) {
+    const { kinds } = follow({}, atGate, { leave: [failed], report: [done, after] })
+    assert.equal(kinds, `compare lock observe claim leave ${last} unlock`)
+  }
+  const unfenced = follow({ claim: { tasks } }, seen(), { report: [failed] })
+  assert.equal([unfenced.kinds, unfenced.state], ['lock report unlock', 'returning'])
+})
+
+t('[NATIVE-5] a hold without a response is undone again once it can no longer arrive', () => {
+  const { record, state } = follow({}, atGate, { claim: [failed], report: [done, seen()] })
+  assert.equal(state, 'returning')
+  const { kinds, state: last } = follow({ claim: record.claim }, seen(), {}, 1e6 + doubtMs)
+  assert.equal([kinds, last], ['lock report release unlock', 'prepared'])
+})
+
+t('[NATIVE-12] an upload ends when its job no longer waits', () => {
+  const due = seen({ snapshot: undefined, isDue: true, hasSlot: true })
+  const { record, action } = handOver({}, due, 1e6)
+  const next = (now: Observation) => handOver(record, now, 1e6).action?.kind
+  assert.equal(
+    [action?.kind, next(due), next({ ...due, work: undefined })],
+    ['prepare', undefined, 'abort'],
+  )
+})

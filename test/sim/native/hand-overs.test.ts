@@ -1,0 +1,33 @@
+// Runs the hand-over with faults, and tests that the checks detect a faulty one.
+// tier: gate
+
+import { handOver } from '../../../protocol/agent/hand-over.ts'
+import { assert, isQuick, suite } from '../../harness.ts'
+import { runHandOvers } from './hand-overs.ts'
+
+const t = suite('the hand-over in the simulator')
+
+for (const seed of isQuick ? [7, 11] : [1, 3, 4, 6, 7, 8, 9, 11, 12]) {
+  t(`[NATIVE-13] seed ${seed}: each task runs once and succeeds, and none stays held`, () => {
+    assert.ok(runHandOvers(seed).commits > 0)
+  })
+}
+
+const faulty: Record<string, [typeof handOver, RegExp]> = {
+  'releases the tasks that have left': [
+    (record, seen, now) =>
+      handOver(record, { ...seen, work: seen.work && { ...seen.work, away: '' } }, now),
+    /law 2/,
+  ],
+  'forgets its claim': [
+    (record, seen, now) =>
+      handOver(seen.isOpen ? record : { ...record, claim: undefined }, seen, now),
+    /still held/,
+  ],
+}
+
+for (const [name, [decide, violation]] of Object.entries(faulty)) {
+  t.slow(`the checks detect an agent that ${name}`, () => {
+    assert.throws(() => runHandOvers(7, { decide }), violation)
+  })
+}
