@@ -23,7 +23,7 @@ export const compatNotes = [
     'after submission, and the job starts with its contents at that time. If that fails, it ' +
     'keeps its original files, and the next query reports the reason. When a task finishes, ' +
     'the files it changed, added or deleted are synchronized back, along with its output files. ' +
-    'A background process started by the submission performs the rescan and the copy-back ' +
+    'Your agent, a process started by the submission, performs the rescan and the copy-back ' +
     '(disable it with GRIDNODE_BATCH_HELPER=off); squeue, sacct, qstat and bjobs also copy files ' +
     'back. Until then, the job is shown as running or completing. At most ' +
     "the site's staging.share_max (4 GiB by default; override it with GRIDNODE_SHARE_BYTES) " +

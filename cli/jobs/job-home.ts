@@ -239,7 +239,7 @@ export async function requestValue<Verb extends keyof AskValues>(
   const response = await sendSigned(context, request)
   if (response.kind !== 'value') throw malformed(request.site)
   if (request.site === '' && isJobAction(request.verb) && hasNativeJobs(context.terminal)) {
-    // [NATIVE-3] The background process repeats this if it fails.
+    // [NATIVE-3] The agent repeats this if it fails.
     const { executeCommands } = await import('./native/owner-scheduler.ts')
     await executeCommands(context).catch(() => undefined)
   }

@@ -38,7 +38,7 @@ export function place(
     run({ directory: folder, env: environment(folder, '') }, [program, ...words])
   }
   const directory = join(folder, name)
-  mkdirSync(directory)
+  mkdirSync(directory, { recursive: true })
   return { directory, env: environment(folder, bin) }
 }
 

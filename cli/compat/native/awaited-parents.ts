@@ -1,5 +1,5 @@
 // [NATIVE-11] Applies the dependencies of a translated job for a scheduler that has none. The job is
-// submitted as ineligible, and the user's background process makes it eligible or cancels it.
+// submitted as ineligible, and the user's agent makes it eligible or cancels it.
 //
 // Invariant: a job starts only after the results of its parents are in place.
 

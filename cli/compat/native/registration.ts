@@ -5,7 +5,7 @@ import type { Context } from '../../base/command.ts'
 import { isUnreachable } from '../../base/failure.ts'
 import { openNativeRecords, type NativeRecord } from './native-records.ts'
 
-/** If the daemon is unreachable, the stored record lets the background process repeat the call. */
+/** If the daemon is unreachable, the stored record lets the agent repeat the call. */
 export async function register(
   context: Context,
   job: string,

@@ -57,7 +57,7 @@ export interface SubmitCommand extends Syntax {
   readonly needsParentsHere?: true
   /** The command reads a description, which names the file of the script. */
   readonly needsStoredScript?: true
-  /** [NATIVE-11] The user's background process applies the dependencies of a translated job. */
+  /** [NATIVE-11] The user's agent applies the dependencies of a translated job. */
   readonly lacksDependencies?: true
 }
 

@@ -31,7 +31,7 @@ export interface HomeSetup {
   readonly pinned?: { readonly script: string; readonly modules: readonly string[] }
 }
 
-/** A background process plans the tasks of an array, and each waiting job, again and again. */
+/** The agent plans the tasks of an array, and each waiting job, again and again. */
 const recent = new Map<string, { readonly epochMs: number; readonly result: Promise<unknown> }>()
 const recentMsMax = 60_000
 const recentMax = 256

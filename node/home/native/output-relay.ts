@@ -1,5 +1,5 @@
 // [NATIVE-8] Gives the console and the API the output of native tasks. The daemon cannot read a user's
-// files, so the user's background process answers its requests, and stores the end of each file.
+// files, so the user's agent answers its requests, and stores the end of each file.
 //
 // Invariant: a request names a task and a stream, never a path.
 

@@ -1,5 +1,5 @@
 // Defines how a scheduler's commands observe and control the jobs that users have submitted under
-// their own accounts. The daemon only observes them. The owner's process does both.
+// their own accounts. The daemon only observes them. The owner's agent does both.
 
 import { formatRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { HostVerb } from '../../../protocol/machine/model/control-records.ts'

@@ -67,7 +67,7 @@ export function isRejection(scheduler: NativeKind, message: string): boolean {
   return !isUnanswered(message) && schedulers[scheduler].refusalOf(message) !== undefined
 }
 
-/** Returns a shell for the owner's process, which finds the commands itself. */
+/** Returns a shell for the owner's agent, which finds the commands itself. */
 export function shellWith(options: {
   readonly environment: Readonly<Record<string, string>>
   readonly timeoutMs: number

@@ -74,7 +74,7 @@ export interface Job {
   readonly reruns?: readonly JobId[]
   /** [TRANCHE-4] Why results wait at a host. Empty once the results of a task have arrived. */
   readonly resultsWait?: string
-  /** [MISS-2] Its owner's process has not checked a task in time. */
+  /** [MISS-2] Its owner's agent has not checked a task in time. */
   readonly isOwnerAbsent?: boolean
   /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }

@@ -32,7 +32,7 @@ export interface NativeJob {
   readonly ready: Ranges
   /** The tasks that have left for other sites. */
   readonly away: Ranges
-  /** [NATIVE-3] The control commands that the owner's process has not executed yet. */
+  /** [NATIVE-3] The control commands that the owner's agent has not executed yet. */
   readonly commands: readonly ControlCommand[]
   readonly lastCommand: number
   /** [NATIVE-2] Since when the daemon has not found some of its tasks. */

@@ -81,7 +81,7 @@ function whyNoCopies(view: View, job: Job): string | undefined {
     : 'no other site accepts copies of waiting jobs'
 }
 
-/** Returns what a job waits for that only its owner's process can provide, or ''. */
+/** Returns what a job waits for that only its owner's agent can provide, or ''. */
 export function nativeNote({ native, user, state }: Job): string {
   if (!native || state.kind === 'ended') return ''
   const advice = `any gridnode command of ${user} on the login node`

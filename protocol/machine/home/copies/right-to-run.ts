@@ -136,7 +136,7 @@ function hasOpenCommands({ view }: Turn, { tranche }: HomeTask): boolean {
 
 function holdOriginal(turn: Turn, race: Race, known: HomeTask): Race {
   if (hasOpenCommands(turn, known)) return race
-  // The owner's process holds a native task when it sees this stage.
+  // The owner's agent holds a native task when it sees this stage.
   const tranche = turn.view.get('homeTranches', known.tranche)
   if (tranche && (tranche.state.kind !== 'live' || !isUp(turn, tranche.host))) return race
   if (tranche) sendControl(turn, tranche, { verb: 'hold', tasks: only(race.task) })

@@ -1,4 +1,4 @@
-// [MISS-2] Keeps the outcome of a task open until its owner's process has checked the lookups that
+// [MISS-2] Keeps the outcome of a task open until its owner's agent has checked the lookups that
 // its host recorded, and runs the task again if it needed a file.
 //
 // Invariant: the timer `result/TASK` is set while a task is unchecked.
@@ -16,7 +16,7 @@ import { changeJob, documentOf, keepAtHome, placeAgain } from '../records.ts'
 import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
 import { updateWaiting } from '../waiting.ts'
 
-/** Without the owner's process, the results do not reach the jobs that run in place either. */
+/** Without the owner's agent, the results do not reach the jobs that run in place either. */
 const uncheckedMsMax = 7 * dayMs
 /** Other jobs and their dependents must finish while their owner is offline. */
 const briefMsMax = 30_000
@@ -51,7 +51,7 @@ export function failureForMiss(turn: Turn, task: HomeTask) {
 export function awaitCheck(turn: Turn, task: HomeTask): void {
   const key = taskKey(task.job, task.task)
   const uncheckedUntilEpochMs = turn.now + (hasHome(turn, task.job) ? uncheckedMsMax : briefMsMax)
-  const detail = "waiting for its owner's background process to check that it had all its files"
+  const detail = "waiting for its owner's agent to check that it had all its files"
   turn.view.put('homeTasks', key, { ...task, uncheckedUntilEpochMs, detail })
   setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
   changeJob(turn, task.job, {})
@@ -104,7 +104,7 @@ export function endCheck(turn: Turn, job: JobId, checked: Checked): HomeTask | u
   return { ...task, ...miss }
 }
 
-/** The job's other tasks do not wait while its owner's process is gone. */
+/** The job's other tasks do not wait while its owner's agent is gone. */
 export function noteOwnerAbsent(turn: Turn, job: JobId, isOwnerAbsent: boolean): void {
   if (isOwnerAbsent !== (turn.view.get('jobs', job)?.isOwnerAbsent ?? false))
     changeJob(turn, job, { isOwnerAbsent })

@@ -1,5 +1,5 @@
 // [NATIVE-3] Queues control commands for the tasks in the home's scheduler. The daemon has no right
-// to control them, so the owner's process executes the commands.
+// to control them, so the owner's agent executes the commands.
 
 import type { JobId, TrancheId } from '../../../base/ids.ts'
 import {

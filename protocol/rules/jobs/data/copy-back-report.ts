@@ -1,4 +1,4 @@
-// Defines what the owner's process reports to the home about copying a job's results back. The home
+// Defines what the owner's agent reports to the home about copying a job's results back. The home
 // only displays it.
 
 import { integer, list, optional, record, text, type Shaped } from '../../../base/shape.ts'

@@ -59,7 +59,7 @@ const incomplete: Lookup = { kind: 'incomplete', path: '/' }
 export interface Check {
   /** Tasks at the job's home are recorded too. */
   readonly home: boolean
-  /** [MISS-2] The owner's process checks each task before its outcome is decided. */
+  /** [MISS-2] The owner's agent checks each task before its outcome is decided. */
   readonly waits: boolean
   /** [MISS-6] The job uses only sites that record, and those that it names. */
   readonly required: boolean

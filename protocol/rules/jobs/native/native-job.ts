@@ -106,7 +106,7 @@ const snapshotFields = {
   defaulted: optional(defaultedLimits),
 }
 
-/** What the owner's process reports. The fields are independent of each other. */
+/** What the owner's agent reports. The fields are independent of each other. */
 export const nativeUpdateShape = record({
   /** [NATIVE-13] These tasks are held in the scheduler, and their copies may start. */
   leave: optional(
@@ -147,7 +147,7 @@ export const nativeUpdateShape = record({
 })
 export type NativeUpdate = Shaped<typeof nativeUpdateShape>
 
-/** [NATIVE-11] The begin time of a job whose dependency the owner's process applies. */
+/** [NATIVE-11] The begin time of a job whose dependency the owner's agent applies. */
 export const awaitingEpochMs = 4_000_000_000_000
 
 /**
