@@ -2,6 +2,8 @@
 //
 // Invariant: the rounds of one duty never overlap, and a slow duty does not delay another.
 
+import type { BatchRow } from '../../protocol/api/batch.ts'
+
 export interface Round {
   /** Is aborted when the agent stops. */
   readonly signal: AbortSignal
@@ -24,4 +26,12 @@ export interface Duty {
   jobs(): readonly string[]
   /** Returns the longest time until the next round, in ms. A round that throws is repeated. */
   round(round: Round): Promise<number>
+}
+
+/** Work on the tasks that copy-back has listed, so that the daemon is queried only once. */
+export interface TaskWork {
+  track?(rows: readonly BatchRow[]): void
+  /** Returns Infinity if there is no work. */
+  dueEpochMs(): number
+  poll(round: Round): Promise<void>
 }

@@ -21,8 +21,17 @@ interface Runner {
   alarm: AbortController
 }
 
+interface Loop extends Pick<Context, 'terminal'> {
+  readonly reporter: Reporter
+  readonly signal: AbortSignal
+  /** Returns early when `until` or the loop's signal is aborted. */
+  pause(ms: number, until?: AbortSignal): Promise<void>
+}
+
 /** The lists are read, because file notifications do not report what other login nodes write. */
 const listPollMs = 1_000
+/** The need for a duty seldom changes without its list, and reading it costs as much. */
+const needPollMs = 10_000
 /** Between two rounds of a duty, and between two long polls. */
 const pauseMsMin = 25
 const [pacedMsMin, pacedMsMax] = [250, 1_000]
@@ -57,14 +66,19 @@ export async function runDuties(
       if (!until.aborted) throw error
     })
 
+  let needEpochMs = 0
   const readLists = (): void => {
     for (const runner of runners) {
       const jobs = new Set(runner.duty.jobs())
       const hasNew = [...jobs].some((job) => !runner.jobs.has(job))
       if (hasNew) poll.abort()
-      if (hasNew || jobs.size !== runner.jobs.size) runner.alarm.abort()
+      if (!hasNew && jobs.size === runner.jobs.size) continue
+      runner.alarm.abort()
       runner.jobs = jobs
+      needEpochMs = 0
     }
+    if (terminal.nowEpochMs() < needEpochMs) return
+    needEpochMs = terminal.nowEpochMs() + needPollMs
     if (!duties.some((duty) => duty.isNeeded())) stop.abort()
   }
 
@@ -111,35 +125,39 @@ export async function runDuties(
     }
   }
 
-  const runRounds = async (runner: Runner): Promise<void> => {
-    const { duty } = runner
-    const { note, failed, succeeded } = reporter
-    const round: Round = { note, failed, succeeded, signal, wake: () => runner.alarm.abort() }
-    for (let retryMs = retryMsMin; !signal.aborted;) {
-      runner.alarm = new AbortController()
-      const startedEpochMs = terminal.nowEpochMs()
-      let [dueMs, isPaced] = [retryMs, true]
-      try {
-        dueMs = await duty.round(round)
-        ;[retryMs, isPaced] = [retryMsMin, duty.isPaced === true]
-        reporter.succeeded(duty.name)
-      } catch (error) {
-        if (signal.aborted) return
-        reporter.failed(duty.name, error)
-        retryMs = Math.min(retryMsMax, 2 * retryMs)
-      }
-      const pacedMs = Math.max(pacedMsMin, 4 * (terminal.nowEpochMs() - startedEpochMs))
-      const pauseMs = isPaced ? Math.min(pacedMsMax, pacedMs) : pauseMsMin
-      await pause(pauseMs)
-      if (dueMs > pauseMs) await pause(Math.min(idleMsMax, dueMs - pauseMs), runner.alarm.signal)
-    }
-  }
-
-  const parts = [followLists(), followDaemon(), ...runners.map(runRounds)]
+  const loop = { terminal, reporter, signal, pause }
+  const parts = [followLists(), followDaemon(), ...runners.map((one) => runRounds(loop, one))]
   try {
     await Promise.all(parts)
   } finally {
     stop.abort()
     await Promise.allSettled(parts)
+  }
+}
+
+async function runRounds(
+  { terminal, reporter, signal, pause }: Loop,
+  runner: Runner,
+): Promise<void> {
+  const { duty } = runner
+  const { note, failed, succeeded } = reporter
+  const round: Round = { note, failed, succeeded, signal, wake: () => runner.alarm.abort() }
+  for (let retryMs = retryMsMin; !signal.aborted;) {
+    runner.alarm = new AbortController()
+    const startedEpochMs = terminal.nowEpochMs()
+    let [dueMs, isPaced] = [retryMs, true]
+    try {
+      dueMs = await duty.round(round)
+      ;[retryMs, isPaced] = [retryMsMin, duty.isPaced === true]
+      reporter.succeeded(duty.name)
+    } catch (error) {
+      if (signal.aborted) return
+      reporter.failed(duty.name, error)
+      retryMs = Math.min(retryMsMax, 2 * retryMs)
+    }
+    const pacedMs = Math.max(pacedMsMin, 4 * (terminal.nowEpochMs() - startedEpochMs))
+    const pauseMs = isPaced ? Math.min(pacedMsMax, pacedMs) : pauseMsMin
+    await pause(pauseMs)
+    if (dueMs > pauseMs) await pause(Math.min(idleMsMax, dueMs - pauseMs), runner.alarm.signal)
   }
 }

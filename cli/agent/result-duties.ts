@@ -9,16 +9,8 @@ import { openFollower, type Follower } from '../results/follow-streams.ts'
 import { withOpen } from '../results/open-jobs.ts'
 import type { Records } from '../results/records.ts'
 import { parentsPollMs, rescanDue } from '../results/rescan.ts'
-import type { Duty, Round } from './duty.ts'
+import type { Duty, Round, TaskWork } from './duty.ts'
 import { openChecks } from './missed-files/check.ts'
-
-/** Work on the tasks that copy-back has listed, so that the daemon is queried only once. */
-export interface TaskWork {
-  track?(rows: readonly BatchRow[]): void
-  /** Returns Infinity if there is no work. */
-  dueEpochMs(): number
-  poll(round: Round): Promise<void>
-}
 
 /** The daemon does not report that it has purged a job. */
 const purgePollMs = 60_000

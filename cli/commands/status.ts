@@ -9,7 +9,8 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
-import { agentLines, withAgent } from '../jobs/agent-text.ts'
+import { hasOpenJobs } from '../base/state-directory.ts'
+import { agentLines, type AgentStatus, type WithAgent } from '../jobs/agent-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
 import { detailsHint, listText } from '../jobs/list-text.ts'
 
@@ -68,7 +69,7 @@ async function runStatus(context: Context): Promise<number> {
   // Loaded lazily, because the list needs neither the signature packages nor the detail formatting.
   if (args.words.length > 0) {
     const { showJobs } = await import('../jobs/show-jobs.ts')
-    return showJobs(context)
+    return showJobs(context, async (jobs) => (await withAgent(context, jobs)).jobs)
   }
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
   if (chosen.length > 1) throw usageFailure(`--${chosen.join(' and --')} are mutually exclusive`)
@@ -161,6 +162,21 @@ async function runStatus(context: Context): Promise<number> {
     )
   }
   return exitCodes.done
+}
+
+async function withAgent<Job extends { readonly job: string }>(
+  context: Context,
+  jobs: readonly Job[],
+): Promise<{ readonly jobs: readonly WithAgent<Job>[]; readonly agent?: AgentStatus }> {
+  if (!hasOpenJobs(context.terminal)) return { jobs }
+  const { agentProblem } = await import('../results/start-agent.ts')
+  const problem = await agentProblem(
+    context,
+    jobs.map(({ job }) => job),
+  )
+  if (!problem) return { jobs }
+  const { agent, affected } = problem
+  return { agent, jobs: jobs.map((one) => (affected.has(one.job) ? { ...one, agent } : one)) }
 }
 
 /** An older daemon does not have this route. */

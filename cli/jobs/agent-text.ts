@@ -1,27 +1,28 @@
-// Adds the state of the user's agent to the jobs that `gridnode status` shows.
+// Describes the state of the user's agent for `gridnode status`.
 
-import type { Context } from '../base/command.ts'
 import { instant, printable } from '../base/output.ts'
-import { hasOpenJobs } from '../base/state-directory.ts'
-import type { AgentStatus } from '../results/agent/agent-files.ts'
+
+export interface AgentError {
+  /** What the agent was doing. */
+  readonly subject: string
+  readonly message: string
+  /** When it first occurred. */
+  readonly epochMs: number
+}
+
+/** `unresponsive`: the process exists, but is stopped or hangs. */
+type AgentState = 'running' | 'unresponsive' | 'absent'
+
+export interface AgentStatus {
+  readonly state: AgentState
+  /** The newest of the errors that persist. */
+  readonly error?: AgentError
+  /** The path of the log. */
+  readonly log: string
+}
 
 /** `agent` is present if the job needs the agent, and the agent has a problem. */
 export type WithAgent<Job> = Job & { readonly agent?: AgentStatus }
-
-export async function withAgent<Job extends { readonly job: string }>(
-  context: Context,
-  jobs: readonly Job[],
-): Promise<{ readonly jobs: readonly WithAgent<Job>[]; readonly agent?: AgentStatus }> {
-  if (!hasOpenJobs(context.terminal)) return { jobs }
-  const { agentProblem } = await import('../results/start-agent.ts')
-  const problem = await agentProblem(
-    context,
-    jobs.map(({ job }) => job),
-  )
-  if (!problem) return { jobs }
-  const { agent, affected } = problem
-  return { agent, jobs: jobs.map((one) => (affected.has(one.job) ? { ...one, agent } : one)) }
-}
 
 const stateTexts = {
   running: [],

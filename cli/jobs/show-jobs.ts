@@ -38,7 +38,7 @@ import {
   shortWords,
 } from '../base/output.ts'
 import { provisionalDirectory } from '../base/state-directory.ts'
-import { agentLines, withAgent, type WithAgent } from './agent-text.ts'
+import { agentLines, type WithAgent } from './agent-text.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failingPlacesText, failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
@@ -53,7 +53,10 @@ import { usageText, withLiveUsage } from './usage-text.ts'
 /** Maximum length of the task table, unless the user has selected tasks. */
 const linesMax = 20
 
-export async function showJobs(context: Context): Promise<number> {
+export async function showJobs(
+  context: Context,
+  withAgent: (jobs: readonly JobDetail[]) => Promise<readonly WithAgent<JobDetail>[]>,
+): Promise<number> {
   const { args } = context
   const details: JobDetail[] = []
   const isSelection: boolean[] = []
@@ -64,7 +67,7 @@ export async function showJobs(context: Context): Promise<number> {
     const detail = await withLiveUsage(context, home)
     details.push(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks))
   }
-  const { jobs } = await withAgent(context, details)
+  const jobs = await withAgent(details)
   return printResult(context, jobs.length === 1 ? jobs[0] : jobs, () =>
     jobs.map((detail, at) => detailText(context, detail, isSelection[at]!)).join('\n'),
   )

@@ -17,14 +17,16 @@ const pollMs = 1_000
 /** Shorter than the idle timeout of common proxies. */
 const waitSeconds = 25
 
-/** @param agent the user, if the caller is their agent */
-export function openChanges(context: Context, agent?: string): NextChange {
+/** @param user set if the caller is this user's agent */
+export function openChanges(context: Context, user?: string): NextChange {
+  let agent = user
   let since: string | undefined
   let hasRoute = true
   return async function next(jobs, signal) {
     const fits = jobs.length <= idsMax
     if (!hasRoute || (!fits && agent === undefined)) {
-      return void (await context.terminal.sleep(pollMs, signal))
+      await context.terminal.sleep(pollMs, signal)
+      return undefined
     }
     const named = fits && jobs.length > 0 ? jobs.join(',') : undefined
     const query = { jobs: named, agent, since, wait: waitSeconds }

@@ -17,8 +17,7 @@ import { expiredJobs, openRecords, type JobRecord } from '../../results/records.
 import { markDiscardedRun, outputFilesOf } from '../../results/write-streams.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
-import type { Round } from '../duty.ts'
-import type { TaskWork } from '../result-duties.ts'
+import type { Round, TaskWork } from '../duty.ts'
 import { sendMissed } from './repair.ts'
 
 interface Watch {

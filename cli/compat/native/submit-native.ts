@@ -303,8 +303,12 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     const { invocation = reading.invocation } = accepted.repeated ?? {}
     recordSubmission(terminal, job, invocation, { options, data: undefined })
     openNativeRecords(context).outputs.put(job, outputNamesOf(context, accepted, document))
-    const response = await register(context, job, record).finally(() => startHelper(context))
-    accepted.repeated?.onRegistered(response, document)
+    try {
+      const response = await register(context, job, record)
+      accepted.repeated?.onRegistered(response, document)
+    } finally {
+      await startHelper(context)
+    }
     return job
   } catch (error) {
     const state = isUnreachable(error)

@@ -60,5 +60,5 @@ function locations(context: Context) {
 function locationOf({ env, cwd }: Place): Location {
   const PATH = env['PATH']?.split(':').map((entry) => resolve(cwd, entry))
   const variables = Object.entries(env).filter(([name]) => locating.test(name))
-  return { ...Object.fromEntries(variables.toSorted()), PATH: PATH?.join(':') ?? '' }
+  return { ...Object.fromEntries(variables), PATH: PATH?.join(':') ?? '' }
 }

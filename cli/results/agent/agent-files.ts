@@ -9,27 +9,9 @@ import type { Context } from '../../base/command.ts'
 import { holderOf } from '../../base/lock-file.ts'
 import { isOwnProcess, loginNodeId } from '../../base/lock-holder.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
+import type { AgentError, AgentStatus } from '../../jobs/agent-text.ts'
 
 export type AgentPlace = Pick<Context, 'terminal' | 'directory'>
-
-export interface AgentError {
-  /** What the agent was doing. */
-  readonly subject: string
-  readonly message: string
-  /** When it first occurred. */
-  readonly epochMs: number
-}
-
-/** `unresponsive`: the process exists, but is stopped or hangs. */
-export type AgentState = 'running' | 'unresponsive' | 'absent'
-
-export interface AgentStatus {
-  readonly state: AgentState
-  /** The newest of the errors that persist. */
-  readonly error?: AgentError
-  /** The path of the log. */
-  readonly log: string
-}
 
 const startMsMax = 60_000
 /** A lock is renewed every two seconds. */
@@ -72,7 +54,7 @@ export async function agentStatus(place: AgentPlace): Promise<AgentStatus> {
   const others = readdirSync(own.directories[0])
     .filter((name) => name.startsWith(prefix) && name !== own.name)
     .map((name) => agentFiles(place, name.slice(prefix.length)))
-  const statusOf = (state: AgentState, { errors, log } = own): AgentStatus => {
+  const statusOf = (state: AgentStatus['state'], { errors, log } = own): AgentStatus => {
     const error = readErrors(errors).at(-1)
     return { state, ...(error && { error }), log }
   }

@@ -9,7 +9,8 @@ import { minuteMs } from '../../../protocol/base/units.ts'
 import { messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { replaceThrough, uniqueSuffix } from '../../base/shared-files.ts'
-import { agentFiles, type AgentError, type AgentPlace } from './agent-files.ts'
+import type { AgentError } from '../../jobs/agent-text.ts'
+import { agentFiles, type AgentPlace } from './agent-files.ts'
 
 export type AgentLog = ReturnType<typeof openAgentLog>
 

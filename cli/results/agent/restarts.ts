@@ -64,7 +64,7 @@ export async function requestRestarts(place: AgentPlace): Promise<void> {
     ownEntries(entries, prefixOf(place))[0] ?? mkdtempSync(join(entries, prefixOf(place)))
   const path = join(entry, launchName)
   const env = Object.entries(terminal.env).filter(([name]) => storedVariables.test(name))
-  const launch = JSON.stringify({ directory, env: Object.fromEntries(env.toSorted()) })
+  const launch = JSON.stringify({ directory, env: Object.fromEntries(env) })
   if (!existsSync(path) || readFileSync(path, 'utf8') !== launch) {
     replaceThrough({ path, part: join(entry, uniqueSuffix()) }, launch)
   }

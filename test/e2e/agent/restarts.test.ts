@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { AgentStatus } from '../../../cli/results/agent/agent-files.ts'
+import type { AgentStatus } from '../../../cli/jobs/agent-text.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { jobOf } from '../federation.ts'
 import { openPbsHome } from './pbs-home.ts'
