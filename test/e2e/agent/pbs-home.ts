@@ -62,7 +62,7 @@ export async function openPbsHome(
       submit: async (script: string, options = '') =>
         /\d+/.exec(await run(['sh', '-c', `echo '${script}' | qsub ${options}`], login))![0],
       /** Runs a command as cron would. */
-      gridnode: (...words: string[]) => run([own, ...words, '--dir', site.directory]),
+      gridnode: (...words: string[]) => run([own, ...words], { GRIDNODE_DIR: site.directory }),
     }
   }
   return { machine, federation, site, userIn }

@@ -79,7 +79,7 @@ export function replayProduction(
   )
   const { time, machines } = sites
   const starts = new Map<TraceJob, { startMs: number; at: number }>()
-  const natives = openNativeUsers(sites, { seed: options.seed })
+  const natives = openNativeUsers(sites, { seed: options.seed, isLazy: true })
   const started = (): Started[] => [...sites.started, ...natives.startedAtHome]
   const submitNative = (job: TraceJob): void =>
     void machines[job.site]!.scheduler.submitNative({ ...job, guest: false }, () => {

@@ -43,6 +43,8 @@ export interface AgentWorld {
   /** The time that a request spends on its way to the daemon's loop. */
   requestMs(): number
   uploadMs(): number
+  /** Polls for offers and pauses only every 30 s, which saves CPU time and can only delay a job. */
+  readonly isLazy?: boolean
   /** The decision, which a test may replace with a faulty one. */
   readonly decide?: typeof handOver
   log(text: string): void
@@ -122,7 +124,8 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
       const tracked = all.get(job) ?? { record: {} }
       all.set(job, tracked)
       const { record, action, dueEpochMs = Infinity } = step(job, tracked, listed!)
-      schedule(Math.max(time.now() + 50, dueEpochMs))
+      const isPoll = world.isLazy && dueEpochMs >= time.now() + 5_000
+      if (!isPoll) schedule(Math.max(time.now() + 50, dueEpochMs))
       if (tracked.listed) {
         if (action?.kind === 'abort') tracked.abort?.()
       } else if (action) {

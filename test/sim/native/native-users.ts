@@ -14,7 +14,9 @@ export interface NativeUser {
   readonly agents: readonly Agent[]
 }
 
-interface Options extends Partial<Pick<AgentWorld, 'requestMs' | 'uploadMs' | 'decide' | 'log'>> {
+interface Options extends Partial<
+  Pick<AgentWorld, 'requestMs' | 'uploadMs' | 'isLazy' | 'decide' | 'log'>
+> {
   readonly seed: number
   /** Each has an agent. */
   readonly loginNodes?: number
