@@ -1,7 +1,7 @@
 // Shared steps of the tests of jobs that go straight to their home's scheduler.
 
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
-import { eventually } from '../../harness.ts'
+import { assert, eventually } from '../../harness.ts'
 import type { Campus, SiteId } from '../campus.ts'
 import type { UserRunOptions } from '../site.ts'
 
@@ -34,7 +34,9 @@ export function nativeUser(
     until: (job: string, holds: (detail: JobDetail) => unknown) =>
       eventually(async () => {
         const detail = await status(job)
-        return holds(detail) && detail
+        const { note, native } = detail
+        assert.ok(holds(detail), `job ${job}: ${note}; ${JSON.stringify(native)}`)
+        return detail
       }) as Promise<JobDetail>,
   }
 }

@@ -14,6 +14,11 @@ t.before(async (ctx) => {
   ada = nativeUser(centers.campus, 'north', 'slurm')
 })
 
+async function fillHome() {
+  await centers.home.user('root').run('scancel -u ada; scancel -n filler')
+  return centers.fillHome()
+}
+
 const reconfigure = (edit: string) =>
   centers.home
     .user('gridnode')
@@ -25,7 +30,7 @@ const shown = (job: string, fields: string) =>
   ada.plain(`SLURM_TIME_FORMAT=%s scontrol show job ${job} | grep -oP '\\b(${fields})=\\K\\S+'`)
 
 t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', async () => {
-  const empty = await centers.fillHome()
+  const empty = await fillHome()
   await reconfigure('/^\\[network\\]/a bandwidth = "1MiB"')
   await ada.enter('slow')
   ada.write('job.sh', script('echo "at $GRIDNODE_SITE" >ran; wc -c in.bin'))
@@ -47,7 +52,7 @@ t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', asy
 })
 
 t('[NATIVE-12] a large job is not packed in vain, and delays no other job', async () => {
-  const empty = await centers.fillHome()
+  const empty = await fillHome()
   const isPacking = async () => (await ada.plain('pgrep -u ada -x tar || :')) !== ''
   const large = async (name: string, size: string): Promise<string> => {
     await ada.enter(name)
@@ -82,7 +87,7 @@ t('[NATIVE-12] a large job is not packed in vain, and delays no other job', asyn
 })
 
 t('[NATIVE-14] the pending tasks of an array do not run an outdated program', async () => {
-  const empty = await centers.fillHome()
+  const empty = await fillHome()
   await ada.enter('edited')
   ada.write('fit.sh', 'echo old\n')
   ada.write(
@@ -103,7 +108,7 @@ t('[NATIVE-14] the pending tasks of an array do not run an outdated program', as
 })
 
 t('[NATIVE-6] a job that fails at once at the host runs at home', async () => {
-  const empty = await centers.fillHome()
+  const empty = await fillHome()
   await ada.enter('early')
   ada.write('job.sh', script('echo run >>log; [ -z "$GRIDNODE_SITE" ] || exit 127; echo done'))
   const job = await submit('job.sh')
