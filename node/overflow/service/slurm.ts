@@ -171,7 +171,7 @@ export async function setPartitions(
 ): Promise<void> {
   const change = `Partition=${partitions.join()}`
   const error = await changePartitions(() =>
-    updateJob(settings, job, change).catch((one: unknown) => one),
+    updateJob(settings, job, change).catch((one: Error) => one),
   )
   if (error) throw error
 }
