@@ -20,7 +20,11 @@ async function openOldHome(ctx: Context) {
   const { machine, federation, site, userIn } = await openPbsHome(ctx, [host], within)
   const [after, before] = [await userIn(folder, {}), await userIn(folder, {}, old)]
   const until = (id: string, holds: (job: JobDetail) => unknown) =>
-    eventually(async () => holds(await jobOf(site, id)))
+    eventually(async () => {
+      const job = await jobOf(site, id)
+      assert.ok(holds(job), `job ${id}: ${job.note}; ${JSON.stringify(job.native)}`)
+      return true
+    })
   return {
     before,
     after,
