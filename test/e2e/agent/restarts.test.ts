@@ -69,6 +69,9 @@ t('status reports an agent that is stopped or missing, and starts another', asyn
 })
 
 t('the service restarts the agent, which finds the scheduler without PATH', async (ctx) => {
+  // The service reuses the environment of the agent, so that must be a bare one.
+  await killAgent()
+  await user.gridnode('status')
   const leaves = await user.submit('sleep 3')
   await eventually(async () =>
     (await jobOf(home.site, leaves)).taskRows.some(({ startedEpochMs }) => startedEpochMs),
