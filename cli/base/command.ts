@@ -23,6 +23,8 @@ export interface Context {
   suggest(command: string, ...words: readonly string[]): string
   /** Creates the client on first use. The daemon need not be running. */
   client(): SiteClient
+  /** Ends the packing and hashing of a job's files, if the agent no longer needs them. */
+  readonly signal?: AbortSignal
   /** All commands, by name, in the order in which the help lists them. */
   readonly commands: CommandTable
 }

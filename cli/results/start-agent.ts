@@ -18,14 +18,14 @@ import { reportToHome } from './report-outcome.ts'
 const program = fileURLToPath(new URL('../main.ts', import.meta.url))
 
 /** Returns false if $GRIDNODE_BATCH_HELPER=off. In that case only commands copy results back. */
-export function helperMayRun({ env }: Pick<Terminal, 'env'>): boolean {
+export function agentMayRun({ env }: Pick<Terminal, 'env'>): boolean {
   return env['GRIDNODE_BATCH_HELPER'] !== 'off'
 }
 
 /** Begins the copy-back of a job that the daemon has just accepted. */
 export async function beginCopyBack(context: Context, record: JobRecord): Promise<void> {
   openRecords(context.terminal).supersedeOverdue(record.root)
-  await startHelper(context)
+  await startAgent(context)
   await reportToHome(context, record)
 }
 
@@ -39,14 +39,14 @@ export async function resumeAgent(
   const hasJobs = (): boolean =>
     (hasNativeJobs(terminal) && nativeJobIds(context).length > 0) ||
     records.open().some(({ node }) => node === directory)
-  if (helperMayRun(terminal) && !hasAgent(context) && hasJobs()) await startHelper(context)
+  if (agentMayRun(terminal) && !hasAgent(context) && hasJobs()) await startAgent(context)
   const notes = printsExpired && !context.json ? records.takeNotes([expiredJobs]) : ''
   if (notes !== '') await terminal.err.write(notes)
 }
 
 /** Returns undefined if none of these jobs needs the agent, or if it works without errors. */
 export async function agentProblem(context: Context, jobs: readonly string[]) {
-  if (!helperMayRun(context.terminal)) return undefined
+  if (!agentMayRun(context.terminal)) return undefined
   const records = openRecords(context.terminal)
   const needing = () => {
     const open = new Set([...records.openIds(), ...nativeJobIds(context)])
@@ -72,14 +72,14 @@ export async function resumeAgents(
 ): Promise<number> {
   if (entries === undefined) throw usageFailure('expected the directory of the entries')
   for (const { directory, env } of takeLaunches(terminal, entries)) {
-    await startHelper({ directory, terminal: { ...terminal, env: { ...terminal.env, ...env } } })
+    await startAgent({ directory, terminal: { ...terminal, env: { ...terminal.env, ...env } } })
   }
   return exitCodes.done
 }
 
 /** A failure is reported and not thrown, because the job has been submitted. */
-export async function startHelper({ terminal, directory }: AgentPlace): Promise<void> {
-  if (!helperMayRun(terminal)) return
+export async function startAgent({ terminal, directory }: AgentPlace): Promise<void> {
+  if (!agentMayRun(terminal)) return
   // The agent runs in another directory.
   const env = { ...terminal.env }
   for (const name of ['GRIDNODE_USER_KEY', 'GRIDNODE_TOKEN_FILE']) {

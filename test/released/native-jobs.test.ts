@@ -44,8 +44,8 @@ async function openOldHome(ctx: Context) {
   }
 }
 
-const pause = 'until [ -e go$PBS_JOBID ]; do sleep 0.2; done'
-const go = ['--', 'sh', '-c', 'touch $PBS_O_WORKDIR/go$PBS_JOBID']
+const pause = 'until [ -e go ]; do sleep 0.2; done; rm go'
+const go = ['--', 'touch', 'go']
 const runs = ({ tasks }: JobDetail): boolean => tasks.running === 1
 
 t(

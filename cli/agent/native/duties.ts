@@ -37,7 +37,9 @@ const missingMsMax = 60_000
 
 export function nativeDuties(context: Context): Duty[] {
   const records = openNativeRecords(context)
-  const jobs = (): string[] => [...new Set([...records.jobs.keys(), ...records.held.keys()])]
+  let lastRead: string[] = []
+  const jobs = (): string[] =>
+    (lastRead = [...new Set([...records.jobs.keys(), ...records.held.keys()])])
   const isNeeded = (): boolean => jobs().length > 0
   const advance = openHandOvers(context, records)
   const missingSince = new Map<string, number>()
@@ -87,7 +89,7 @@ export function nativeDuties(context: Context): Duty[] {
   const output: Duty = {
     name: 'output of native jobs',
     isNeeded: () => false,
-    jobs: () => jobs().slice(0, 1),
+    jobs: () => lastRead.slice(0, 1),
     async round({ signal }) {
       if (!isNeeded()) return Infinity
       await serveOutput(context, signal)

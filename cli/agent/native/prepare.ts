@@ -62,12 +62,11 @@ function openLane() {
   }
 }
 
-/** Packing streams into the upload, so it ends with the next request. */
 function withSignal(context: Context, signal: AbortSignal): Context {
   const client = context.client()
   const call = async (route: never, args?: object): Promise<unknown> => {
     signal.throwIfAborted()
     return (client.call as typeof call)(route, { ...args, signal })
   }
-  return { ...context, client: () => ({ ...client, call }) as SiteClient }
+  return { ...context, signal, client: () => ({ ...client, call }) as SiteClient }
 }

@@ -6,7 +6,7 @@ import { exitCodes, messageOf } from '../../base/failure.ts'
 import { openTable, type Table } from '../../base/state-table.ts'
 import { repeatOnChanges } from '../../results/job-changes.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
-import { startHelper } from '../../results/start-agent.ts'
+import { startAgent } from '../../results/start-agent.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { showPhase, type Agent, type Forwarded, type Tracked } from './forwarded.ts'
 import { openSlurm } from './slurm.ts'
@@ -53,7 +53,7 @@ export async function runAgent(context: Context): Promise<number> {
     if (rung !== bell || now >= scanMs) {
       for (const id of proxyIds(spool)) if (rung !== bell || !all.has(id)) wake(id)
       ;[bell, scanMs] = [rung, now + pauseMsMax]
-      if (submittedJobs(all).length > 0) attempt(() => startHelper(context))
+      if (submittedJobs(all).length > 0) await startAgent(context)
     }
     for (const one of all.values()) {
       busyMs = now

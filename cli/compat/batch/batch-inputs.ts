@@ -24,7 +24,7 @@ interface BatchInputs {
 
 /** @param directory the job's directory, with symbolic links resolved */
 export async function readBatchInputs(
-  { terminal }: Context,
+  { terminal, signal }: Context,
   { share, draft }: JobShare,
 
   {
@@ -37,7 +37,7 @@ export async function readBatchInputs(
     readonly archives: readonly ManifestFile[]
   },
 ): Promise<BatchInputs> {
-  const listing = await listShare(share, draft.selection, terminal)
+  const listing = await listShare(share, draft.selection, terminal, signal)
   const { manifest, chunks } = listing
   const isListed = sentPaths(manifest)
   const below = relative(share.root, directory)

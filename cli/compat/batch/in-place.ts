@@ -23,7 +23,7 @@ import type { Terminal } from '../../base/terminal.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { hasFinalNames, openRecords, type JobRecord } from '../../results/records.ts'
 import { afterJobsDelayMs } from '../../results/rescan.ts'
-import { beginCopyBack, helperMayRun } from '../../results/start-agent.ts'
+import { beginCopyBack, agentMayRun } from '../../results/start-agent.ts'
 import { asOwnerAt, warnOfCopy } from '../../submit/as-owner.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import type { JobInputs } from '../../submit/data/job-inputs.ts'
@@ -94,7 +94,7 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
     (options.dependencies && openRecords(context.terminal).open().some(hasFinalNames))
   const after = mayWait ? await request.findParents() : []
   const parents = await unfinishedParents(context, after, options.name ?? batch.fallbackName)
-  if (parents.all.length > 0 && !helperMayRun(context.terminal)) {
+  if (parents.all.length > 0 && !agentMayRun(context.terminal)) {
     const text = 'without the helper, a dependent job may not start until you next query your jobs'
     await printNote(context.terminal, `gridnode: ${text}`)
   }

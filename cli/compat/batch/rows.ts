@@ -27,7 +27,7 @@ import { copyBack, isCopiedBack } from '../../results/copy-back.ts'
 import { followsOpen, withOpen } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import { rescanDue } from '../../results/rescan.ts'
-import { helperMayRun } from '../../results/start-agent.ts'
+import { agentMayRun } from '../../results/start-agent.ts'
 import { streamFiles } from '../../results/stream-files.ts'
 import { readId, rowsOfIds, type NamedJob } from './job-ids.ts'
 
@@ -161,7 +161,7 @@ async function linesAfterCopyBack(
   { jobs, alone }: { readonly jobs: readonly string[] | undefined; readonly alone: boolean },
 ): Promise<readonly Line[]> {
   await copyBack(context, records, alone ? rows : await withOpen(context, records, rows))
-  if (!helperMayRun(context.terminal)) await rescanDue(context, records)
+  if (!agentMayRun(context.terminal)) await rescanDue(context, records)
   const lines = rows
     .flatMap((row) => linesOf(row, records.get(row.job)))
     // The delay is caused by the rescan and was not requested by the owner.

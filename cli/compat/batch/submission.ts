@@ -30,7 +30,7 @@ import { freshNonce, openUser } from '../../base/user-key.ts'
 import { earlyCopiesOf } from '../../results/early/follow-files.ts'
 import { openRecords, type JobRecord, type PendingRescan } from '../../results/records.ts'
 import { afterJobsDelayMs, listingOf, startDelayMs } from '../../results/rescan.ts'
-import { beginCopyBack, helperMayRun } from '../../results/start-agent.ts'
+import { beginCopyBack, agentMayRun } from '../../results/start-agent.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
@@ -271,7 +271,7 @@ async function prepareOnce(
   const begins = beginEpochMs(options.begin, now) ?? 0
   // A command that blocks on the job writes no further files, so no rescan is needed. The tree of
   // a job with data is fixed, because its signed sizes describe it.
-  const isLate = afterJobs.length > 0 || (!batch.waits && !data && helperMayRun(terminal))
+  const isLate = afterJobs.length > 0 || (!batch.waits && !data && agentMayRun(terminal))
   const delayMs = afterJobs.length > 0 ? afterJobsDelayMs : startDelayMs
   const draft = jobDocument({
     options,

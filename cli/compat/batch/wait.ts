@@ -3,7 +3,7 @@
 import type { Context } from '../../base/command.ts'
 import { openFollower } from '../../results/follow-streams.ts'
 import { openRecords } from '../../results/records.ts'
-import { helperMayRun } from '../../results/start-agent.ts'
+import { agentMayRun } from '../../results/start-agent.ts'
 import { findLines, hasEnded, type Line } from './rows.ts'
 
 const firstMs = 250
@@ -19,7 +19,7 @@ export async function waitForJob(
 ): Promise<number> {
   const { terminal } = context
   context.client().awaitJob()
-  const follower = helperMayRun(terminal) ? undefined : openFollower(context, openRecords(terminal))
+  const follower = agentMayRun(terminal) ? undefined : openFollower(context, openRecords(terminal))
   for (let pauseMs = firstMs; ; pauseMs = Math.min(lastMs, pauseMs * 1.5)) {
     const { lines, unknown } = await findLines(context, { ids: [id], state: 'all' })
     if (unknown.length > 0) return 1

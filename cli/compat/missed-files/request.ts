@@ -13,7 +13,7 @@ import { failure } from '../../base/failure.ts'
 import { earlyCopiesOf } from '../../results/early/follow-files.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
 import type { JobRecord } from '../../results/records.ts'
-import { helperMayRun } from '../../results/start-agent.ts'
+import { agentMayRun } from '../../results/start-agent.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
@@ -76,7 +76,7 @@ export function withCheck(
   // Otherwise, a task at the home sees the files that were not sent. A partial copy covers them.
   const home =
     !!policy && (isPartial || policy.homeAccess === 'sandbox' || !!context.client().remote)
-  const waits = helperMayRun(context.terminal)
+  const waits = agentMayRun(context.terminal)
   const fails = earlyCopiesOf(context.terminal).earlyNames === 'final'
   const request = checkVariable({ home, waits, required: isPartial && hasHome, fails })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []

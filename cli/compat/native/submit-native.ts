@@ -31,7 +31,7 @@ import { freshNonce, openUser, userName } from '../../base/user-key.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
 import { storeSchedulerLocation } from '../../jobs/native/scheduler-location.ts'
 import { diesAtLogout } from '../../results/agent/restarts.ts'
-import { helperMayRun, startHelper } from '../../results/start-agent.ts'
+import { agentMayRun, startAgent } from '../../results/start-agent.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withSiteNames } from '../../submit/site-names.ts'
@@ -307,7 +307,7 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
       const response = await register(context, job, record)
       accepted.repeated?.onRegistered(response, document)
     } finally {
-      await startHelper(context)
+      await startAgent(context)
     }
     return job
   } catch (error) {
@@ -338,7 +338,7 @@ function whyStays(context: Context, accepted: Accepted): string | undefined {
 }
 
 async function whyNoAgent({ terminal }: Context): Promise<string | undefined> {
-  if (!helperMayRun(terminal)) return 'GRIDNODE_BATCH_HELPER is off'
+  if (!agentMayRun(terminal)) return 'GRIDNODE_BATCH_HELPER is off'
   if (!(await diesAtLogout(terminal))) return undefined
   return "a logout would end your agent; run 'loginctl enable-linger', or ask for gridnode-agents.service"
 }

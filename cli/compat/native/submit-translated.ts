@@ -20,7 +20,7 @@ import { failure, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { captureRealCommand } from '../../base/real-command.ts'
 import { requestValue } from '../../jobs/job-home.ts'
-import { helperMayRun } from '../../results/start-agent.ts'
+import { agentMayRun } from '../../results/start-agent.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { readId, rowsOfIds } from '../batch/job-ids.ts'
@@ -160,7 +160,7 @@ async function submit(
   const { scheduler, name, submitted, needsStoredScript = false } = home.command
   const document = documentOf(context, request)
   const parents = await openParents(context, options)
-  const awaits = !!parents?.length && !!home.command.lacksDependencies && helperMayRun(terminal)
+  const awaits = !!parents?.length && !!home.command.lacksDependencies && agentMayRun(terminal)
   const conditions =
     parents && (awaits || parents.length === 0 ? [] : conditionArguments(scheduler, parents))
   const begins = beginEpochMs(options.begin, terminal.nowEpochMs()) ?? 0

@@ -50,6 +50,7 @@ export async function listShare(
   share: Share,
   selection: Selection,
   terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+  signal?: AbortSignal,
 ): Promise<Listing> {
   const layout = layoutOf(share)
   const covered = new Set(share.covered)
@@ -63,6 +64,7 @@ export async function listShare(
   const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
   await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
+    signal?.throwIfAborted()
     const name = nameOf(path)
     const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
     if (!hashed) return

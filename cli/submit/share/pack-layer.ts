@@ -142,6 +142,7 @@ async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promi
   const { spawn } = process.getBuiltinModule('node:child_process')
   const tar = spawn('tar', ['-c', '-b', '2048', '-f', '-', ...options, '--null', '-T', '-'], {
     cwd: dirname(layer.path),
+    signal: context.signal,
     env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },
   })
   const ended = Promise.all([once(tar, 'close') as Promise<[number | null]>, text(tar.stderr)])
@@ -154,6 +155,7 @@ async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promi
     if (!tar.stdout.readableEnded) tar.kill()
     line.clear()
   })
+  context.signal?.throwIfAborted()
   const [[code], errors] = await ended.catch((error: unknown) => {
     throw failure('bad_inputs', `cannot pack ${layer.path}: ${messageOf(error)}; install tar`)
   })

@@ -36,7 +36,7 @@ t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', asy
   ada.write('job.sh', script('echo "at $GRIDNODE_SITE" >ran; wc -c in.bin'))
   await ada.plain('head -c 300M /dev/urandom >in.bin')
   const job = await submit('job.sh')
-  await ada.until(job, ({ staging }) => staging)
+  await ada.until(job, ({ note }) => note.includes(centers.host.name))
   const age = await shown(job, 'AccrueTime')
   assert.match(await shown(job, 'Reason'), /^(Priority|Resources)$/)
   // Its twin shows when Slurm gets to a job that gridnode has never touched.
@@ -47,6 +47,8 @@ t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', asy
   assert.ok(Number(await shown(job, 'StartTime')) <= Number(await shown(twin, 'StartTime')))
   assert.equal([ada.read('ran'), await shown(job, 'AccrueTime')], ['at \n', age])
   await ada.until(job, ({ held }) => held === '0')
+  // The host never had the inputs, so it submitted nothing.
+  assert.equal(await centers.host.user('root').run('squeue -h -t all -A guests'), '')
   await reconfigure('/^bandwidth/d')
   await ada.plain('rm in.bin')
 })
