@@ -44,7 +44,7 @@ async function openOldHome(ctx: Context) {
   }
 }
 
-const pause = 'until [ -e go ]; do sleep 0.2; done; rm go'
+const pause = 'for n in $(seq 600); do [ -e go ] && break; sleep 1; done; rm go'
 const go = ['--', 'touch', 'go']
 const runs = ({ tasks }: JobDetail): boolean => tasks.running === 1
 
@@ -61,8 +61,8 @@ t(
     const waiting = await submit('waiting')
     const agent = (await eventually(before.agent))!
     process.kill(agent, 'SIGSTOP')
-    await before.gridnode('job', 'exec', returning, ...go)
-    process.kill(agent, 'SIGKILL')
+    const kill = () => process.kill(agent, 'SIGKILL')
+    await before.gridnode('job', 'exec', returning, ...go).finally(kill)
     await until(returning, (job) => !runs(job))
 
     await upgradeDaemons()
