@@ -97,7 +97,7 @@ export type Outcome =
   | { readonly kind: 'done'; readonly tasks?: Ranges }
   /** Of `compare`: this file has changed. */
   | { readonly kind: 'stale'; readonly path: string }
-  /** Of `prepare`: no site is worth a snapshot now. The owner is told a reason that may last. */
+  /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. */
   | { readonly kind: 'waits'; readonly reason?: string | undefined }
   /** The job cannot run at another site. All of the action's commands have ended. */
   | { readonly kind: 'stays'; readonly reason: string }

@@ -1,4 +1,4 @@
-// Upgrades both sites and the user's commands from release 0.5.0 while native jobs are under way.
+// Upgrades both sites and the user's commands from release 0.5.0 while native jobs are in progress.
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -22,7 +22,11 @@ export async function figures(_: Context, program: string): Promise<Figure[]> {
   const measured: Figure[] = []
   for (const host of hosts) {
     const ctx = benchContext()
-    measured.push(await measure(ctx, host).finally(() => ctx.end()))
+    try {
+      measured.push(await measure(ctx, host))
+    } finally {
+      await ctx.end()
+    }
   }
   process.env['GRIDNODE_TEST_PROGRAM'] = current
   return measured

@@ -41,7 +41,7 @@ function progressOf(job: Job): number {
   return 2 * rangesSize(job.native!.away) - unfinishedAway(job)
 }
 
-/** A task that starts or finishes elsewhere makes room for the next, so it ends the pause. */
+/** A task that starts or finishes elsewhere frees capacity for the next, so it ends the pause. */
 function roundsOf(job: Job): CopyRounds {
   const { copyRounds } = job.native!
   const hasProgress = progressOf(job) > (copyRounds?.progress ?? Infinity)
