@@ -140,6 +140,8 @@ export const nativeTargets: readonly Target[] = [
     seeds: () => [
       '{"copy":{"defaulted":["memory"],"job":"x"},"withdraw":"stale"}',
       '{"leave":{"at_gate":1,"tasks":"1-3"},"stalled":"4,6"}',
+      '{"copy":{"tasks_max":4},"leave":{"at_gate":1,"fence":2,"tasks":"7"}}',
+      '{"unheld":"1-3","waits":"no site bids","withdraw":"unheld"}',
     ],
     check(input) {
       const value = decode(input, { bytesMax: 100_000 })
