@@ -20,6 +20,7 @@ import { printNote } from '../../submit/notes.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import { destinationOf } from '../../submit/share/share.ts'
+import { readElf } from '../../submit/software/elf.ts'
 import { mayBeChecked, snapshotOf, usesTracer } from './request.ts'
 
 interface Stored extends Pick<SentJob, 'record' | 'sent'> {
@@ -37,11 +38,12 @@ const jobsMax = 5_000
 const tasksMax = 2_000
 const warningsMax = 5
 const levelsMax = 3
+const programsMax = 256
 
 /** Returns undefined if the job is not checked. */
 export function checkOfSubmission(
   context: Context,
-  { sent, options, data, snapshot: { manifest } }: PreparedJob,
+  { sent, options, data, snapshot: tree }: PreparedJob,
 ): RequestedCheck | undefined {
   const { terminal } = context
   // A task's files do not last until the check.
@@ -49,8 +51,10 @@ export function checkOfSubmission(
     return undefined
   const { planned, policy, epochMs, hasScript, hasInputs, seenAt } = sent
   const { share, draft } = planned
+  const { manifest } = tree
   const hasLocalFiles = hasScript || manifest.files.length > 0
-  const needsNone = draft.isListedOnly || usesTracer(draft.scan)
+  const needsNone =
+    draft.isListedOnly || usesTracer(draft.scan) || checksLeaks(tree, draft.software.programs)
   if (!hasLocalFiles || needsNone || !mayBeChecked(context, policy, options)) return undefined
   const snapshot = snapshotOf(context, planned, epochMs)
   // With `--in`, the user has chosen what a listing of the job's directory shows.
@@ -75,6 +79,20 @@ export function checkOfSubmission(
       }
     },
   }
+}
+
+/** A leak checker fails under the recorder, and no agent would run the task again without it. */
+function checksLeaks(
+  { manifest, chunks }: PreparedJob['snapshot'],
+  named: readonly string[],
+): boolean {
+  const sent = manifest.files.flatMap(({ executable, chunks: [first] }) => {
+    const location = executable && first ? chunks.get(first) : undefined
+    return location?.kind === 'file' ? location.path : []
+  })
+  return [...named, ...sent]
+    .slice(0, programsMax)
+    .some((path) => readElf(path)?.needed.some((name) => /^lib(hwa|a|l)san\./.test(name)))
 }
 
 /** Prints what the finished tasks of a job have lacked. Other jobs have no entry. */

@@ -162,3 +162,11 @@ t('[MISS-8] submit, wait and fetch name a file that a task has replaced by a def
   assert.equal([read(here, 'second/rate'), /warning/.test(shared.err)], ['0.3', false])
   assert.equal(submit('--sites=remote', '--wait', 'quiet.sh').err, '')
 })
+
+t('[MISS-8] a program with a leak checker still works with submit', () => {
+  const here = newPlace({ 'job.sh': '#!/bin/sh\n./checked\n', 'main.c': 'int main() {}\n' })
+  assert.equal(attempt(here, ['cc', '-fsanitize=leak', '-o', 'checked', 'main.c']).code, 0)
+  const words = ['submit', '-q', '--sites=remote', '--in=checked', '--wait', 'job.sh']
+  const { code, err } = attempt(here, [program, ...words])
+  assert.equal([code, err], [0, ''])
+})
