@@ -113,11 +113,7 @@ function proceed(
       return afterRelease(withResponse(record, outcome), action.tasks, isDone, now)
     case 'throttle': {
       // A scheduler that refuses this would not let the owner hold the tasks either.
-      if (
-        outcome.kind === 'stays' &&
-        !record.claim!.tasks.length &&
-        record.compared !== undefined
-      ) {
+      if (outcome.kind === 'stays') {
         return giveUp({ ...record, claim: undefined, compared: undefined }, outcome, now)
       }
       if (!isDone) return { record: postponeRepair(record, now) }

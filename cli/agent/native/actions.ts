@@ -151,8 +151,8 @@ async function refresh(acting: Acting): Promise<void> {
   acting.listed = await nativeJobs(acting.context)
 }
 
-function schedulerOf({ context, listed }: Acting) {
-  return openOwnerScheduler(context, listed.scheduler)
+function schedulerOf({ context, listed, job }: Acting) {
+  return openOwnerScheduler(context, listed.scheduler, job)
 }
 
 async function placeholderOf(acting: Acting): Promise<Placeholder> {

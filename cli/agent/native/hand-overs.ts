@@ -103,7 +103,7 @@ async function follow(tracked: Tracked, round: Round): Promise<void> {
     for (let step = advance(tracked, undefined, round); step.action;) {
       const { action } = step
       const outcome = await perform(acting, action).catch((error: unknown): Outcome => {
-        const failed = outcomeOf(action, error)
+        const failed = outcomeOf(action, step.record, error)
         if (failed.kind === 'failed' && !(stop.signal.aborted && action.kind === 'prepare')) {
           hasFailed = true
           round.failed(subject, error)
@@ -144,7 +144,10 @@ function advance(tracked: Tracked, outcome: Outcome | undefined, round: Round): 
   return step
 }
 
-function outcomeOf({ kind }: Action, error: unknown): Outcome {
+function outcomeOf({ kind }: Action, { claim, compared }: HandOver, error: unknown): Outcome {
+  // A limit that has been lowered must be restored, so the owner must see that this fails.
+  if (kind === 'throttle' && (claim?.tasks.length || compared === undefined))
+    return { kind: 'failed' }
   const isLasting = error instanceof CommandFailure && !passingCodes.includes(error.code)
   return isLasting && judgingActions.includes(kind)
     ? { kind: 'stays', reason: asDetail(error.message) }

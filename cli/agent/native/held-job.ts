@@ -62,7 +62,15 @@ export function heldJob(
     },
     async release(tasks) {
       // A deferred task is `blocked` after a release by hand. Any change resets a task's age in Slurm.
-      const claimed = (await statesOf(tasks))('held', 'blocked')
+      const inState = await statesOf(tasks)
+      const claimed = inState('held', 'blocked')
+      // A task may have started just before its hold. LSF has then suspended it, and other schedulers
+      // would hold it after a requeue. They may refuse this if the hold never arrived.
+      const started = inState('running', 'suspended')
+      const unresumed = started.length > 0 ? await control('release', started) : undefined
+      if (unresumed !== undefined && (await statesOf(started))('suspended').length > 0) {
+        throw new Error(`job ${id} is suspended, and cannot be resumed: ${unresumed}`)
+      }
       if (claimed.length === 0) return
       const stillDeferred = await dialect.defer?.(shell, targetOf(claimed), false, signal)
       const error = (await control('release', claimed)) ?? stillDeferred

@@ -75,10 +75,10 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
 }
 
 function withoutBids(others: Sites, mayChange: boolean): Verdict {
-  const isPassing = ({ verdict, reason = '' }: Sites[number]): boolean =>
-    verdict === 'silent' || passingReasons.includes(reason)
-  if (others.length === 0 || others.some(isPassing)) return { kind: 'waits' }
-  const reason = `no other site can run it${siteDetails(others)}`
+  const responses = others.filter(({ verdict }) => verdict !== 'silent')
+  const isPassing = ({ reason = '' }: Sites[number]): boolean => passingReasons.includes(reason)
+  if (responses.length === 0 || responses.some(isPassing)) return { kind: 'waits' }
+  const reason = `no other site can run it${siteDetails(responses)}`
   const lacksSoftware = others.every(
     (one) => one.verdict === 'unfit' && one.reason === 'requirements',
   )

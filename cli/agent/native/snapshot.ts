@@ -5,6 +5,7 @@
 
 import { resolve } from 'node:path'
 import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
+import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { withWatchedNames } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -23,6 +24,7 @@ import {
   type Snapshot,
   type TravelPlan,
 } from '../../compat/native/native-records.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
 import { openOutdated } from '../../results/misses/outdated-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
@@ -71,10 +73,12 @@ export async function planJob(job: PlannedJob): Promise<JobShare> {
 /** @throws CommandFailure if the job can no longer run at another site */
 export async function compareSnapshot(job: PlannedJob, snapshot: Snapshot): Promise<Comparison> {
   const { context, work } = job
+  const total = rangesSize(job.plan.batch.options.array?.tasks ?? [])
   const ageMs = context.terminal.nowEpochMs() - snapshot.record.submittedEpochMs
   return compareFiles(snapshot.files, await planJob(job), {
     ...surroundingsOf(job),
     isChecked: snapshot.record.snapshot !== undefined && work.copies.isChecked,
+    hasStarted: work.isSent || work.running > 0 || rangesSize(taskRanges(work.here)) < total,
     isFixed: work.isSent || (work.array && ageMs < recentMsMax),
   })
 }

@@ -95,8 +95,16 @@ function checksLeaks(
     .some((path) => readElf(path)?.needed.some((name) => /^lib(hwa|a|l)san\./.test(name)))
 }
 
-/** Prints what the finished tasks of a job have lacked. Other jobs have no entry. */
+/** Prints what the finished tasks of a job have lacked. Its failure does not fail the command. */
 export async function warnOfMisses(context: Context, job: string, tasks?: string): Promise<void> {
+  await printMisses(context, job, tasks).catch((error: unknown) =>
+    context.terminal.err.write(
+      `warning: cannot check for missed files: ${printable(messageOf(error))}\n`,
+    ),
+  )
+}
+
+async function printMisses(context: Context, job: string, tasks?: string): Promise<void> {
   const { terminal } = context
   if (!existsSync(join(stateDirectory(terminal), tableName))) return
   const stored = openTable<Stored>(context, tableName).get(job)

@@ -15,6 +15,8 @@ export interface FileVersions {
   readonly versions: ReadonlyMap<string, string>
   /** The names of the files whose reading the host records. */
   readonly watched: readonly string[]
+  /** Those of them that are watched only because the tasks of an array may replace such files. */
+  readonly results?: readonly string[]
   /** Other tasks of the user may write to the job's directories. */
   readonly hasSiblings: boolean
 }
@@ -30,6 +32,8 @@ interface Circumstances extends Surroundings {
   readonly isChecked: boolean
   /** Other tasks of the array have left with these files. New ones may be their results. */
   readonly isFixed: boolean
+  /** A task of the array has started, at any site. */
+  readonly hasStarted?: boolean
 }
 
 export type Comparison =
@@ -53,17 +57,22 @@ export function fileVersionsOf(
     .map(([path]) => path)
   const hasSiblings = around.hasSiblings || recent.some((path) => around.isOutput(path))
   // An array's inputs are fixed once a task has left, and its tasks may replace earlier results.
-  const results = around.isArray ? likelyResults(planned, around) : []
-  const changing = [...namedPaths(planned).appended, ...recent, ...results]
-  const names = new Set(changing.flatMap((path) => watchedNameOf(basename(path)) ?? []))
-  const watched = hasSiblings ? [...names].slice(0, watchedMax) : []
-  return { versions: versionsOf(planned), watched, hasSiblings }
+  const namesOf = (paths: readonly string[]): string[] => [
+    ...new Set(paths.flatMap((path) => watchedNameOf(basename(path)) ?? [])),
+  ]
+  const changing = namesOf([...namedPaths(planned).appended, ...recent])
+  const results = namesOf(around.isArray ? likelyResults(planned, around) : []).filter(
+    (name) => !changing.includes(name),
+  )
+  const watched = hasSiblings ? [...changing, ...results].slice(0, watchedMax) : []
+  return { versions: versionsOf(planned), watched, results, hasSiblings }
 }
 
 function likelyResults({ draft }: JobShare, around: Surroundings): string[] {
   const paths = [...draft.selection.files.keys()].filter((path) => !bytecode.test(path))
+  const written = new Set(draft.scan.writes.map(({ path }) => path))
   return [
-    ...paths.filter((path) => around.isOutput(path)),
+    ...paths.filter((path) => around.isOutput(path) || written.has(path)),
     ...paths.filter((path) => /\d/.test(basename(path))),
   ]
 }
@@ -71,7 +80,7 @@ function likelyResults({ draft }: JobShare, around: Surroundings): string[] {
 export function compareFiles(
   before: FileVersions,
   planned: JobShare,
-  { isChecked, isFixed, ...around }: Circumstances,
+  { isChecked, isFixed, hasStarted, ...around }: Circumstances,
 ): Comparison {
   const [old, current] = [before.versions, versionsOf(planned)]
   const paths = [...new Set([...old.keys(), ...(isFixed ? [] : current.keys())])].filter(
@@ -80,10 +89,18 @@ export function compareFiles(
   const outputs = new Set(paths.filter((path) => around.isOutput(path)))
   const hasSiblings = before.hasSiblings || around.hasSiblings || outputs.size > 0
   const named = namedPaths(planned)
+  const results = new Set(around.isArray ? likelyResults(planned, around) : [])
   const isTolerated = (path: string): boolean => {
     const [was, is] = [old.get(path), current.get(path)]
-    if (named.certain.has(path) || is?.startsWith('layer')) return false
-    const isWatched = before.watched.includes(watchedNameOf(basename(path)) ?? '')
+    if (is?.startsWith('layer')) return false
+    const name = watchedNameOf(basename(path)) ?? ''
+    const isWatched = before.watched.includes(name)
+    // The script of an array names the files of all its tasks, and the record shows which one a task
+    // reads. It does not show a test for a file's existence, so a removal always counts.
+    if (named.certain.has(path) || (was !== undefined && before.results?.includes(name))) {
+      const isReplaced = [was, is].every((one) => one?.startsWith('file'))
+      return isReplaced && results.has(path) && isWatched && isChecked && hasStarted === true
+    }
     // An input such as `mesh.e1` can be named like an output.
     if (outputs.has(path)) return was === undefined || isWatched
     if (!isChecked || !hasSiblings) return false

@@ -26,8 +26,8 @@ const defaultsOfCommands = /^(SQUEUE|SACCT|SCANCEL|SCONTROL)_/
 const commandMsMax = 60_000
 const lockWaitMs = 10_000
 
-export async function openOwnerScheduler(context: Context, kind: string) {
-  const terminal = { ...context.terminal, env: schedulerEnvironment(context) }
+export async function openOwnerScheduler(context: Context, kind: string, job?: string) {
+  const terminal = { ...context.terminal, env: schedulerEnvironment(context, job) }
   const { nativeDialectOf, observeJobs, shellWith } =
     await import('../../../node/scheduler/native/observe.ts')
   const dialect = nativeDialectOf(kind)
@@ -66,10 +66,10 @@ export async function executeCommands(context: Context): Promise<void> {
   if (!release) return
   try {
     const { scheduler: kind, work } = await nativeJobs(context)
-    const due = work.filter(({ commands }) => commands.length > 0)
-    if (due.length === 0) return
-    const scheduler = await openOwnerScheduler(withStoredScheduler(context), kind)
-    for (const job of due) await executeAll(context, scheduler, job)
+    for (const one of work.filter(({ commands }) => commands.length > 0)) {
+      const scheduler = await openOwnerScheduler(withStoredScheduler(context), kind, one.job)
+      await executeAll(context, scheduler, one)
+    }
   } finally {
     release()
   }

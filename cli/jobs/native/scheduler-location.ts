@@ -26,10 +26,10 @@ export function withStoredScheduler(context: Context): Context {
   return Object.assign({ usesStoredScheduler: true }, context)
 }
 
-/** Returns the environment for the scheduler's commands. */
-export function schedulerEnvironment(context: Context): Terminal['env'] {
+/** Returns the environment for the scheduler's commands: that of the job's submission, or of the latest. */
+export function schedulerEnvironment(context: Context, job?: string): Terminal['env'] {
   const { env } = context.terminal
-  const stored = 'usesStoredScheduler' in context && storedLocation(context)
+  const stored = 'usesStoredScheduler' in context && storedLocation(context, job)
   if (!stored) return env
   // This process's variables may locate another cluster, where the same IDs mean other jobs.
   const others = Object.entries(env).filter(([name]) => !locating.test(name))
@@ -38,11 +38,13 @@ export function schedulerEnvironment(context: Context): Terminal['env'] {
   return { ...Object.fromEntries(others), ...stored, PATH }
 }
 
-function storedLocation(context: Context): Location | undefined {
+function storedLocation(context: Context, own: string | undefined): Location | undefined {
+  const jobs = openTable<{ readonly plan?: Place }>(context, 'native')
+  const submission = own === undefined ? undefined : jobs.get(own)?.plan
+  if (submission) return locationOf(submission)
   const stored = locations(context).get('last')
   if (stored) return stored
   // Version 0.5.0 has stored the environment only with a job that may leave.
-  const jobs = openTable<{ readonly plan?: Place }>(context, 'native')
   for (const job of jobs.keys().slice(0, plansReadMax)) {
     const plan = jobs.get(job)?.plan
     if (!plan) continue

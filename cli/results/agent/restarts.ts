@@ -45,6 +45,7 @@ export const renewEntryMs = 20_000
 const serviceDirectory = '/var/lib/gridnode-agents'
 const serviceSilenceMsMax = 2 * minuteMs
 const [postponedMs, failingMsMax] = [10 * minuteMs, 30 * dayMs]
+const healthySeconds = 3_600
 const commandMsMax = 5_000
 const launchName = 'launch.json'
 /** What selects the user's identity, state and settings, and the route to a remote site. */
@@ -68,6 +69,8 @@ export async function requestRestarts(place: AgentPlace): Promise<void> {
   if (!existsSync(path) || readFileSync(path, 'utf8') !== launch) {
     replaceThrough({ path, part: join(entry, uniqueSuffix()) }, launch)
   }
+  // The file's time shows how long the agent has been failing.
+  if (process.uptime() > healthySeconds) setTime(path, terminal.nowEpochMs())
   setTime(entry, terminal.nowEpochMs())
   if (!isFirst) return
   await startUserUnit(dirname(entries)).catch((error: unknown) => {

@@ -27,9 +27,12 @@ export interface NativeWork {
   readonly expectedEpochMs?: number
   /** [NATIVE-13] */
   readonly fence?: number
-  /** With these values, an agent of version 0.5.0 lets tasks leave only for their copies. */
-  readonly waiting: ''
-  readonly queuedAway: ''
+  /**
+   * The first two are empty, and the last has all sites, so that an agent of version 0.5.0 lets tasks
+   * leave only for their copies. A daemon of that version lists its unplaced tasks in `waiting`.
+   */
+  readonly waiting: string
+  readonly queuedAway: string
   readonly uncertainSites: readonly string[]
   readonly copies: NativeCopies
   /** A task has left, so the job's inputs can no longer be replaced. */

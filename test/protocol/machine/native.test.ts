@@ -232,6 +232,18 @@ t('[NATIVE-6] a task returns once if it may succeed at its home', () => {
   assert.equal(task(0).state, 'failed')
 })
 
+t('[NATIVE-6] a task that its owner ends with a signal does not run again', () => {
+  const { world, host, ask, leave, task, endAway } = scene({}, {})
+  leave('0')
+  const status = { kind: 'running', startedEpochMs: world.nowMs } as const
+  const tasks = [{ tranche: task(0).tranche, task: 0, status }]
+  pair.dispatch(world, host, { kind: 'tasksObserved', tasks })
+  pair.pass(world, 1_000)
+  assert.equal(ask('signal', { signal: 'TERM' }), 'done')
+  endAway(0, { how: 'exited', exitCode: 143 })
+  assert.equal(task(0).state, 'failed')
+})
+
 t('[NATIVE-6] an array avoids a host only if most of its tasks fail there', () => {
   for (const codes of [
     [0, 1],

@@ -49,7 +49,7 @@ export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Fail
   if (!native || reason === 'walltime' || reason === 'restarts_exhausted') return false
   const why = `it failed at ${task.host}: ${detail}`
   if (reason !== 'exit_code') returnTask(turn, task, why)
-  else if (!hasFailedEarly(task)) return false
+  else if (!hasFailedEarly(task) || wasSignalled(turn, task)) return false
   else {
     keepTask(turn, task, why)
     const job = turn.view.get('jobs', task.job)!
@@ -60,6 +60,14 @@ export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Fail
 
 function hasFailedEarly({ report, checkpoint }: HomeTask): boolean {
   return !checkpoint && !!report && report.ended_ms - report.started_ms <= earlyMsMax
+}
+
+/** The signal would have ended the task at its home too. */
+function wasSignalled({ view }: Turn, { job, tranche }: HomeTask): boolean {
+  const { heard = [] } = view.get('jobOrders', job) ?? {}
+  return heard.some(
+    ({ verb, told }) => verb === 'signal' && told.some((one) => one.tranche === tranche),
+  )
 }
 
 /** Some tasks of an array fail wherever they run, and should not keep the others from a host. */

@@ -10,7 +10,7 @@ import { shareBench } from '../../submit/share/share-bench.ts'
 
 const t = suite('changes to the files of a queued job')
 
-const script = '#!/bin/sh\nsolve input later *.dat >>table\n'
+const script = '#!/bin/sh\nsolve input later *.dat part7 >>table; date >stamp\n'
 const policy: SharePolicy = {
   site: 'a.example' as SharePolicy['site'],
   homeAccess: 'view',
@@ -20,6 +20,7 @@ const policy: SharePolicy = {
   exportedSoftware: [],
 }
 const usual = { hasSiblings: true, isChecked: true, isFixed: false }
+const started = { isArray: true, isFixed: true, hasStarted: true }
 
 for (const [change, circumstances, expected] of [
   ['echo >>input', {}, 'stale'],
@@ -34,6 +35,14 @@ for (const [change, circumstances, expected] of [
   ['touch new', { hasSiblings: false }, 'stale'],
   ['touch new', { isChecked: false, isFixed: true }, 'usable'],
   ['echo >>table', {}, 'usable'],
+  ['echo >part7', {}, 'stale'],
+  ['echo >part7; echo >stamp', started, 'usable'],
+  ['echo >part7', { isArray: true }, 'stale'],
+  ['rm out1', started, 'stale'],
+  ['echo >out1', started, 'usable'],
+  ['echo >old.out', { ...started, isChecked: false }, 'stale'],
+  ['echo >part7', { ...started, isChecked: false }, 'stale'],
+  ['echo >>input', started, 'stale'],
   ['echo >>old.out', {}, 'stale'],
   ['touch slurm-2.out', { isChecked: false }, 'usable'],
 ] as const) {
@@ -41,7 +50,7 @@ for (const [change, circumstances, expected] of [
     const { cwd, env } = (await shareBench(ctx, {})).rig
     const shell = (text: string) => execFileSync('sh', ['-ec', text], { cwd })
     shell(
-      'touch -d @1 INCAR table old.out; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link',
+      'touch -d @1 INCAR table old.out part7 stamp out1; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link',
     )
     const context = { terminal: { cwd, env, nowEpochMs: () => 0 } } as unknown as Context
     const job = {
