@@ -38,7 +38,10 @@ t('[MISS-2] [MISS-4] a task that lacked a file runs again at its home, and no ot
 
   const good = await submit('good', `module load python/3.11; ls; ${python('import json')}`)
   const fails = await submit('fails', `${python('import json')}; exit 3`)
-  assert.equal([await stays(good), await stays(fails)], [undefined, undefined])
+  assert.equal(
+    [await stays(good), await stays(fails)],
+    [undefined, 'it failed at slurm.example: exit code 3'],
+  )
   const cases = [
     ['repo/sub', `os.system(${computed('git log --format=%s')})`, '~/repo/.git', 'first'],
     ['lists', `print(len(glob.glob(${computed('../samples/*')})))`, '~/samples', '2'],

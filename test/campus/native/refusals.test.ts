@@ -1,5 +1,4 @@
-// Tests that jobs end as under plain Slurm while the only other site refuses to start them, and while
-// their home forbids users to modify them.
+// Tests that jobs end as under plain Slurm while the only other site refuses to start them.
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'
@@ -12,16 +11,6 @@ let campus: Campus
 let ada: NativeUser
 const t = suite('campus: refusals')
 
-const submitFilter = `function slurm_job_submit() return slurm.SUCCESS end
-function slurm_job_modify(change, job, partitions, uid)
-  local isHold = change.begin_time == 0 and change.dependency == nil
-  local isRefused = job.name == "fixed" or (job.name == "holdable" and not isHold)
-  if uid == 0 or not isRefused then return slurm.SUCCESS end
-  slurm.log_user("jobs cannot be modified")
-  return slurm.ERROR
-end
-`
-
 t.before(async (ctx) => {
   // Slurm delays a requeued job until its credential has expired.
   const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
@@ -30,7 +19,7 @@ t.before(async (ctx) => {
     set: { 'staging.jobs': '"/home/ada/jobs/spool"' },
     prepare: (site) => site.user('root').run('chmod 711 ~ada; install -d -o gridnode ~ada/jobs'),
   }
-  const slurm = { slurm: { configuration, submitFilter } }
+  const slurm = { slurm: { configuration } }
   campus = await openCampus(ctx, { sites: { slurm, embedded }, set: inPlace })
   ada = nativeUser(campus, 'slurm', 'slurm')
   await ada.plain('mkdir results')
@@ -44,13 +33,9 @@ exit $2
 `
 
 /** Submits a single job, an array and their dependents to a full cluster, and returns the first two. */
-async function submitAll(
-  directory: string,
-  submit: (args: string) => Promise<string>,
-  text = script,
-) {
+async function submitAll(directory: string, submit: (args: string) => Promise<string>) {
   await ada.enter(directory)
-  ada.write('job.sh', text)
+  ada.write('job.sh', script)
   await fill(campus.site('slurm'))
   const [single, array] = [await submit('job.sh single 3'), await submit('-a 1-3 job.sh task 0')]
   await submit(`-d afternotok:${single} job.sh notok 0`)
@@ -84,25 +69,6 @@ t('[TRANCHE-10] jobs keep their place in the scheduler, and run there', async ()
   assert.equal(await exitOf(single), 'FAILED 3:0')
   assert.equal((await ada.until(array, hasEnded)).state, 'done')
 })
-
-for (const name of ['fixed', 'holdable']) {
-  t(`[NATIVE-4] jobs that their owner may not modify stay, with the reason: ${name}`, async () => {
-    const submit = (args: string) => ada.run(`sbatch --parsable -J ${name} ${args}`)
-    // The host accepts a job that names no path in the home directory.
-    const portable = script.replace('hostname >~/results/host\n', '')
-    const { single, array } = await submitAll(name, submit, portable)
-    for (const job of [single, array]) await ada.until(job, ({ native }) => native?.staysBecause)
-    const { out, err } = await ada.attempt(`gridnode status ${single}`)
-    assert.match(
-      out.replaceAll(/\s+/g, ' '),
-      /does not let its owner modify it: .*cannot be modified/,
-    )
-    assert.equal(err, '')
-    await free(campus.site('slurm'))
-    await requireOneRunEach()
-    assert.equal(await exitOf(single), 'FAILED 3:0')
-  })
-}
 
 t('[TRANCHE-10] jobs of a home that runs them in copies run there', async () => {
   const site = campus.site('slurm')

@@ -1,0 +1,51 @@
+// Tests that jobs run at a home whose submit filter forbids users to modify them.
+
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus } from '../campus.ts'
+import { fill, free } from '../placement/full-clusters.ts'
+import { inPlace, nativeUser } from './native-site.ts'
+
+let campus: Campus
+const t = suite('campus: submit filters')
+
+const submitFilter = `function slurm_job_submit() return slurm.SUCCESS end
+function slurm_job_modify(change, job, partitions, uid)
+  local isHold = change.begin_time == 0 and change.dependency == nil
+  local isRefused = job.name == "fixed" or (job.name == "holdable" and not isHold)
+  if uid == 0 or not isRefused then return slurm.SUCCESS end
+  slurm.log_user("jobs cannot be modified")
+  return slurm.ERROR
+end
+`
+
+t.before(async (ctx) => {
+  const sites = { slurm: { slurm: { submitFilter } }, embedded: {} }
+  campus = await openCampus(ctx, { sites, set: inPlace })
+})
+
+for (const name of ['fixed', 'holdable']) {
+  t(`[NATIVE-4] jobs that their owner may not modify stay, with the reason: ${name}`, async () => {
+    const ada = nativeUser(campus, 'slurm', 'slurm')
+    await ada.enter(name)
+    ada.write(
+      'job.sh',
+      '#!/bin/sh\n#SBATCH -t 2 --mem 100\necho "$1$SLURM_ARRAY_TASK_ID $GRIDNODE_SITE" >>log\n',
+    )
+    await fill(campus.site('slurm'))
+    const submit = (words: string) => ada.run(`sbatch --parsable -J ${name} ${words}`)
+    const jobs = [
+      await submit('job.sh single'),
+      await submit('-a 1-2 job.sh task'),
+      await submit('-a 3-5%2 job.sh task'),
+    ]
+    await submit(`-d afterok:${jobs.join(':')} job.sh last`)
+    for (const job of jobs) {
+      const { native } = await ada.until(job, (one) => one.native?.staysBecause)
+      assert.match(native!.staysBecause!, /does not let its owner modify it: .*cannot be modified/)
+    }
+    await free(campus.site('slurm'))
+    await eventually(async () => (await ada.plain('squeue -h --me')) === '')
+    assert.equal(await ada.plain('sort log | xargs'), 'last single task1 task2 task3 task4 task5')
+    assert.equal((await ada.attempt(`gridnode status ${jobs[0]}`)).err, '')
+  })
+}
