@@ -65,7 +65,7 @@ t('[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow'
   await ada.plain(own)
   assert.equal((await ada.until(array, hasEnded)).sites, ['embedded.example'])
   assert.equal(ada.read(`first.o${first}`), `embedded.example ${first}\n`)
-  assert.equal((await ada.attempt(`echo 'exit 7' | qsub -sync y ${options}`)).code, 7)
+  assert.equal((await ada.attempt(`echo 'exit 7' | qsub -sync y -r n ${options}`)).code, 7)
   await bob.run('qdel -u bob')
   await eventually(async () => (await ada.plain('qstat')) === '')
   assert.equal(ada.read('c'), 'one\none\n')
