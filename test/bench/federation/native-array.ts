@@ -48,11 +48,11 @@ async function measure(ctx: Context, host: Host): Promise<Figure> {
       await eventually(isOver, { what: `job ${id} has left the queue`, timeoutSeconds: 3_600 })
     })
     assert.equal(await ada.plain('cat slurm-*.out | sort -u | wc -l'), String(count))
-    return count / duration
+    return (60 * count) / duration
   }
   const peer = await rate('plain', plainTasks, ada.plain)
   await fill(campus.site('slurm'))
   const ours = await rate('grid', tasks, ada.run)
   const name = `${tasks} empty tasks from a full Slurm to ${host}`
-  return rateFigure(name, 'sbatch on the idle home', 'tasks/s', [{ ours, peer }])
+  return rateFigure(name, 'sbatch on the idle home', 'tasks/min', [{ ours, peer }])
 }
