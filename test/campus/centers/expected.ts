@@ -27,8 +27,8 @@ sweep-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere sta
 sweep-fopen      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 work-list        claims    stayed    claims    claims    claims    claims    stayed    stayed
 resubmit         stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-driver           submits   stayed    submits   submits   submits   submits   stayed    stayed
-failure          elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+driver           submits   stayed    submits   returned  submits   returned  stayed    stayed
+failure          elsewhere stayed    elsewhere returned  elsewhere returned  stayed    stayed
 script-directory elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 conda            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 own-lammps       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
@@ -43,7 +43,7 @@ default-module   stayed    stayed    stayed    stayed    stayed    stayed    sta
 collection       stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
 node-scratch     stayed    stayed    stayed    stayed    -         -         stayed    stayed
 bc               system    stayed    system    system    -         -         stayed    stayed
-system-library   system    stayed    system    system    -         -         stayed    stayed
+system-library   system    stayed    system    returned  -         -         stayed    stayed
 locale           locale    stayed    locale    locale    elsewhere elsewhere stayed    stayed
 time-zone        zone      stayed    zone      zone      zone      zone      stayed    stayed
 `
