@@ -41,7 +41,9 @@ for (const name of ['fixed', 'holdable']) {
     await submit(`-d afterok:${jobs.join(':')} job.sh last`)
     for (const job of jobs) {
       const { native } = await ada.until(job, (one) => one.native?.staysBecause)
-      assert.match(native!.staysBecause!, /does not let its owner modify it: .*cannot be modified/)
+      // Slurm drops the filter's message for the tasks of an array.
+      const cause = job === jobs[0] ? '.*cannot be modified' : ''
+      assert.match(native!.staysBecause!, new RegExp(`does not let its owner modify it: ${cause}`))
     }
     await free(campus.site('slurm'))
     await eventually(async () => (await ada.plain('squeue -h --me')) === '')
