@@ -10,7 +10,7 @@ import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { hasOpenJobs } from '../base/state-directory.ts'
-import { agentLines, type AgentStatus, type WithAgent } from '../jobs/agent-text.ts'
+import type { AgentStatus, WithAgent } from '../jobs/agent-text.ts'
 import { defaultUser } from '../jobs/default-user.ts'
 import { detailsHint, listText } from '../jobs/list-text.ts'
 
@@ -147,9 +147,7 @@ async function runStatus(context: Context): Promise<number> {
         older +
         (await assignmentsText(context, jobs)) +
         (await allowanceWarnings(context, jobs)) +
-        agentLines(agent)
-          .map((line) => `${line}\n`)
-          .join(''),
+        (await agentText(agent)),
     )
   } else {
     await terminal.out.write(
@@ -177,6 +175,12 @@ async function withAgent<Job extends { readonly job: string }>(
   if (!problem) return { jobs }
   const { agent, affected } = problem
   return { agent, jobs: jobs.map((one) => (affected.has(one.job) ? { ...one, agent } : one)) }
+}
+
+async function agentText(agent: AgentStatus | undefined): Promise<string> {
+  if (!agent) return ''
+  const { agentLines } = await import('../jobs/agent-text.ts')
+  return `${agentLines(agent).join('\n')}\n`
 }
 
 /** An older daemon does not have this route. */
