@@ -2,7 +2,6 @@
 
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
-import { unshape } from '../../../protocol/base/shape.ts'
 import { formatBytes, formatDuration } from '../../../protocol/base/units.ts'
 import { arrivesLate } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { largeBytesMin } from '../../../protocol/rules/market/locality/staged.ts'
@@ -11,6 +10,7 @@ import { openUser } from '../../base/user-key.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
+import { requestQuote } from '../../submit/plan-selection.ts'
 import { preflight } from '../../submit/preflight.ts'
 import { sendLayers } from '../../submit/share/send-layers.ts'
 import { asSubmitted, planJob, type PlannedJob } from './snapshot.ts'
@@ -48,17 +48,16 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
     ...(!batch.hasNoDirectory && { seenAt: planned.share.root, roots }),
   })
   const { document } = await preflight(context, draft, options)
-  const body = {
-    job: unshape({ ...document, environment: [], tasks: work.ready }),
-    wishes: unshape(constraintsOf(options, terminal.nowEpochMs()) ?? {}),
-  }
-  const client = context.client()
-  const quote = await client.call('POST /v1/quotes', { body }).catch((error: unknown) => {
+  const quote = await requestQuote(context, {
+    document: { ...document, environment: [], tasks: work.ready },
+    constraints: constraintsOf(options, terminal.nowEpochMs()) ?? {},
+    times: '',
+  }).catch((error: unknown) => {
     if (!hasCode(error, 'busy')) throw error
   })
   // A burst of jobs exceeds the limit on quotes, and a small snapshot costs no more than a quote.
   if (!quote) return newBytes < largeBytesMin ? { kind: 'useful', newBytes } : { kind: 'waits' }
-  const { site: home } = await client.call('GET /v1/info')
+  const { site: home } = await context.client().call('GET /v1/info')
   const others = quote.sites.filter(({ site }) => site !== home)
   const bids = others.filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
   if (bids.length === 0) {
@@ -90,10 +89,4 @@ function withoutBids(others: Sites, mayChange: boolean): Verdict {
 export function siteDetails(sites: Sites): string {
   const details = sites.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
   return details.length === 0 ? '' : ` (${details.join('; ')})`
-}
-
-export function freeSlots({ sites }: QuoteResponse): number {
-  return sites
-    .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
-    .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
 }

@@ -7,7 +7,6 @@ import { readSettings } from '../../../node/overflow/settings.ts'
 import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { clip } from '../../../protocol/base/clip.ts'
-import { unshape } from '../../../protocol/base/shape.ts'
 import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import {
@@ -26,11 +25,12 @@ import { openRecords } from '../../results/records.ts'
 import { beginCopyBack } from '../../results/start-agent.ts'
 import { signedConstraints } from '../../submit/constraints.ts'
 import { attempt } from '../../submit/local-paths.ts'
+import { requestQuote } from '../../submit/plan-selection.ts'
 import { limitsFromSlurm } from '../../submit/resource-limits.ts'
 import { scriptText } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withheldLines } from '../../submit/variables.ts'
-import { freeSlots, siteDetails } from '../native/quote.ts'
+import { siteDetails } from '../native/quote.ts'
 import { defaultedLimits, requireNoWarning } from '../native/snapshot.ts'
 import { store, waitedMs, type Agent, type Return, type Tracked } from './forwarded.ts'
 import {
@@ -198,16 +198,20 @@ function portableScript(job: SlurmJob, launch: Launch, site: JobOptions) {
 
 /** [FORWARD-4] Returns undefined as soon as a site has a free slot. */
 async function awaitSlot(
-  { client, terminal }: Context,
+  context: Context,
   { document, constraints }: PreparedBatch,
 ): Promise<Return | undefined> {
-  const job = unshape({ ...document, script: '', args: [], environment: [] })
-  const body = { job, wishes: unshape(constraints ?? {}) }
+  const { client, terminal } = context
+  const job = {
+    document: { ...document, script: '', args: [], environment: [] },
+    constraints: constraints ?? {},
+    times: '',
+  }
   let silentMs = 0
   let quote: QuoteResponse | undefined
   for (const startEpochMs = terminal.nowEpochMs(); ; await terminal.sleep(retryMs)) {
     try {
-      quote = await client().call('POST /v1/quotes', { body })
+      quote = await requestQuote(context, job)
     } catch (error) {
       if (!hasCode(error, 'busy')) throw error
     }
@@ -225,6 +229,12 @@ async function awaitSlot(
       return { why: `no other site can start it now${list}`, isTemporary: true }
     }
   }
+}
+
+function freeSlots({ sites }: QuoteResponse): number {
+  return sites
+    .filter(({ verdict, reason }) => verdict === 'bid' && reason === undefined)
+    .reduce((sum, { slots = 0, tasksMax = Infinity }) => sum + Math.min(slots, tasksMax), 0)
 }
 
 function isResponsive({ verdict, reason }: QuoteResponse['sites'][number]): boolean {
