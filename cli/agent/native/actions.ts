@@ -45,6 +45,18 @@ export interface Acting extends Shared {
 const holdsLock = 'holds'
 const done: Outcome = { kind: 'done' }
 
+const indexes = new WeakMap<NativeJobs, { open: Set<string>; work: Map<string, NativeWork> }>()
+
+/** If the scheduler hides jobs from the daemon, a listing has all of a user's, and each is observed. */
+export function indexOf(listed: NativeJobs) {
+  const index = indexes.get(listed) ?? {
+    open: new Set(listed.open),
+    work: new Map(listed.work.map((one) => [one.job, one])),
+  }
+  indexes.set(listed, index)
+  return index
+}
+
 /** Most rounds need little of this, so files are read on demand. */
 export function observe(
   { context, records }: Shared,
@@ -67,8 +79,8 @@ export function observe(
     )
   }
   return {
-    isOpen: listed.open.includes(job),
-    work: listed.work.find((one) => one.job === job),
+    isOpen: indexOf(listed).open.has(job),
+    work: indexOf(listed).work.get(job),
     get plan() {
       return plan === null ? (plan = readPlan()) : plan
     },
@@ -83,7 +95,7 @@ export function nameOf({
   job,
   listed,
 }: Pick<Acting, 'records' | 'job' | 'listed'>): JobName {
-  const known = records.held.get(job) ?? listed.work.find((one) => one.job === job)
+  const known = records.held.get(job) ?? indexOf(listed).work.get(job)
   const { id, array, taskIndices } = known!
   return { id, array, taskIndices }
 }
@@ -160,7 +172,7 @@ async function placeholderOf(acting: Acting): Promise<Placeholder> {
 }
 
 function workOf({ job, listed }: Acting): NativeWork {
-  return listed.work.find((one) => one.job === job)!
+  return indexOf(listed).work.get(job)!
 }
 
 function plannedJob(acting: Acting): PlannedJob {

@@ -12,7 +12,7 @@ import { CommandFailure } from '../../base/failure.ts'
 import type { NativeRecords } from '../../compat/native/native-records.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
 import type { Round } from '../duty.ts'
-import { nameOf, observe, perform, type Acting, type Shared } from './actions.ts'
+import { indexOf, nameOf, observe, perform, type Acting, type Shared } from './actions.ts'
 import { openPreparer } from './prepare.ts'
 
 interface Tracked {
@@ -53,9 +53,10 @@ export function openHandOvers(context: Context, records: NativeRecords) {
   const shared: Shared = { context, records, prepare: openPreparer() }
   const all = new Map<string, Tracked>()
   return (round: Round, { known, listed, epochMs }: Listing): number => {
-    const open = new Set(listed.open)
+    const { open, work } = indexOf(listed)
     const ended = known.filter((job) => !open.has(job))
-    const jobs = new Set([...listed.work.map(({ job }) => job), ...records.held.keys(), ...ended])
+    const held = new Set(records.held.keys())
+    const jobs = new Set([...work.keys(), ...held, ...ended])
     for (const [job, { acting }] of all) {
       if (acting) jobs.add(job)
       else if (!jobs.has(job)) all.delete(job)
@@ -74,7 +75,7 @@ export function openHandOvers(context: Context, records: NativeRecords) {
         continue
       }
       const { record, action, ...step } = handOver(
-        { ...tracked.record, claim: records.held.get(job) },
+        { ...tracked.record, claim: held.has(job) ? records.held.get(job) : undefined },
         observe(shared, job, listed),
         context.terminal.nowEpochMs(),
       )
