@@ -17,6 +17,8 @@ import { openPreparer } from './prepare.ts'
 
 interface Tracked {
   record: HandOver
+  /** The job's ID in the scheduler, which the daemon lists only until the job ends. */
+  id?: number | undefined
   /** Set while its actions run. */
   acting?: Acting | undefined
   /** When its last action ended. A listing from before may not show the effect. */
@@ -66,6 +68,7 @@ export function openHandOvers(context: Context, records: NativeRecords) {
     for (const job of jobs) {
       const tracked = all.get(job) ?? { record: {} }
       all.set(job, tracked)
+      tracked.id ??= (work.get(job) ?? (held.has(job) ? records.held.get(job) : undefined))?.id
       if (!open.has(job) && !tracked.acting && closing >= closingMax) continue
       // This applies once, because the clock may have been set back.
       const { actedEpochMs = 0 } = tracked
@@ -98,7 +101,7 @@ async function follow(tracked: Tracked, round: Round): Promise<void> {
   const { job, stop } = acting
   const abort = (): void => stop.abort()
   round.signal.addEventListener('abort', abort)
-  const subject = `job ${job}`
+  const subject = `job ${tracked.id ?? job}`
   let hasFailed = false
   try {
     for (let step = advance(tracked, undefined, round); step.action;) {
@@ -140,8 +143,7 @@ function advance(tracked: Tracked, outcome: Outcome | undefined, round: Round): 
   } else if (record.claim !== stored) records.held.put(job, { ...nameOf(acting), ...record.claim })
   tracked.record = record
   const text = action && logText(action)
-  if (text)
-    round.note(`job ${seen.work?.id ?? stored?.id ?? job} (${stateOf(record, seen)}): ${text}`)
+  if (text) round.note(`job ${tracked.id ?? job} (${stateOf(record, seen)}): ${text}`)
   return step
 }
 
