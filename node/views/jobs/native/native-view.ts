@@ -23,6 +23,7 @@ import {
   mayRunAgain,
   unfinishedAway,
 } from '../../../../protocol/machine/home/native/native-tasks.ts'
+import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
@@ -70,15 +71,21 @@ function whyNoCopies(view: View, job: Job): string | undefined {
   if (waitsBecause !== undefined) return waitsBecause
   const refusal = job.refusedBy?.findLast(({ barredMs }) => barredMs !== undefined)
   if (refusal) return `${refusal.site} could not run it: ${refusal.words}`
-  const others = [...view.entries('offers')].flatMap(([site, { offer }]) =>
-    site === home ? [] : offer,
-  )
-  const gated = others.filter(({ copies }) => copies === 1)
-  if (others.length === 0 || gated.some((offer) => leavesTimeForGate(view, job, offer)))
-    return undefined
-  return gated.length > 0
-    ? 'its time limit, and a minute for the hand-over, exceed the limits of the other sites'
-    : 'no other site accepts copies of waiting jobs'
+  const { whole, sites_max: sitesMax, policy } = documentNow(view, job.id)!
+  if (whole || sitesMax) return 'it limits its number of sites, so it gets no copies'
+  if (policy === 'cheapest' && !job.native!.price?.taskCap) {
+    return 'its policy is cheapest, and it costs nothing here'
+  }
+  let reason: string | undefined
+  for (const [site, { offer }] of view.entries('offers')) {
+    if (site === home) continue
+    if (offer.copies !== 1) reason ??= 'no other site accepts copies of waiting jobs'
+    else if (leavesTimeForGate(view, job, offer)) return undefined
+    else
+      reason =
+        'its time limit, and a minute for the hand-over, exceed the limits of the other sites'
+  }
+  return reason
 }
 
 /** Returns what a job waits for that only its owner's agent can provide, or ''. */

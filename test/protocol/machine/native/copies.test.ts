@@ -191,6 +191,21 @@ t('[NATIVE-4] no task leaves for a free slot, also with an agent of version 0.5.
   assert.equal([s.live(), s.work().away, s.task().isNative], [[], '', true])
 })
 
+t('[NATIVE-12] a job whose options exclude copies shows that as its reason to stay', () => {
+  assert.match(scene({ policy: 'cheapest' }).stays()!, 'cheapest')
+  assert.equal(scene().stays(), undefined)
+  const s = scene()
+  s.update(
+    { copy: {} },
+    {
+      signed: jobWith({ policy: 'soonest', place: 'remote' }),
+      alter: { change: { sites_max: 1 } },
+    },
+  )
+  assert.equal(s.live(), [])
+  assert.match(s.stays()!, 'number of sites')
+})
+
 t('[NATIVE-12] the window of an array holds its last tasks, and grows as they start', () => {
   const s = scene({ tasks: '1-100', array: 1 }, { gates: 'all' })
   const waiting = () => s.live().filter(({ copy }) => copy && !copy.isGranted)
