@@ -6,7 +6,7 @@ import { scenarios } from './scenarios.ts'
 
 const [name = '', options = ''] = process.argv.slice(2)
 const measures: Measure[] = [
-  ...scenarios[name]!.run(JSON.parse(options) as RunOptions),
+  ...(await scenarios[name]!.run(JSON.parse(options) as RunOptions)),
   { name: 'CPU time of the run', unit: 's', value: Math.round(cpuSeconds()) },
 ]
 console.log(JSON.stringify(measures))

@@ -8,7 +8,7 @@ import { readWorkloads } from '../swf/replay.ts'
 import { mean, quantile } from '../swf/results.ts'
 import type { TraceJob } from '../swf/workload.ts'
 import { goal, type Measure } from './measure.ts'
-import { replayModel, replayProduction, type MixedLoad, type Replay } from './native-replay.ts'
+import { replayModel, type MixedLoad, type Replay } from './native-replay.ts'
 import { hourMs, minuteMs, type NewSites, type RunOptions } from './new-sites.ts'
 import { ampleCredit, fewerMessages, peakSeconds, tracePaths } from './traces.ts'
 
@@ -31,7 +31,9 @@ export const nativeRuns = Object.entries(windows).flatMap(([name, window]) =>
   (['last', 'in order'] as const).flatMap((guests) =>
     [true, false].map((isAmple) => ({
       name: `native-${name}-${guests.replace(' ', '-')}${isAmple ? '' : '-limit'}`,
-      run(options: RunOptions): Measure[] {
+      async run(options: RunOptions): Promise<Measure[]> {
+        // The other scenarios also run against commits that have no hand-over.
+        const { replayProduction } = await import('./native-production.ts')
         const load = loadOf(window, guests, options)
         const set = { ...fewerMessages, ...(isAmple && ampleCredit) }
         return measuresOf(load, replayProduction(load, options, set))

@@ -14,7 +14,7 @@ export interface Scenario extends Omit<RunOptions, 'seed'> {
   readonly unit: string
   /** The number of seeds over which its results are averaged. Default: 1. */
   readonly seeds?: number
-  readonly run: (options: RunOptions) => readonly Measure[]
+  readonly run: (options: RunOptions) => readonly Measure[] | Promise<readonly Measure[]>
 }
 
 const backlog = { size: 10_000, unit: 'jobs', cpuSecondsMax: 120 }
