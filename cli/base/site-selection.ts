@@ -52,7 +52,7 @@ export async function selectSite(
   if (isTokenChosen && (env['GRIDNODE_TOKEN'] || env['GRIDNODE_TOKEN_FILE'])) {
     const { tokenSite } = await import('./remote/site-files.ts')
     const { remote, credentials, id } = await tokenSite(terminal)
-    // Tokens may see different jobs, so each needs its own helper to copy results back.
+    // Tokens may see different jobs, so each needs its own agent to copy results back.
     directory = join(tokensDirectory(terminal), `${remote.site}-${id}`)
     return { directory, terminal: { ...terminal, credentials }, isLocal: false, remote }
   }

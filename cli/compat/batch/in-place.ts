@@ -95,7 +95,7 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
   const after = mayWait ? await request.findParents() : []
   const parents = await unfinishedParents(context, after, options.name ?? batch.fallbackName)
   if (parents.all.length > 0 && !agentMayRun(context.terminal)) {
-    const text = 'without the helper, a dependent job may not start until you next query your jobs'
+    const text = 'without your agent, a dependent job may not start until you next query your jobs'
     await printNote(context.terminal, `gridnode: ${text}`)
   }
   const inCopy = async (): Promise<Accepted> => {
@@ -236,7 +236,7 @@ async function draftAtHome(
       submittedEpochMs: now,
       inPlace: 'always',
       brought: [],
-      // An open record keeps the helper running, which lets the job start.
+      // An open record keeps the agent running, which lets the job start.
       whole: afterJobs.length === 0,
     }
     records.put(record, record.whole ? undefined : { files: [], directories: [] })

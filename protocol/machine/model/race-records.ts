@@ -48,7 +48,7 @@ export interface Race {
 /** Marks the tranche of a copy until its task has started. */
 export interface CopyMark {
   readonly user: string
-  /** The size of the inputs that its host had to fetch. */
+  /** The size of the inputs that its host had to fetch. Version 0.5.0 reads it after a downgrade. */
   readonly bytes: number
   /** The estimated time to fetch them. Absent up to version 0.5.0. */
   readonly seconds?: number
