@@ -216,7 +216,7 @@ async function poll(
     const args = { offset: at }
     return requestFromTask(
       context,
-      { ...home, job: home.detail.native?.idAtHosts ?? home.job },
+      { ...home, job: (home.detail.native ?? home.detail.proxy)?.idAtHosts ?? home.job },
       {
         verb: 'exec',
         params: { exec: request },

@@ -59,7 +59,7 @@ export async function openSession(
 ): Promise<Session> {
   const exec = { ...start, input: '', before: sessionVersion, end: 0 }
   // The host verifies the request, and knows a job that has left a scheduler by another id.
-  const job = home.detail?.native?.idAtHosts ?? home.job
+  const job = (home.detail?.native ?? home.detail?.proxy)?.idAtHosts ?? home.job
   const { note, via } = await signForHome(context, {
     site: home.site,
     job,

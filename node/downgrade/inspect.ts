@@ -35,7 +35,7 @@ async function* inspectJob({ store }: Site, job: Job): AsyncIterable<Found> {
   const document = { ...signed, ...(await find(store, 'jobOrders', id))?.changed }
   const features: string[] = []
   if (job.proxy) features.push(`forwarded for Slurm job ${job.proxy.id}`)
-  if (job.native) features.push(`job ${job.native.id} of the scheduler`)
+  else if (job.native) features.push(`job ${job.native.id} of the scheduler`)
   if (document.as_owner) features.push('runs in place')
   if (job.total > 1 && isSerialArray(signed)) features.push('its tasks pass on their files')
   for (const parent of signed.inherits === 1 ? (document.after ?? []) : []) {

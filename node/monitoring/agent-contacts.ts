@@ -53,8 +53,9 @@ export function checkAgents({
   }
 }
 
-function needOfAgent({ native, state }: Job): string | undefined {
-  if (!native || state.kind === 'ended') return undefined
+function needOfAgent({ native, proxy, state }: Job): string | undefined {
+  // The overflow service restarts the agents of forwarded jobs.
+  if (!native || proxy || state.kind === 'ended') return undefined
   const mayLeave = native.ready.length > 0 && native.staysBecause === undefined
   return mayLeave || native.away.length > 0 || native.commands.length > 0 ? 'needed' : undefined
 }

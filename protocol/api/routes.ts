@@ -318,7 +318,7 @@ export interface Routes {
     body: { job: Document }
     response: { readonly args?: readonly string[]; readonly firstTaskNumber?: number }
   }
-  'GET /v1/native-jobs': { query: { user?: string }; response: NativeJobs }
+  'GET /v1/native-jobs': { query: { user?: string; forwarded?: 0 | 1 }; response: NativeJobs }
   'GET /v1/native-jobs/task': { query: { id: number }; response: NativeTask }
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }

@@ -18,7 +18,7 @@ import {
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { storeOutput } from '../../home/native/output-relay.ts'
 import { viewerOf, type Caller } from '../../http/caller.ts'
-import { count, json, query, required, stringParam } from '../../http/params.ts'
+import { booleanParam, count, json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, viewOf } from '../../loop/tables.ts'
@@ -38,6 +38,7 @@ import { endpoint, isTrusted, ofJob, readerOf, strictReaderOf } from './endpoint
 const access = { socket: 'user', browser: 'none', remote: 'user' } as const
 /** Only a user on the home's own machines can submit to its scheduler. */
 const localAccess = { ...access, remote: 'local' } as const
+const noOverflow = refused('conflict', 'only a site with Slurm forwards jobs')
 
 export const nativeJobEndpoints = [
   /** [NATIVE-1] */
@@ -46,9 +47,10 @@ export const nativeJobEndpoints = [
     localAccess,
     json(nativeRegistrationShape, 2 * jobNoteBytesMax),
     async (node, registration, caller) => {
-      const { job, id, stays, translated } = registration
+      const { job, id, stays, translated, proxy } = registration
       const { task_indices: taskIndices, first_task_number: firstTaskNumber } = registration
-      if (!node.nativeWatch.isAvailable || !node.self.accounts?.inPlace) {
+      if (proxy && !traitsOf(node.info().scheduler).hasOverflow) return noOverflow
+      if (!proxy && !(node.nativeWatch.isAvailable && node.self.accounts?.inPlace)) {
         return refused('conflict', 'this site does not run jobs in place; see accounts.in_place')
       }
       const native = {
@@ -60,21 +62,22 @@ export const nativeJobEndpoints = [
       }
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
       const numbers = { number: id, ...(firstTaskNumber !== undefined && { firstTaskNumber }) }
-      const response = await submit(parts, { job }, { native, ...numbers })
+      const forwarded = proxy && {
+        proxy: { id, partition: proxy.partition, defaulted: [], hasHome: proxy.has_home === 1 },
+      }
+      const response = await submit(parts, { job }, { native, ...forwarded, ...numbers })
       node.nativeWatch.pollSoon()
       return response
     },
   ),
 
-  /** [FORWARD-2] */
+  /** An agent of version 0.5.0 submits a job after its proxy has started. */
   endpoint(
     'POST /v1/forwarded-jobs',
     localAccess,
     json(proxySubmissionShape, 2 * jobNoteBytesMax),
     async (node, { id, partition, defaulted, ...notes }, caller) => {
-      if (!traitsOf(node.info().scheduler).hasOverflow) {
-        return refused('conflict', 'only a site with Slurm forwards jobs')
-      }
+      if (!traitsOf(node.info().scheduler).hasOverflow) return noOverflow
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
       const response = await submit(parts, notes, {
         proxy: { id, partition, defaulted },
@@ -99,14 +102,15 @@ export const nativeJobEndpoints = [
   endpoint(
     'GET /v1/native-jobs',
     access,
-    query({ user: stringParam }),
-    async (node, { user = '' }, caller) => {
+    query({ user: stringParam, forwarded: booleanParam }),
+    async (node, { user = '', forwarded }, caller) => {
       return ok({
         scheduler: node.info().scheduler,
         ...nativeJobsOf(
           beginTurn(node.self, viewOf(node.tables), clock.now()),
           user,
           ownedBy(node, caller),
+          forwarded,
         ),
       })
     },

@@ -79,8 +79,8 @@ const historyGapMsMax = 60_000
 const missingMsMax = 60_000
 const unseenMsMax = 30 * 86_400_000
 
-const ifOpen = ({ native, state }: Job): string | undefined =>
-  native && state.kind !== 'ended' ? 'open' : undefined
+const ifOpen = ({ native, proxy, state }: Job): string | undefined =>
+  native && !proxy && state.kind !== 'ended' ? 'open' : undefined
 
 export function watchNative({ loop, logger, scheduler }: WatchParts): NativeWatch {
   const stopping = new AbortController()

@@ -13,8 +13,10 @@ import { clock } from '../../system/clock.ts'
 const jobsPerCall = 5_000
 
 /** Results that wait for their copy-back must not be merged into those of a second run. */
-const ifForwarded = ({ proxy, state, copyBack }: Job): string | undefined =>
-  proxy && proxy.returnedBecause === undefined && (state.kind === 'open' || !copyBack?.complete)
+const ifForwarded = ({ proxy, native, state, copyBack }: Job): string | undefined =>
+  proxy &&
+  proxy.returnedBecause === undefined &&
+  (state.kind === 'open' || (native?.away.length !== 0 && !copyBack?.complete))
     ? 'open'
     : undefined
 
@@ -35,7 +37,10 @@ export async function pollProxies(
 ): Promise<void> {
   const groups = Map.groupBy(forwardedJobs(loop), (_, at) => Math.floor(at / jobsPerCall))
   for (const jobs of groups.values()) {
-    const proxies = jobs.map(({ proxy }) => proxy!)
+    const proxies = jobs.map(({ proxy, native }) => ({
+      ...proxy!,
+      isAtHome: native?.away.length === 0,
+    }))
     for (const [at, seen] of (await observeProxies(shell, proxies, signal)).entries()) {
       if (seen !== 'home' && (seen !== 'ended' || jobs[at]!.state.kind !== 'open')) continue
       const row = { tasks: '', state: seen === 'home' ? 'running' : 'cancelled' } as const

@@ -7,6 +7,8 @@ import type { NativeShell } from './native-dialect.ts'
 interface Proxy {
   readonly id: number
   readonly partition: string
+  /** The job had not left before the query, so it may be pending in any partition. */
+  readonly isAtHome?: boolean
 }
 
 /** `home`: the job has left the proxy partition. `hidden`: Slurm may have it, but does not list it. */
@@ -35,9 +37,11 @@ export async function observeProxies(
 export function proxyStates(text: string, proxies: readonly Proxy[]): ProxyState[] {
   const lines = text.split('\n').map((line) => line.split('|'))
   const rows = new Map(lines.map((fields) => [Number(fields[0]), fields]))
-  return proxies.map(({ id, partition }) => {
+  return proxies.map(({ id, partition, isAtHome }) => {
     const [, state, partitions = ''] = rows.get(id) ?? []
     if (state === undefined) return 'hidden'
+    if (isAtHome && state === 'CANCELLED') return 'ended'
+    if (isAtHome && !/^(RUNNING|COMPLETED|FAILED|TIMEOUT)$/.test(state)) return 'waiting'
     if (!partitions.split(',').includes(partition)) return 'home'
     // A job that is being requeued is completing too.
     if (state === 'COMPLETING') return 'waiting'

@@ -55,7 +55,10 @@ export function copyBackWarnings(
 /** Returns no lines unless the job was submitted to the home's scheduler. */
 export function nativeLines({ native, proxy, tasks, endedEpochMs }: JobSummary): string[] {
   if (proxy) {
-    const { id, returnedBecause: why } = proxy
+    const { id, returnedBecause: why, isAtHome, waitsBecause } = proxy
+    const reason = why ?? waitsBecause
+    if (isAtHome)
+      return [`Slurm job ${id} has not been forwarded${reason === undefined ? '' : `: ${reason}`}`]
     return [`forwarded for Slurm job ${id}${why === undefined ? '' : `, and returned: ${why}`}`]
   }
   if (!native) return []

@@ -28,9 +28,13 @@ export const proxyJob = named(
   object(
     {
       id: string("The job's ID in Slurm."),
+      isAtHome: flag("The job has not left Slurm's queue for another site."),
+      idAtHosts: optional(string('The job id that it has at other sites.')),
+      waitsBecause: optional(string('Why no other site has queued it, if that is known.')),
       returnedBecause: optional(
-        string('Why Slurm runs the job itself. Its results are then discarded.'),
+        string('Why the job is left to Slurm. Any results are then discarded.'),
       ),
+      isTemporary: flag('After this return, the Slurm job may be forwarded again.'),
     },
     "Present if the job was forwarded from the home's Slurm queue.",
   ),

@@ -88,7 +88,8 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: retired })
   }
   // [NATIVE-1] A job that the scheduler already has must at least be accounted for.
-  const full = !event.native && queueRefusal(turn, document, rangesSize(signed.tasks))
+  const isAccepted = event.native && !event.proxy
+  const full = !isAccepted && queueRefusal(turn, document, rangesSize(signed.tasks))
   if (full) {
     return answer(turn, request, { kind: 'refused', code: full.reason, detail: full.detail })
   }
@@ -101,7 +102,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   }
   const constrained = { ...document, ...event.alter?.change }
   const excess = whyOutsideTerm(turn, constrained) ?? overAllowance(turn, constrained)
-  if (excess !== undefined && !event.native) {
+  if (excess !== undefined && !isAccepted) {
     return answer(turn, request, { kind: 'refused', code: 'over_allowance', detail: excess })
   }
   // Nothing below can fail.

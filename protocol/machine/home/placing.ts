@@ -12,6 +12,7 @@ import { enforceDeadlines } from './deadlines.ts'
 import { requestOwnResults } from './inherited-inputs.ts'
 import { whyNoPlan } from './job-plan.ts'
 import { forgetIdleRaces, reviewNativeCopies } from './native/copies.ts'
+import { endUnforwarded } from './native/proxy-end.ts'
 import { returnUnplaced } from './native/return-home.ts'
 import { wakeJob } from './queue/classes.ts'
 import {
@@ -28,6 +29,7 @@ import { updateWaiting, wakeChildren } from './waiting.ts'
 
 export function placeMarked(turn: Turn): void {
   for (const id of turn.toPlace) {
+    endUnforwarded(turn, id)
     reviewNativeCopies(turn, id)
     reviewRaces(turn, id)
     watchRental(turn, id)

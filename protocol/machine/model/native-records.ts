@@ -63,11 +63,15 @@ export interface NativeJob {
   }
 }
 
-/** [FORWARD-2] The Slurm job whose proxy waits for a forwarded job. */
+/** [FORWARD-2] The Slurm job of a forwarded job. Unless version 0.5.0 has sent it, that is native too. */
 export interface ProxyJob {
   readonly id: number
   readonly partition: string
   readonly defaulted: DefaultedLimits
-  /** [FORWARD-5] Set if Slurm is to run the job instead. */
+  /** It also waits in a partition of compute nodes. */
+  readonly hasHome?: boolean
+  /** [FORWARD-5] Set if the job is left to Slurm. */
   readonly returnedBecause?: string
+  /** It may be forwarded again, as a new job. */
+  readonly isTemporary?: true
 }

@@ -18,7 +18,10 @@ import {
   snapshotOf,
   tasksAtGate,
 } from '../../../../protocol/machine/home/native/copies.ts'
-import { sitesForCopies } from '../../../../protocol/machine/home/native/copy-rounds.ts'
+import {
+  hasUngatedSlot,
+  sitesForCopies,
+} from '../../../../protocol/machine/home/native/copy-rounds.ts'
 import {
   mayRunAgain,
   unfinishedAway,
@@ -36,7 +39,7 @@ const slotJobsMax = 8
 /** The time to hold a task and to confirm that. */
 const holdMs = 10_000
 
-type Call = Required<Pick<NativeCopies, 'isDue' | 'hasSlot'>>
+type Call = Required<Pick<NativeCopies, 'isDue' | 'hasSlot'>> & { readonly atGate?: string }
 type View = Turn['view']
 
 const userIfOpen = ({ native, state, user }: Job): string | undefined =>
@@ -45,8 +48,18 @@ const userIfOpen = ({ native, state, user }: Job): string | undefined =>
 export function nativeSummary(view: View, job: Job): Pick<JobSummary, 'native' | 'proxy'> {
   const { native, proxy } = job
   if (proxy) {
-    const { id, returnedBecause } = proxy
-    return { proxy: { id: String(id), ...(returnedBecause !== undefined && { returnedBecause }) } }
+    const { id, returnedBecause, isTemporary } = proxy
+    const waitsBecause = native && whyNoCopies(view, job)
+    return {
+      proxy: {
+        id: String(id),
+        ...(native?.away.length === 0 && { isAtHome: true }),
+        ...(native?.idAtHosts && { idAtHosts: native.idAtHosts }),
+        ...(waitsBecause !== undefined && { waitsBecause }),
+        ...(returnedBecause !== undefined && { returnedBecause }),
+        ...(isTemporary && { isTemporary }),
+      },
+    }
   }
   if (!native) return {}
   const { id, scheduler, away, idAtHosts, isTranslated, taskIndices } = native
@@ -72,8 +85,9 @@ function whyNoCopies(view: View, job: Job): string | undefined {
   const refusal = job.refusedBy?.findLast(({ barredMs }) => barredMs !== undefined)
   if (refusal) return `${refusal.site} could not run it: ${refusal.words}`
   const { whole, sites_max: sitesMax, policy } = documentNow(view, job.id)!
-  if (whole || sitesMax) return 'it limits its number of sites, so it gets no copies'
-  if (policy === 'cheapest' && !job.native!.price?.taskCap) {
+  if (!job.proxy && (whole || sitesMax))
+    return 'it limits its number of sites, so it gets no copies'
+  if (!job.proxy && policy === 'cheapest' && !job.native!.price?.taskCap) {
     return 'its policy is cheapest, and it costs nothing here'
   }
   let reason: string | undefined
@@ -99,15 +113,17 @@ export function nativeNote({ native, user, state }: Job): string {
     : `the scheduler hides the job from the daemon, so its state is updated by ${advice}`
 }
 
+/** Forwarded jobs are listed separately, because only the agent on the proxy machine can move them. */
 export function nativeJobsOf(
   turn: Turn,
   user: string,
   isOwn: (job: JobId) => boolean,
+  areForwarded = false,
 ): Omit<NativeJobs, 'scheduler'> {
   const jobs = turn.view
     .having('jobs', userIfOpen, user)
     .map(([, job]) => job)
-    .filter(({ id }) => isOwn(id))
+    .filter(({ id, proxy }) => (proxy !== undefined) === areForwarded && isOwn(id))
     .toSorted((a, b) => a.submittedEpochMs - b.submittedEpochMs)
   const ready = new Set(jobs.filter(mayLeave).slice(0, readyJobsMax))
   const work = jobs.filter((job) => {
@@ -121,14 +137,23 @@ export function nativeJobsOf(
     )
   })
   const sites = [...turn.view.entries('offers')].map(([site]) => site)
-  const left = { queue: copiedJobsMax, slot: slotJobsMax }
+  const left = { queue: copiedJobsMax, slot: slotJobsMax, ungated: 1 }
   const callFor = (job: Job): Call => {
+    const mayQuote = ready.has(job) && left.queue > 0
+    // One at a time, because the offer does not show the slots that the others are taking.
+    if (ready.has(job) && left.ungated > 0 && hasUngatedSlot(turn, job)) {
+      if (job.native!.waitsBecause === undefined) left.ungated--
+      return { isDue: true, hasSlot: true, ...(snapshotOf(job) && { atGate: '0' }) }
+    }
     const called = ready.has(job) && left.queue + left.slot > 0 ? sitesForCopies(turn, job) : []
     const hasSlot = called.some((one) => one.hasSlot)
     const mayQueue = left.queue > 0 && (called.length > 0 || nativeRaces(job).length > 0)
     if (mayQueue) left.queue--
     else if (hasSlot) left.slot--
-    return { isDue: hasSlot || (mayQueue && called.length > 0), hasSlot }
+    // [FORWARD-4] If no offer fits a forwarded job, only a quote can tell its owner why.
+    const needsQuote = areForwarded && mayQuote && called.length === 0 && !job.native!.snapshots
+    if (needsQuote && job.native!.waitsBecause === undefined) left.queue--
+    return { isDue: hasSlot || needsQuote || (mayQueue && called.length > 0), hasSlot }
   }
   return {
     hasFences: true,
@@ -147,10 +172,11 @@ function copiesOf(turn: Turn, job: Job, call: Call): NativeCopies {
   const copies = races.flatMap((race) => race.copies)
   return {
     ...(snapshot && { snapshot }),
-    ...call,
     isQueued: copies.length > 0,
     atGate: job.native!.commands.length > 0 ? '' : formatRanges(tasksAtGate(turn, job, holdMs)),
+    ...call,
     isChecked:
+      call.atGate === undefined &&
       copies.every(({ host }) => view.get('offers', host)?.offer.data?.lookups) &&
       races.every(({ task }) => mayRunAgain(turn, view.get('homeTasks', taskKey(job.id, task))!)),
   }

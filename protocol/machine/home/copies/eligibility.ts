@@ -15,6 +15,7 @@ import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 import { documentOf, isRecalled, payableAt } from '../records.ts'
 import { withinAllowance } from '../users/allowances.ts'
+import { whyQueueDelays } from '../users/queues.ts'
 import { isActive, raceOf } from './races.ts'
 
 /** [RACE-6] */
@@ -65,7 +66,12 @@ export function isSlotDoubtful(turn: Turn, site: SiteName): boolean {
 /** The owner has chosen the sites of a plan or a rental, and a site limit leaves no other. */
 export function allowsCopies(turn: Turn, job: Job): boolean {
   const { whole, sites_max: sitesMax } = documentOf(turn, job.id)
-  return job.state.kind === 'open' && !job.rental && !whole && !sitesMax
+  return job.state.kind === 'open' && !job.rental && (!!job.proxy || (!whole && !sitesMax))
+}
+
+/** [RACE-3] The policy of a forwarded job chooses only among the other sites. */
+export function refusesHigherPrice(turn: Turn, job: Job): boolean {
+  return !job.proxy && documentOf(turn, job.id).policy === 'cheapest'
 }
 
 /** Returns whether the owner or another rule is holding, requeuing or cancelling the task. */
@@ -85,6 +91,7 @@ export function openRaceOf(turn: Turn, job: Job, task: number): Race | undefined
   const known = view.get('homeTasks', taskKey(job.id, task))
   if (known?.state !== 'queued' || known.report?.halt || known.lapsedRuns) return undefined
   if (!allowsCopies(turn, job) || isWithdrawn(turn, known)) return undefined
+  if (whyQueueDelays(turn, job) !== undefined) return undefined
   const race = raceOf(job, task)
   if (race) {
     const hasTries = race.tried.length < copyLimits.triesPerTask && !race.isClosed
@@ -98,7 +105,7 @@ export function openRaceOf(turn: Turn, job: Job, task: number): Race | undefined
   if (!known.isNative && !isHoldable) return undefined
   const price = known.isNative ? job.native?.price : view.get('homeContracts', known.contract)
   const taskCap = price?.taskCap ?? zeroMicrocredits
-  if (taskCap === 0n && documentOf(turn, job.id).policy === 'cheapest') return undefined
+  if (taskCap === 0n && refusesHigherPrice(turn, job)) return undefined
   const original = { tranche: known.tranche, host: known.host, taskCap, reserved: taskCap }
   return { task, original, copies: [], stage: { kind: 'queued' }, tried: [] }
 }

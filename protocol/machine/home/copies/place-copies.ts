@@ -25,6 +25,7 @@ import {
   openRaceOf,
   acceptsCopyOf,
   leavesFunds,
+  refusesHigherPrice,
   wantsQueueSlot,
 } from './eligibility.ts'
 import { raceOf, reservedByCopies, reserveOnce, setRace, withoutCopies } from './races.ts'
@@ -120,7 +121,7 @@ function isWorthwhile(turn: Turn, job: Job, race: Race, bidder: RankedBid): bool
   return (
     acceptsCopyOf(turn, job, bidder.bid.host) &&
     mayTry(turn, race, bidder.bid.host) &&
-    (added <= 0n || documentOf(turn, job.id).policy !== 'cheapest') &&
+    (added <= 0n || !refusesHigherPrice(turn, job)) &&
     added <= budgetLeft(turn, job) + reservedByCopies(turn, race) &&
     (bidder.bid.slots > 0 ||
       leavesFunds(turn, job, bidder, added - reservedByCopies(turn, race))) &&

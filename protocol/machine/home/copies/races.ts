@@ -20,11 +20,12 @@ export function isReturnedForCopy(job: Job, { task, how, started_ms }: TaskRepor
 
 /** Stores the race of a task, or removes it. */
 export function setRace(turn: Turn, id: JobId, task: number, race: Race | undefined): void {
-  const { races = [], ...job } = turn.view.get('jobs', id)!
+  const { races = [] } = turn.view.get('jobs', id)!
   const others = races.filter((one) => one.task !== task)
   const all = race ? [...others, race].sort((a, b) => a.task - b.task) : others
-  turn.view.put('jobs', id, job)
-  changeJob(turn, id, all.length > 0 ? { races: all } : {})
+  changeJob(turn, id, { races: all })
+  const { races: _, ...job } = turn.view.get('jobs', id)!
+  if (all.length === 0) turn.view.put('jobs', id, job)
 }
 
 /** Returns whether the host has the tranche, or is about to, and its directive is not `stop`. */

@@ -40,8 +40,8 @@ export function queueCommand(
   tasks: Ranges,
   { verb, signal = '' }: Pick<ControlCommand, 'verb'> & Partial<Pick<ControlCommand, 'signal'>>,
 ): CommandDelivery[] {
-  const native = turn.view.get('jobs', id)?.native
-  if (!native || tasks.length === 0) return []
+  const { native, proxy } = turn.view.get('jobs', id) ?? {}
+  if (!native || proxy || tasks.length === 0) return []
   const one = { n: native.lastCommand + 1, verb, signal, tasks: formatRanges(tasks) }
   changeNative(turn, id, { commands: [...native.commands, one], lastCommand: one.n })
   const host = turn.self.site
@@ -55,13 +55,16 @@ const alterable = new Set(
 
 /** Returns why a request cannot apply to the tasks in the home's scheduler, if it cannot. */
 export function whyNativeUnchanged(
-  { native }: Job,
+  { native, proxy }: Job,
   { verb, change = {} }: JobRequest,
 ): string | undefined {
   if (!native || native.here.length === 0) return undefined
   const where = `the job is in the scheduler of its home, as job ${native.id}`
   if (verb === 'move') return `${where}; cancel it, and resubmit it with --sites`
-  const isFixed = verb === 'alter' && Object.keys(change).some((name) => !alterable.has(name))
+  const isFixed =
+    verb === 'alter'
+      ? Object.keys(change).some((name) => !alterable.has(name))
+      : proxy && ['hold', 'release', 'requeue'].includes(verb)
   return isFixed ? `${where}; change it with that scheduler's command` : undefined
 }
 

@@ -14,9 +14,10 @@ import type { Job } from '../../model/home-records.ts'
 import type { Race } from '../../model/race-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
-import { copyLimits } from '../copies/eligibility.ts'
+import { acceptsCopies, copyLimits } from '../copies/eligibility.ts'
 import { setRace } from '../copies/races.ts'
 import { dropCopies } from '../copies/right-to-run.ts'
+import { documentOf } from '../records.ts'
 import { changeNative } from './native-tasks.ts'
 
 /** Each further snapshot waits twice as long as the one before. */
@@ -25,6 +26,14 @@ export const promptSnapshots = 6
 /** The results of all tasks at other sites are compared with the same inputs. */
 export function hasFixedInputs({ view }: Pick<Turn, 'view'>, { id, native }: Job): boolean {
   return native!.away.length > 0 || view.get('jobOrders', id)?.changed.inputs !== undefined
+}
+
+/** [FORWARD-4] Such a job has no place to lose at its home, or names a site that accepts no copies. */
+export function needsNoGate(turn: Turn, { id, proxy }: Job): boolean {
+  if (!proxy?.hasHome) return proxy !== undefined
+  return documentOf(turn, id).sites.some(
+    (site) => site !== turn.self.site && !acceptsCopies(turn, site),
+  )
 }
 
 /** Returns the races of the tasks that are still in the scheduler. */

@@ -24,7 +24,14 @@ import { sizeOf } from '../queue/classes.ts'
 import { dispatcherOf } from '../queue/parking.ts'
 import { documentOf, runningAuction } from '../records.ts'
 import { siteJudge } from '../shortlist.ts'
-import { copiedTasks, hasFixedInputs, lastReadyTasks, nativeRaces, snapshotOf } from './copies.ts'
+import {
+  copiedTasks,
+  hasFixedInputs,
+  lastReadyTasks,
+  nativeRaces,
+  needsNoGate,
+  snapshotOf,
+} from './copies.ts'
 import { changeNative, unfinishedAway } from './native-tasks.ts'
 
 const pauseMsMin = 15_000
@@ -70,16 +77,34 @@ export function sitesForCopies(turn: Turn, job: Job): CalledSite[] {
     return mayQueue || (open.length > 0 && coresFree > 0) ? { stored, mayQueue } : []
   })
   if (wanted.length === 0 || !isWithinBounds(turn, job.user, { hasSlot: true })) return []
-  const request = auctionRequestFor(turn, job)
-  const document = { ...request.document, place: 'remote' as const }
-  const budgetLeft = microcredits(microcreditsMax)
-  const judge = siteJudge(turn, { ...request, document, budgetLeft })
+  const slotsAt = slotCounter(turn, job)
   return wanted.flatMap(({ stored, mayQueue }) => {
     const { site } = stored.offer
-    const candidate = acceptsCopyOf(turn, job, site) && judge(stored)?.candidate
-    if (!candidate) return []
-    const hasSlot = freeSlots(document, candidate) > 0
+    const slots = acceptsCopyOf(turn, job, site) ? slotsAt(stored) : undefined
+    if (slots === undefined) return []
+    const hasSlot = slots > 0
     return hasSlot || (mayQueue && isWithinBounds(turn, job.user)) ? { site, hasSlot } : []
+  })
+}
+
+/** The function returns undefined for a site that cannot run the job. */
+function slotCounter(turn: Turn, job: Job) {
+  const request = auctionRequestFor(turn, job)
+  const document = { ...request.document, place: 'remote' as const }
+  const judge = siteJudge(turn, { ...request, document, budgetLeft: microcredits(microcreditsMax) })
+  return (stored: Parameters<typeof judge>[0]): number | undefined => {
+    const candidate = judge(stored)?.candidate
+    return candidate && freeSlots(document, candidate)
+  }
+}
+
+/** [FORWARD-4] Returns whether the job may leave for a free slot at a site that takes no copy of it. */
+export function hasUngatedSlot(turn: Turn, job: Job): boolean {
+  if (!needsNoGate(turn, job) || openRaceOf(turn, job, 0)?.copies.length !== 0) return false
+  return [...turn.view.entries('offers')].some(([, stored]) => {
+    const { site } = stored.offer
+    const isOther = site !== turn.self.site && stored.expiresEpochMs > turn.now
+    return isOther && !acceptsCopyOf(turn, job, site) && !!slotCounter(turn, job)(stored)
   })
 }
 

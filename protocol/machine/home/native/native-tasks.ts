@@ -47,7 +47,9 @@ export function beginNative(
   given: NonNullable<EventOf<'jobSubmitted'>['native']>,
 ): void {
   const document = documentOf(turn, id)
-  const own = ownPrice(turn, document)
+  const { proxy } = turn.view.get('jobs', id)!
+  // [FORWARD-2] A run at the home is none of the daemon's.
+  const own = proxy ? undefined : ownPrice(turn, document)
   const native: NativeJob = {
     ...given,
     site: turn.self.site,
@@ -60,6 +62,7 @@ export function beginNative(
   }
   const job = changeJob(turn, id, { native, note: 'queued in the scheduler of its home' })!
   takeHome(turn, id, job.waiting)
+  if (proxy) changeNative(turn, id, { ready: job.waiting })
 }
 
 /** Gives unplaced tasks, or ones whose run has ended, to the home's scheduler. */

@@ -41,7 +41,10 @@ export function onNativeObserved(turn: Turn, event: EventOf<'nativeObserved'>): 
   const job = turn.view.get('jobs', event.job)
   if (job?.proxy) {
     const isMoved = !event.rows.every(isEndedRow)
-    return endForwarded(turn, job, isMoved ? 'it has left the proxy partition' : undefined)
+    const why = job.native?.here.length
+      ? 'it has started at this cluster'
+      : 'it has left the proxy partition'
+    return endForwarded(turn, job, isMoved ? why : undefined)
   }
   if (!job?.native || job.state.kind === 'ended') return
   applyRows(turn, job.id, event.rows)

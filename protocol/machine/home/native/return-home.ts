@@ -1,7 +1,7 @@
 // [NATIVE-5] [NATIVE-6] Gives a task that has left back to the home's scheduler, if another site has
 // lost it, or if it has failed there and may succeed here.
 //
-// Invariant: a native task waits for an auction only to continue from a checkpoint.
+// Invariant: a native task waits for an auction only to continue from a checkpoint, or under FORWARD-4.
 
 import type { JobId } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
@@ -11,7 +11,9 @@ import type { HomeTask, Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { count, type Turn } from '../../model/turn.ts'
 import { barHost } from '../failures/refusers.ts'
+import { needsNoGate } from './copies.ts'
 import { changeNative, mayRunAgain, returnTask, takeHome, unfinishedAway } from './native-tasks.ts'
+import { endForwarded } from './proxy-end.ts'
 
 /** Most faults of a host show within this time, and a repetition costs little. */
 const earlyMsMax = 5 * minuteMs
@@ -29,9 +31,13 @@ export function returnUnplaced(turn: Turn, id: JobId): void {
     const known = turn.view.get('homeTasks', taskKey(id, task))
     const hasAttempts = (known?.attempts ?? 0) < limits.taskAttempts - 1
     // The scheduler would run the task from its beginning.
-    if (known?.checkpoint && job.idleRounds === 0 && hasAttempts) continue
+    const mayWait = known?.checkpoint !== undefined || needsNoGate(turn, job)
+    if (mayWait && job.idleRounds === 0 && hasAttempts) continue
     count(turn, 'native_recalls')
-    if (hasAttempts) takeHome(turn, id, [[task, task]], known?.detail)
+    if (job.proxy) {
+      const why = known?.detail || 'no other site has started it'
+      endForwarded(turn, job, why, { isTemporary: hasAttempts })
+    } else if (hasAttempts) takeHome(turn, id, [[task, task]], known?.detail)
     else keepTask(turn, known!, known!.detail)
   }
 }
@@ -45,11 +51,13 @@ export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Fail
     returnTask(turn, task, `${task.host} killed it at the default ${reason} limit; ${advice}`)
     return true
   }
+  if (proxy && !proxy.hasHome) return false
   // Every scheduler enforces a time limit, but many do not enforce memory.
-  if (!native || reason === 'walltime' || reason === 'restarts_exhausted') return false
+  if (reason === 'walltime' || reason === 'restarts_exhausted') return false
   const why = `it failed at ${task.host}: ${detail}`
   if (reason !== 'exit_code') returnTask(turn, task, why)
   else if (!hasFailedEarly(task) || wasSignalled(turn, task)) return false
+  else if (proxy) returnTask(turn, task, why)
   else {
     keepTask(turn, task, why)
     const job = turn.view.get('jobs', task.job)!

@@ -25,7 +25,7 @@ import { onChecked } from '../results.ts'
 import { countQueues } from '../users/queues.ts'
 import { noteExecuted } from './commands.ts'
 import { discardSnapshot, hasFixedInputs, tasksAtGate, withdrawCopies } from './copies.ts'
-import { callForCopies } from './copy-rounds.ts'
+import { callForCopies, hasUngatedSlot } from './copy-rounds.ts'
 import { changeNative } from './native-tasks.ts'
 import { applyRows } from './observation.ts'
 import { endForwarded } from './proxy-end.ts'
@@ -49,6 +49,8 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   if (update.withdraw === 'unheld') raiseFence(turn, job, update.unheld)
   if (update.stays !== undefined) withdrawCopies(turn, job.id)
   if (update.waits !== undefined) changeNative(turn, job.id, { waitsBecause: update.waits })
+  if (job.proxy && update.copy)
+    changeNative(turn, job.id, { expectedEpochMs: update.copy.expected_ms })
   if (update.leave ?? update.copy) applyNotes(turn, job, event)
   if (update.leave) depart(turn, job, update.leave)
   else if (update.copy) callForCopies(turn, job.id, update.copy.tasks_max)
@@ -147,7 +149,8 @@ function depart(turn: Turn, { id }: Job, leave: NonNullable<Update['update']['le
   const job = view.get('jobs', id)!
   const { native, waiting } = job
   if (!leave.at_gate || (leave.fence !== undefined && leave.fence !== (native!.fence ?? 0))) return
-  const named = commonRanges(tasksIn(leave.tasks), tasksAtGate(turn, job))
+  const placeable = hasUngatedSlot(turn, job) ? native!.here : tasksAtGate(turn, job)
+  const named = commonRanges(tasksIn(leave.tasks), placeable)
   // A command that is on its way to the scheduler would miss the tasks.
   const tasks = native!.commands.length > 0 ? [] : commonRanges(native!.here, named)
   if (tasks.length === 0) return

@@ -94,8 +94,20 @@ export function countJob(turn: Turn, before: Job | undefined, after: Job | undef
   }
 }
 
+/** [FORWARD-2] Such a job counts as placed from its first copy on. */
+function isUnplacedForwarded({ proxy, native, races }: Job): boolean {
+  return !!proxy && !!native?.here.length && !races?.some(({ copies }) => copies.length > 0)
+}
+
+/** Returns why the home's queue lets a forwarded job have no copy now, if that is so. */
+export function whyQueueDelays(turn: Turn, job: Job): string | undefined {
+  const left = isUnplacedForwarded(job) ? queueCapacity(turn, job) : undefined
+  return left && left.tasks <= 0 ? left.why : undefined
+}
+
 function weightOf(job: Job | undefined): QueueUse {
   if (!job || job.state.kind === 'ended') return noUse
+  if (isUnplacedForwarded(job)) return { jobs: 1, tasks: 0 }
   const idle = rangesSize(job.waiting) + rangesSize(job.parked)
   return { jobs: 1, tasks: job.total - job.done - job.failed - job.cancelled - idle }
 }

@@ -56,6 +56,8 @@ export function isEndedRow(row: NativeRow): boolean {
   return !isPendingRow(row) && row.state !== 'running' && row.state !== 'suspended'
 }
 
+const partition = text({ bytesMax: 80, pattern: /^[\w.-]+$/ })
+
 export const nativeRegistrationShape = record({
   /** The signed job, without inputs. */
   job: text({ bytesMax: jobNoteBytesMax }),
@@ -68,18 +70,20 @@ export const nativeRegistrationShape = record({
   task_indices: optional(ranges),
   /** The first of the numbers that were reserved for its tasks. */
   first_task_number: optional(integer({ min: 1, max: jobNumberMax })),
+  /** [FORWARD-2] The placeholder is a proxy in `partition`. */
+  proxy: optional(record({ partition, has_home: integer({ min: 0, max: 1 }) })),
 })
 export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
 
 const defaultedLimits = list(oneOf('walltime', 'memory'), { max: 2 })
 export type DefaultedLimits = Shaped<typeof defaultedLimits>
 
-/** [FORWARD-2] A signed job and its constraints, for the Slurm job whose proxy runs in `partition`. */
+/** An agent of version 0.5.0 sends this for a Slurm job whose proxy runs in `partition`. */
 export const proxySubmissionShape = record({
   job: text({ bytesMax: jobNoteBytesMax }),
   alter: optional(text({ bytesMax: 65_536 })),
   id: integer({ min: 1, max: jobNumberMax }),
-  partition: text({ bytesMax: 64, pattern: /^[\w.-]+$/ }),
+  partition,
   defaulted: defaultedLimits,
 })
 export type ProxySubmission = Shaped<typeof proxySubmissionShape>
@@ -120,7 +124,14 @@ export const nativeUpdateShape = record({
     }),
   ),
   /** [NATIVE-12] Asks for copies of up to `tasks_max` pending tasks. It is ignored with `leave`. */
-  copy: optional(record({ ...snapshotFields, tasks_max: optional(count) })),
+  copy: optional(
+    record({
+      ...snapshotFields,
+      tasks_max: optional(count),
+      /** When Slurm expects to start a forwarded job. */
+      expected_ms: optional(count),
+    }),
+  ),
   /**
    * Cancels the copies. `stale`: the files have changed. `unheld`: the tasks are not held, or will be
    * released; this raises the fence.

@@ -14,7 +14,11 @@ const t = suite('copies of native jobs')
 
 const full = { coresFree: 0, gates: 'all' } as const
 
-function scene(change: Partial<JobDocument> = {}, load: Partial<CapacityRecord> = full) {
+function scene(
+  change: Partial<JobDocument> = {},
+  load: Partial<CapacityRecord> = full,
+  proxy?: object,
+) {
   const [world, first, ...hosts] = pair.federation(4)
   const home = first!
   const send = (site: pair.Site, event: object) => {
@@ -38,18 +42,23 @@ function scene(change: Partial<JobDocument> = {}, load: Partial<CapacityRecord> 
   const observe = (job: string, state: string, tasks = '') =>
     send(home, { kind: 'nativeObserved', job, rows: [{ tasks, state }], isIncomplete: false })
   const submit = () => {
-    const job = sign({ place: 'home', inputs: '', inputs_bytes: 0 })
+    const job = sign({ place: proxy ? 'remote' : 'home', inputs: '', inputs_bytes: 0 })
     const native = { id: count, scheduler: 'slurm' }
-    send(home, { kind: 'jobSubmitted', request: 'r', job, number: count, native })
-    observe(job.id, 'ready')
+    send(home, { kind: 'jobSubmitted', request: 'r', job, number: count, native, proxy })
+    if (!proxy) observe(job.id, 'ready')
     return job.id
   }
   const id = submit()
   const job = () => pair.view(home).get('jobs', id)!
   const update = (report: object, more = {}) =>
     send(home, { kind: 'nativeUpdated', request: 'r', job: id, update: report, ...more })
-  const allWork = () =>
-    nativeJobsOf(beginTurn(home.self, pair.view(home), world.nowMs), job().user, () => true).work
+  const allWork = (areForwarded = !!proxy) =>
+    nativeJobsOf(
+      beginTurn(home.self, pair.view(home), world.nowMs),
+      job().user,
+      () => true,
+      areForwarded,
+    ).work
   const live = () => pair.homeTranches(home).filter((one) => !one.stop && one.state.kind === 'live')
   const hostOf = (tranche: { readonly host: string }) =>
     hosts.find(({ name }) => name === tranche.host)!
@@ -255,4 +264,43 @@ t("[RACE-6] the inputs of a user's waiting copies take at most half of a host's 
     return s.live().some((one) => one.job === job && one.open.length > 0)
   })
   assert.equal(accepted, [true, false, true])
+})
+
+const proxyOf = (hasHome: boolean) => ({ id: 1, partition: 'grid-proxy', defaulted: [], hasHome })
+
+t('[FORWARD-4] a forwarded job queues at busy sites, and only its own agent sees it', () => {
+  const s = scene({ policy: 'cheapest' }, full, proxyOf(true))
+  assert.equal([s.work().copies.isDue, s.allWork(false)], [true, []])
+  s.upload()
+  const winner = s.report(atGate)
+  assert.equal([s.live().length, s.openedGates()], [2, 0])
+  s.update(leave)
+  pair.runAll(s.world, s.hostOf(winner))
+  pair.takeAll(s.world, s.home)
+  assert.equal([s.job().done, s.job().spent, s.job().reserved], [1, 2_000n, 0n])
+})
+
+t('[FORWARD-7] a forwarded job that starts at home, is cancelled or stays, costs nothing', () => {
+  for (const state of ['running', 'cancelled', 'stays']) {
+    const s = scene({}, full, proxyOf(true))
+    s.upload()
+    s.report(atGate)
+    if (state === 'stays') s.update({ stays: 'it was changed' })
+    else s.observe(state)
+    assert.equal(s.update(leave), 'refused')
+    const { cancelled, spent, reserved, native } = s.job()
+    assert.equal([s.live(), s.openedGates(), native!.commands], [[], 0, []], state)
+    assert.equal([cancelled, spent, reserved], [1, 0n, 0n], state)
+  }
+})
+
+t('[FORWARD-4] only a job without a place at home leaves for a site without gates', () => {
+  for (const hasHome of [true, false]) {
+    const s = scene({}, {}, proxyOf(hasHome))
+    s.upload()
+    assert.equal([s.live(), s.work().copies.atGate], [[], hasHome ? '' : '0'])
+    s.update(leave)
+    s.pass(5)
+    assert.equal([s.live().length, s.job().state.kind], [hasHome ? 0 : 1, 'open'])
+  }
 })
