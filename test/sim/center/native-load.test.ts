@@ -51,6 +51,40 @@ t('a job starts where cores are free first, and keeps its place at home', () => 
   }
 })
 
+t('a forwarded job waits for its proxy, and otherwise as a native job', () => {
+  const [toIdle, toBusy, atHome] = [job(0, 20, 5), job(0, 40, 5), job(0, 80, 5)]
+  const others = [job(0, 0, 90), job(1, 30, 30), job(1, 70, 200), job(2, 0, 200)]
+  const load = loadOf([toIdle, toBusy, atHome], others, 'last')
+  const native = replayProduction(load, options, fewerMessages, 'native')
+  const overflow = replayProduction(load, options, fewerMessages, 'overflow')
+  assert.equal(
+    [toIdle, toBusy, atHome].map((one) => overflow.starts.get(one)!.at),
+    [1, 1, 0],
+  )
+  const added = (one: TraceJob): number =>
+    60 * (waitMinutes(overflow, one) - waitMinutes(native, one))
+  assert.ok(added(toBusy) > 0 && added(toBusy) < 5, `${added(toBusy)} s`)
+  assert.equal(added(atHome), 0)
+})
+
+t(
+  '[BID-16] jobs fill a hole at a host that predicts a late start, behind their own wide ones',
+  () => {
+    const wide = [job(0, 15, 60), job(0, 16, 60), job(0, 17, 60)]
+    const small = [job(0, 20, 10, 1), job(0, 20, 10, 1), job(0, 20, 10, 1)]
+    const others = [job(0, 0, 100), job(1, 0, 100, 5), job(1, 1, 100), job(2, 0, 100)]
+    const load = { ...loadOf([...wide, ...small], others, 'last'), untilMs: 25 * minuteMs }
+    for (const way of ['native', 'overflow'] as const) {
+      const { starts } = replayProduction(load, options, fewerMessages, way)
+      assert.equal(
+        small.map((one) => starts.get(one)?.at),
+        [1, 1, 1],
+        way,
+      )
+    }
+  },
+)
+
 t('a job that has not started counts as late, and its wait as a lower bound', () => {
   const load = loadOf(
     [job(0, 20, 5)],

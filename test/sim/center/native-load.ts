@@ -26,20 +26,26 @@ export const windows = {
   median: { paths: tracePaths, fromSeconds: [16_670_250, 17_798_400, 4_060_800] },
 }
 
+const variants = [
+  { way: 'native', guests: 'last', isAmple: true },
+  { way: 'overflow', guests: 'last', isAmple: true },
+  { way: 'native', guests: 'last', isAmple: false },
+  { way: 'native', guests: 'in order', isAmple: true },
+  { way: 'native', guests: 'in order', isAmple: false },
+] as const
+
 /** `size` is the number of days with grid jobs. `-limit` keeps the credit limit of a new site. */
 export const nativeRuns = Object.entries(windows).flatMap(([name, window]) =>
-  (['last', 'in order'] as const).flatMap((guests) =>
-    [true, false].map((isAmple) => ({
-      name: `native-${name}-${guests.replace(' ', '-')}${isAmple ? '' : '-limit'}`,
-      async run(options: RunOptions): Promise<Measure[]> {
-        // The other scenarios also run against commits that have no hand-over.
-        const { replayProduction } = await import('./native-production.ts')
-        const load = loadOf(window, guests, options)
-        const set = { ...fewerMessages, ...(isAmple && ampleCredit) }
-        return measuresOf(load, replayProduction(load, options, set))
-      },
-    })),
-  ),
+  variants.map(({ way, guests, isAmple }) => ({
+    name: `${way}-${name}-${guests.replace(' ', '-')}${isAmple ? '' : '-limit'}`,
+    async run(options: RunOptions): Promise<Measure[]> {
+      // The other scenarios also run against commits that have no hand-over.
+      const { replayProduction } = await import('./native-production.ts')
+      const load = loadOf(window, guests, options)
+      const set = { ...fewerMessages, ...(isAmple && ampleCredit) }
+      return measuresOf(load, replayProduction(load, options, set, way))
+    },
+  })),
 )
 
 export function loadOf(

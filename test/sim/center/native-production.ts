@@ -2,7 +2,7 @@
 
 import { applyWrites, draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { openNativeUsers } from '../native/native-users.ts'
+import { openNativeUsers, type Way } from '../native/native-users.ts'
 import { seededRandom } from '../random.ts'
 import { crash, type Machine } from '../site/machine.ts'
 import { outage, zeroEpochMs, type Started } from '../swf/federation.ts'
@@ -19,6 +19,7 @@ export function replayProduction(
   { workloads, gridJobs, guests, untilMs }: MixedLoad,
   options: RunOptions,
   set: Readonly<Record<string, string>>,
+  way: Way = 'native',
 ): Replay & { readonly sites: NewSites } {
   const sites = openNewSites(
     workloads.map(({ processors }) => ({
@@ -33,14 +34,14 @@ export function replayProduction(
   const { time, machines } = sites
   const starts = new Map<TraceJob, { startMs: number; at: number }>()
   const natives = openNativeUsers(sites, { seed: options.seed, isLazy: true })
-  const started = (): Started[] => [...sites.started, ...natives.startedAtHome]
+  const started = (): Started[] => [...natives.startedElsewhere(), ...natives.startedAtHome]
   const submitNative = (job: TraceJob): void =>
     void machines[job.site]!.scheduler.submitNative({ ...job, guest: false }, () => {
       starts.set(job, { startMs: sites.nowMs(), at: job.site })
       return job.runMs
     })
   for (const job of workloads.flatMap(({ jobs }) => jobs)) {
-    if (gridJobs.has(job)) natives.submit(job)
+    if (gridJobs.has(job)) natives.submit(job, way)
     else time.after(job.submitMs, () => submitNative(job))
   }
   const runWithoutDaemons = (toMs: number): void => {

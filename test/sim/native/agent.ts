@@ -15,7 +15,7 @@ import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Random } from '../random.ts'
 import type { EasyMachine, Federation } from '../swf/federation.ts'
-import type { OwnJob, OwnJobs } from './own-jobs.ts'
+import type { OwnJobs, Placeholder } from './own-jobs.ts'
 
 /** The user's state directory, which outlives the agents and is shared by the login nodes. */
 export interface UserState {
@@ -26,7 +26,7 @@ export interface UserState {
 }
 
 export interface StoredJob {
-  readonly own: OwnJob
+  readonly placeholder: Placeholder
   readonly throttle: number | undefined
   /** Signs the job with its current files. */
   snapshot(): SignedJob
@@ -72,7 +72,12 @@ const lockWaitMs = 10_000
 const idleMs = 30_000
 const [done, failed]: [Outcome, Outcome] = [{ kind: 'done' }, { kind: 'failed' }]
 
-export function startAgent(world: AgentWorld, state: UserState): Agent {
+/** With `overflow`, it is the only agent of its jobs, on the proxy machine, and takes no lock. */
+export function startAgent(
+  world: AgentWorld,
+  state: UserState,
+  overflow?: { hasWork(): boolean; tend(): void },
+): Agent {
   const { federation, machine, ownJobs, random, decide = handOver } = world
   const { time } = federation
   let all = new Map<string, Tracked>()
@@ -101,7 +106,7 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
   const list = (): Listing | undefined => {
     const tables = machine.process?.loop.tables
     const turn = tables && beginTurn(world.self(), draft<CoreTables>(tables), time.now())
-    return turn && nativeJobsOf(turn, state.user, () => true)
+    return turn && nativeJobsOf(turn, state.user, () => true, overflow !== undefined)
   }
   const step = (job: string, { record }: Tracked, listed: Listing, outcome?: Outcome) => {
     const { throttle } = state.jobs.get(job)!
@@ -117,8 +122,9 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
 
   function round(): void {
     dueMs = Infinity
-    if (state.jobs.size === 0) return
+    if (state.jobs.size === 0 && !overflow?.hasWork()) return
     const listed = list()
+    if (listed) overflow?.tend()
     schedule(time.now() + (listed ? idleMs : 2_000))
     for (const job of listed ? state.jobs.keys() : []) {
       const tracked = all.get(job) ?? { record: {} }
@@ -140,7 +146,8 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
     const { record, action } = state.jobs.has(job)
       ? step(job, tracked, tracked.listed!, outcome)
       : { record: {} as HandOver, action: undefined }
-    if (record.claim) state.claims.set(job, record.claim)
+    // A late move only starts a proxy, which runs nothing, so it leaves no doubt.
+    if (record.claim) state.claims.set(job, overflow ? { tasks: record.claim.tasks } : record.claim)
     else state.claims.delete(job)
     tracked.record = record
     if (!action) {
@@ -159,7 +166,7 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
 
   function perform(job: string, tracked: Tracked, action: Action, then: Then): void {
     const stored = state.jobs.get(job)!
-    const { own } = stored
+    const { placeholder } = stored
     const refresh = (): void => {
       const listed = list()
       tracked.listed &&= listed ?? tracked.listed
@@ -178,21 +185,26 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
           ...(signed && { signed }),
         } as const
         federation.ask(machine, (request) => ({ ...event, request }))(({ kind }) => {
-          ownJobs.report(own)
+          placeholder.reported?.()
           if (kind === 'done') later(1, refresh, process)
           else then(failed)
         })
       })
     }
     /** The controller executes a command that it has received, also after the caller's timeout. */
-    const command = (execute: () => Ranges | void): void => {
+    const command = (execute: () => Ranges | void, responseMs = 0): void => {
       const waitMs =
         ownJobs.silentMs() + random.between(10, 300) * (ownJobs.silentMs() > 0 ? 20 : 1)
       if (waitMs > timeoutMs) time.after(timeoutMs, () => then(failed))
-      time.after(waitMs, () => then({ kind: 'done', tasks: execute() ?? [] }))
+      time.after(waitMs, () => {
+        const outcome: Outcome = { kind: 'done', tasks: execute() ?? [] }
+        if (responseMs > 0) time.after(responseMs, () => then(outcome))
+        else then(outcome)
+      })
     }
     switch (action.kind) {
       case 'lock': {
+        if (overflow) return refresh()
         const acquire = (waitedMs: number): void => {
           if (state.lockHolder) {
             return waitedMs > lockWaitMs
@@ -229,24 +241,19 @@ export function startAgent(world: AgentWorld, state: UserState): Agent {
         return report({
           leave: { tasks: formatRanges(action.tasks), at_gate: 1, fence: action.fence! },
         })
-      case 'observe':
-        return command(() => ownJobs.inState(own, action.tasks, 'ready'))
       case 'claim':
-        return command(() => {
-          ownJobs.hold(own, action.tasks)
-          return ownJobs.inState(own, action.tasks, 'held')
-        })
+        return command(() => placeholder.claim(action.tasks), placeholder.claimMs?.())
+      case 'observe':
       case 'release':
-        return command(() => ownJobs.release(own, action.tasks))
-      case 'throttle':
-        return command(() => ownJobs.setThrottle(own, action.tasks))
       case 'finish':
-        return command(() => ownJobs.cancel(own, action.tasks))
+        return command(() => placeholder[action.kind](action.tasks))
+      case 'throttle':
+        return command(() => placeholder.throttle(action.tasks))
       case 'close':
         if (list()?.open.includes(job) === false) {
           state.jobs.delete(job)
           all.delete(job)
-          ownJobs.forget(own)
+          placeholder.close()
         }
         return then(done)
       case 'abort':

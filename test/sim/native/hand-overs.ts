@@ -1,6 +1,6 @@
-// `--kind hand-over`: native jobs at busy sites, with crashes and stalls of the agents, controllers
-// and daemons, with refusing and broken hosts, and with slow transfers. Most faults aim at the moment
-// at which a copy is at its gate.
+// `--kind hand-over`: native and forwarded jobs at busy sites, with crashes and stalls of the agents,
+// controllers and daemons, with refusing and broken hosts, and with slow transfers. Most faults aim at
+// the moment at which a copy is at its gate.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -19,7 +19,7 @@ import {
 } from '../swf/federation.ts'
 import type { TraceJob } from '../swf/workload.ts'
 import type { AgentWorld } from './agent.ts'
-import { openNativeUsers, type NativeUsers } from './native-users.ts'
+import { openNativeUsers, type NativeUsers, type Way } from './native-users.ts'
 
 export interface HandOverOptions extends Pick<AgentWorld, 'decide'> {
   readonly trace?: (line: string) => void
@@ -64,7 +64,12 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
   const prepareDaemon = (at: number): void =>
     delayEvents(machines[at]!, kinds[at]!, stalls[at]!, random)
   for (const at of machines.keys()) prepareDaemon(at)
-  const jobs = submitWorkload(federation, natives, random)
+  const jobs = submitWorkload(
+    federation,
+    natives,
+    random,
+    seed % 2 === 0 ? ['native'] : ['native', 'overflow', 'overflow'],
+  )
 
   const outcomes = { crashes: 0, stalls: 0, edits: 0 }
   const inject = (at: number): void => {
@@ -124,7 +129,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
 
   const isOver = (): boolean =>
     natives.submitted.length === jobs.length &&
-    natives.users().every(({ state }) => state.jobs.size === 0) &&
+    natives.users().every(({ state, overflow }) => overflow?.isIdle() ?? state.jobs.size === 0) &&
     machines.every(({ process }) => process) &&
     atRest(machines)
   try {
@@ -133,10 +138,13 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     // A command that was sent to a silent controller may still take effect.
     time.runUntil(time.now() + 3 * minuteMs)
     const isBroken = (at: number): boolean => kinds[at] === 'broken'
-    const elsewhere = federation.started.filter(({ at }) => !isBroken(at))
+    const elsewhere = natives.startedElsewhere().filter(({ at }) => !isBroken(at))
     check(federation, natives, elsewhere)
     requireThat(isOver(), 'law 5', () => 'an agent or a daemon still has work')
     requireConserved(machines)
+    const forwarded = natives.submitted.flatMap(({ own, owner }) =>
+      owner.overflow ? own.trace : [],
+    )
     const { crashes, ...faults } = outcomes
     const starts = [...natives.startedAtHome, ...elsewhere].map(({ startMs }) => startMs)
     return {
@@ -150,6 +158,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
       outcomes: {
         'tasks ran at home': natives.startedAtHome.length,
         'ran elsewhere': elsewhere.length,
+        'of them forwarded': elsewhere.filter(({ job }) => forwarded.includes(job)).length,
         'failed early elsewhere': federation.started.length - elsewhere.length,
         'reached a gate': holding.size,
         ...faults,
@@ -167,6 +176,7 @@ function submitWorkload(
   { time, machines }: Federation,
   natives: NativeUsers,
   random: Random,
+  ways: readonly Way[],
 ): TraceJob[] {
   const draw = (runMsMax: number) => {
     const runMs = random.between(1_000, runMsMax)
@@ -184,7 +194,7 @@ function submitWorkload(
       machines[other.site]!.scheduler.submitNative(other, () => other.runMs),
     )
   }
-  return Array.from({ length: 12 }, () => {
+  return Array.from({ length: 12 }, (_, at) => {
     const tasks = random.bernoulli(300) ? random.between(2, 30) : undefined
     const job: TraceJob = {
       ...draw(tasks ? minuteMs : 4 * minuteMs),
@@ -192,7 +202,11 @@ function submitWorkload(
       cores: random.pick([1, 2, 4]),
       ...(tasks && { tasks }),
     }
-    natives.submit(job, tasks && random.bernoulli(300) ? random.between(2, 6) : undefined)
+    natives.submit(
+      job,
+      ways[at % ways.length]!,
+      tasks && random.bernoulli(300) ? random.between(2, 6) : undefined,
+    )
     return job
   })
 }
@@ -231,10 +245,11 @@ function check(
   elsewhere: Federation['started'],
 ): void {
   const runs = [...natives.startedAtHome, ...elsewhere]
-  for (const { own, owner, throttle } of natives.submitted) {
-    const name = `job ${own.id.slice(0, 6)}`
-    const record = rows(machines[owner.site]!, 'jobs').find(({ id }) => id === own.id)
+  for (const [number, { own, owner, throttle, ids }] of natives.submitted.entries()) {
+    const machine = machines[owner.site]!
     for (const [task, { state }] of own.tasks.entries()) {
+      const id = ids.get(task)
+      const name = `job ${id?.slice(0, 6) ?? number}`
       const sites = runs
         .filter((one) => one.job === own.trace && one.task === task)
         .map(({ at }) => at)
@@ -244,15 +259,18 @@ function check(
         () => `task ${task} of ${name} ran at ${sites.join(' and ')}`,
       )
       requireThat(
-        state !== 'held',
+        state !== 'held' && state !== 'proxy',
         'NATIVE-5',
         () =>
-          `task ${task} of ${name} is still held: ${stateText(machines[owner.site]!, own.id, task)}`,
+          `task ${task} of ${name} is still held: ${stateText(machine, id!, owner.overflow ? 0 : task)}`,
       )
       requireThat(sites.length === 1, 'law 1', () => `task ${task} of ${name} has not run`)
+      const record = rows(machine, 'jobs').find((one) => one.id === id)
+      // The daemon's job of a forwarded task ends when the task starts at home.
+      const how = owner.overflow && sites[0] === owner.site ? 'cancelled' : 'done'
+      const isRight = !record || (record.state.kind === 'ended' && record.state.how === how)
+      requireThat(isRight, 'NATIVE-6', () => `${name} is not ${how}: ${record!.note}`)
     }
-    const isDone = !record || (record.state.kind === 'ended' && record.state.how === 'done')
-    requireThat(isDone, 'NATIVE-6', () => `${name} has not succeeded: ${record!.note}`)
     const starts = runs.filter(({ job }) => job === own.trace).map(({ startMs }) => startMs)
     const atOnce = (ms: number): number =>
       starts.filter((one) => one <= ms && ms < one + own.trace.runMs).length
@@ -260,7 +278,7 @@ function check(
     requireThat(
       most <= (throttle ?? most),
       'NATIVE-4',
-      () => `${name} ran ${most} tasks at once, not ${throttle}`,
+      () => `job ${number} ran ${most} tasks at once, not ${throttle}`,
     )
   }
 }

@@ -8,14 +8,29 @@ import type { Random } from '../random.ts'
 import type { EasyMachine } from '../swf/federation.ts'
 import type { TraceJob } from '../swf/workload.ts'
 
+/** What each of the agent's commands does once the controller executes it. */
+export interface Placeholder {
+  observe(tasks: Ranges): Ranges
+  claim(tasks: Ranges): Ranges
+  /** The time from a claim's effect until the agent sees it. */
+  claimMs?(): number
+  release(tasks: Ranges): void
+  throttle(tasks: number): void
+  finish(tasks: Ranges): void
+  /** The daemon has received a report of the agent. */
+  reported?(): void
+  close(): void
+}
+
 export interface OwnTask {
-  state: 'ready' | 'blocked' | 'held' | 'running' | 'exited' | 'cancelled'
+  state: 'ready' | 'blocked' | 'held' | 'proxy' | 'running' | 'exited' | 'cancelled'
   dequeue?: (() => void) | undefined
   startedMs?: number
 }
 
 export interface OwnJob {
-  readonly id: JobId
+  /** The daemon's job, or for overflow a function that is called after each change. */
+  readonly follower: JobId | (() => void)
   readonly trace: TraceJob
   readonly tasks: readonly OwnTask[]
   /** The limit on concurrent tasks that the scheduler has now. */
@@ -32,7 +47,7 @@ export function openOwnJobs(
   started: (job: OwnJob, task: number) => void,
 ) {
   const { time } = machine.world
-  const unreported = new Set<OwnJob>()
+  const unreported = new Map<JobId, OwnJob>()
   const open = new Set<OwnJob>()
   let isPollDue = false
   /** The controller responds to nothing until then. */
@@ -42,21 +57,25 @@ export function openOwnJobs(
     isPollDue = false
     if (!machine.process) return
     if (time.now() < silentUntilMs) return report()
-    for (const job of unreported) {
-      const event = { kind: 'nativeObserved', job: job.id, isIncomplete: false } as const
+    for (const [id, job] of unreported) {
+      const event = { kind: 'nativeObserved', job: id, isIncomplete: false } as const
       machine.process?.loop.push({ ...event, rows: rowsOf(job) })
     }
     unreported.clear()
   }
   const report = (...jobs: OwnJob[]): void => {
-    for (const job of jobs) unreported.add(job)
+    for (const job of jobs) {
+      if (typeof job.follower === 'function') job.follower()
+      else unreported.set(job.follower, job)
+    }
+    if (unreported.size === 0) return
     if (!isPollDue) time.after(random.between(...pollMs), poll)
     isPollDue = true
   }
   const rowsOf = ({ tasks }: OwnJob): NativeRow[] =>
     tasks.map(({ state, startedMs }, task) => ({
       tasks: formatRanges([[task, task]]),
-      state,
+      state: state === 'proxy' ? 'running' : state,
       ...(startedMs !== undefined && { started_ms: startedMs }),
       ...(state === 'exited' && { exit_code: 0 }),
     }))
@@ -69,7 +88,9 @@ export function openOwnJobs(
   }
   /** Queues the first tasks that the array's limit allows, and withdraws the others. */
   const review = (job: OwnJob): void => {
-    let left = job.throttle - job.tasks.filter(({ state }) => state === 'running').length
+    let left =
+      job.throttle -
+      job.tasks.filter(({ state }) => state === 'running' || state === 'proxy').length
     for (const [number, task] of job.tasks.entries()) {
       if (task.state !== 'ready' && task.state !== 'blocked') continue
       if (left-- <= 0) set(task, 'blocked')
@@ -100,27 +121,35 @@ export function openOwnJobs(
   }
 
   return {
-    inState,
-    submit(id: JobId, trace: TraceJob, throttle = Infinity): OwnJob {
+    submit(follower: OwnJob['follower'], trace: TraceJob, throttle = Infinity): OwnJob {
       const tasks = Array.from({ length: trace.tasks ?? 1 }, (): OwnTask => ({ state: 'blocked' }))
-      const job = { id, trace, tasks, throttle }
+      const job = { follower, trace, tasks, throttle }
       open.add(job)
       review(job)
       return job
     },
-    hold: (job: OwnJob, tasks: Ranges) =>
-      change(job, inState(job, tasks, 'ready', 'blocked'), 'held'),
-    release: (job: OwnJob, tasks: Ranges) => change(job, inState(job, tasks, 'held'), 'blocked'),
-    cancel: (job: OwnJob, tasks: Ranges) =>
-      change(job, inState(job, tasks, 'ready', 'blocked', 'held'), 'cancelled'),
-    setThrottle(job: OwnJob, tasks: number): void {
-      job.throttle = tasks
-      review(job)
-    },
+    placeholderOf: (job: OwnJob): Placeholder => ({
+      observe: (tasks) => inState(job, tasks, 'ready'),
+      claim(tasks) {
+        change(job, inState(job, tasks, 'ready', 'blocked'), 'held')
+        return inState(job, tasks, 'held')
+      },
+      release: (tasks) => change(job, inState(job, tasks, 'held'), 'blocked'),
+      throttle(tasks) {
+        job.throttle = tasks
+        review(job)
+      },
+      finish: (tasks) => change(job, inState(job, tasks, 'ready', 'blocked', 'held'), 'cancelled'),
+      reported: () => report(job),
+      close: () => void open.delete(job),
+    }),
+    startProxy: (job: OwnJob, tasks: Ranges) => change(job, inState(job, tasks, 'ready'), 'proxy'),
+    /** `blocked` requeues the tasks. */
+    endProxy: (job: OwnJob, tasks: Ranges, state: 'blocked' | 'exited') =>
+      change(job, inState(job, tasks, 'proxy'), state),
     /** The daemon reports a job again if its tasks have changed there, and all jobs after a restart. */
     report,
     reportAll: () => report(...open),
-    forget: (job: OwnJob) => void open.delete(job),
     silence(milliseconds: number): void {
       silentUntilMs = Math.max(silentUntilMs, time.now() + milliseconds)
     },
