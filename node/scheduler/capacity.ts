@@ -77,7 +77,10 @@ export interface Capacity {
   readonly coresFree: number
   readonly memoryBytesTotal: number
   readonly memoryBytesFree: number
-  /** Includes the tasks of all users, as far as the scheduler reports them. */
+  /**
+   * The tasks of all users that wait for resources. Those that are held, dependent or before their
+   * begin time count only if the scheduler's totals do not distinguish them.
+   */
   readonly tasksQueued: number
   readonly tasksRunning: number
   readonly queues: readonly QueueCapacity[]

@@ -290,7 +290,7 @@ function totals(
   }
 }
 
-/** Counts the tasks of all users. */
+/** Counts the tasks of all users. A dependency appears as a hold. */
 function parseCounts(text: string): { tasksQueued: number; tasksRunning: number } {
   let [tasksQueued, tasksRunning] = [0, 0]
   for (const block of blocks(text, 'job_list')) {
@@ -298,7 +298,7 @@ function parseCounts(text: string): { tasksQueued: number; tasksRunning: number 
     const tasks = field(block, 'tasks')
     const taskCount = tasks === undefined ? 1 : (parseIndexes(tasks)?.length ?? 1)
     if (phase === 'running' || phase === 'suspended') tasksRunning += taskCount
-    else if (phase === 'queued' || phase === 'held') tasksQueued += taskCount
+    else if (phase === 'queued') tasksQueued += taskCount
   }
   return { tasksQueued, tasksRunning }
 }

@@ -338,7 +338,8 @@ export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
       walltimeSecondsMax: parseSeconds(maxOf('walltime') ?? '') ?? unlimitedSeconds,
       coresMax: Number(maxOf('ncpus') ?? Infinity),
       memoryBytesMax: parseBytes(maxOf('mem') ?? '') ?? Infinity,
-      queued: count('Queued') + count('Held') + count('Waiting'),
+      // A dependent job is `Held`, and one before its begin time is `Waiting`.
+      queued: count('Queued'),
     }
   })
 }

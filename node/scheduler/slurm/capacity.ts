@@ -318,7 +318,10 @@ function mebibytes(text: string | undefined): number | undefined {
   return /^[0-9]{1,9}$/.test(text?.trim() ?? '') ? Number(text) * mebibyte : undefined
 }
 
-/** Counts pending and running tasks in the output for `countsArguments`. */
+/** Free cores would not start such a task. */
+const notEligible = /^(Dependency|BeginTime|JobArrayTaskLimit)/
+
+/** Counts the eligible pending tasks and the running ones in the output for `countsArguments`. */
 export function parseCounts(
   text: string,
   proxies = noProxies,
@@ -326,10 +329,11 @@ export function parseCounts(
   let queued = 0
   let running = 0
   for (const line of text.split('\n')) {
-    const [index = '', state = '', partition = '', nodeList = ''] = line.split('|')
+    const [index = '', state = '', partition = '', nodeList = '', priority = '', reason = ''] =
+      line.split('|')
     if (isProxyJob({ partition, nodeList }, proxies)) continue
-    const phase = phaseOf(state)
-    if (phase === 'queued' || phase === 'held') {
+    const phase = phaseOf(state, reason, priority)
+    if (phase === 'queued' && !notEligible.test(reason)) {
       queued += index === 'N/A' ? 1 : (parseIndexes(index)?.length ?? 1)
     } else if (phase === 'running') running++
   }

@@ -292,7 +292,8 @@ export function nodesArguments(): string[] {
 
 export function countsArguments(partition: string | undefined): string[] {
   const only = partition === undefined ? [] : [`--partition=${partition}`]
-  return ['--all', '-h', '-O', 'ArrayTaskID:|,State:|,Partition:|,NodeList:|', ...only]
+  const format = 'ArrayTaskID:|,State:|,Partition:|,NodeList:|,PriorityLong:|,Reason:|'
+  return ['--all', '-h', '-O', format, ...only]
 }
 
 /**

@@ -85,9 +85,28 @@ t('a task that has only the proxy partition is rejected without sbatch', async (
   await rejects({})
 })
 
+t('the counts omit held and dependent jobs, and those before their begin time', async (ctx) => {
+  const { driver } = await siteWith(ctx, {})
+  for (const args of ['-a 1-5%1', '-H', '-d singleton', '-b tomorrow', '-n 2 -a 1-3']) {
+    await cluster.command(['sbatch', '-o/dev/null', '--wrap=sleep 900', ...args.split(' ')])
+  }
+  await eventually(async () => {
+    const { tasksRunning, tasksQueued } = await driver.capacity(never)
+    assert.equal([tasksRunning, tasksQueued], [1, 3])
+    return true
+  })
+})
+
 t('the counts omit jobs that run on proxy nodes or wait only for them', async (ctx) => {
   const sites = [await siteWith(ctx, {}), await siteWith(ctx, { partition: 'main,mixed' })]
-  for (const args of ['grid', 'main,grid', 'mixed', 'main', 'grid -H -a 1-5', 'main,grid -H']) {
+  for (const args of [
+    'grid',
+    'main,grid',
+    'mixed',
+    'main',
+    'grid -n 16 -a 1-5',
+    'main,grid -n 2 --exclusive',
+  ]) {
     await cluster.command(['sbatch', '-o/dev/null', '--wrap=sleep 900', '-p', ...args.split(' ')])
   }
   const nodes = () => cluster.command(['squeue', '-h', '-tR', '-Si', '-o%N'])

@@ -126,7 +126,7 @@ t('parses queues, hosts and pending jobs', () => {
   const seen = parseQueues(fixture('qstat-queues.xml'))
   assert.ok(seen)
   assert.equal([seen.coresTotal, seen.coresFree, seen.nodesTotal], [4, 0, 1])
-  assert.equal([seen.tasksRunning, seen.tasksQueued], [4, 9])
+  assert.equal([seen.tasksRunning, seen.tasksQueued], [4, 7], 'two more are held')
   assert.equal(
     seen.queues.map(({ name, walltimeSecondsMax }) => [name, walltimeSecondsMax]),
     [['main', 86_400]],

@@ -157,7 +157,7 @@ t('sums the nodes of a queue, except those that are down', () => {
   assert.equal(
     queues.map(({ name, usable, queued }) => [name, usable, queued]),
     [
-      ['workq', true, 5],
+      ['workq', true, 4],
       ['big', true, 0],
       ['route', true, 0],
       ['behind', true, 0],
@@ -386,7 +386,7 @@ t('parses the nodes and queues of Torque', () => {
       queued,
     ]),
     [
-      ['batch', true, 172_800, 8, 3],
+      ['batch', true, 172_800, 8, 2],
       ['drain', false, 366 * 86_400, Infinity, 0],
     ],
   )
