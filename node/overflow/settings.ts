@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { integer, list, openRecord, shaped, text, type Shaped } from '../../protocol/base/shape.ts'
+import { proxySuffix } from '../scheduler/slurm/proxies.ts'
 import { parseJson } from '../system/decoding.ts'
 import { codeOf, Failure } from '../system/failure.ts'
 
@@ -58,6 +59,11 @@ export function parseSettings(value: unknown, source: string): OverflowSettings 
   const outcome = shaped(settingsShape, value)
   if (outcome.ok) return outcome.value
   throw new Failure('invalid_settings', `${source}: ${outcome.refusal.detail}`)
+}
+
+/** Returns the partition in which proxies run. `partition` itself is down, and only marks consent. */
+export function proxyPartitionOf({ partition }: Pick<OverflowSettings, 'partition'>): string {
+  return partition + proxySuffix
 }
 
 /** Returns the complete environment for Slurm's commands. */

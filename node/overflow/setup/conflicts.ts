@@ -1,7 +1,7 @@
 // Finds the settings of a cluster that rule out overflow, or that limit it.
 
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
-import type { OverflowSettings } from '../settings.ts'
+import { proxyPartitionOf, type OverflowSettings } from '../settings.ts'
 import { definedNodes, enforcesAllPartitions, hasGpuType, namesOf, type Offer } from './layout.ts'
 import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
 
@@ -10,13 +10,14 @@ type Names = Pick<OverflowSettings, 'partition' | 'nodes'>
 /** [PROXY-7] Returns why the proxy nodes must not run, each reason with its remedy. */
 export function conflictsOf(settings: Names, conf: SlurmConf): string[] {
   const { partition, nodes } = settings
+  const own = [partition, proxyPartitionOf(settings)]
   const conflicts: string[] = []
   const defined = definedNodes(settings, conf)
   for (const kind of ['partitionname', 'nodeset'] as const) {
     for (const fields of recordsOf(conf, kind)) {
-      const [name, list = ''] = [fields.get(kind), fields.get('nodes')]
+      const [name = '', list = ''] = [fields.get(kind), fields.get('nodes')]
       const hasProxies = expandHostlist(list)?.some((node) => defined.has(node))
-      if (name === partition) {
+      if (own.includes(name)) {
         if (!hasProxies)
           conflicts.push(`the name ${name} is in use; choose another with --partition`)
       } else if (hasProxies || list.toUpperCase() === 'ALL') {
@@ -44,7 +45,11 @@ export function conflictsOf(settings: Names, conf: SlurmConf): string[] {
     conflicts.push(`node ${taken} exists and is not a proxy node; choose another --partition`)
   const inherited = [
     ...inheritedKeys(conf, 'nodename', (one) => namesOf(one).some((name) => defined.has(name))),
-    ...inheritedKeys(conf, 'partitionname', (one) => one.get('partitionname') === partition),
+    ...new Set(
+      own.flatMap((name) =>
+        inheritedKeys(conf, 'partitionname', (one) => one.get('partitionname') === name),
+      ),
+    ),
   ]
   if (inherited.length > 0) {
     conflicts.push(
@@ -97,17 +102,11 @@ export function warningsOf(
     [
       /limits|safe|all/i.test(settingOf(conf, 'accountingstorageenforce')),
       'forwarded jobs count toward the job and CPU limits of their association and QOS; ' +
-        `a QOS on the line of ${partition} can give them higher ones`,
+        `a QOS on the line of ${proxyPartitionOf({ partition })} can give them higher ones`,
     ],
     [
       /tree|block/i.test(settingOf(conf, 'topologyplugin')),
       'add the proxy nodes to topology.conf, as a switch or block of their own',
-    ],
-    [
-      recordsOf(conf, 'partitionname').some(
-        (one) => one.get('partitionname') !== partition && one.get('prioritytier') === '0',
-      ),
-      `Slurm does not prefer a partition with PriorityTier=0 to ${partition}; raise its tier`,
     ],
     [
       settingOf(conf, 'jobrequeue') === '0',

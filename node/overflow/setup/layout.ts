@@ -10,9 +10,16 @@ import {
   cpuFeatureNamed,
   cpuFeatureNames,
 } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
-import { proxyFeature } from '../../scheduler/slurm/proxies.ts'
-import type { OverflowSettings } from '../settings.ts'
-import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
+import { proxyFeature, proxyTier } from '../../scheduler/slurm/proxies.ts'
+import { proxyPartitionOf, type OverflowSettings } from '../settings.ts'
+import {
+  fieldsOf,
+  recordsOf,
+  settingOf,
+  settingsIn,
+  type Fields,
+  type SlurmConf,
+} from './slurm-conf.ts'
 import type { LiveNode } from './slurm-programs.ts'
 
 export interface Cluster {
@@ -38,6 +45,8 @@ export const memoryMibPerNode = 2 ** 24
 /** Slurm allows 1,024 GPUs on a node. */
 const [gpuModelsMax, gpusPerModel] = [16, 64]
 const unknownModel = 'other'
+/** These concern submission, and would block or hide a job that the service has moved. */
+const accessKey = /^(allow|deny|allocnodes|alternate|default$|hidden|reqresv|rootonly)/
 
 /** Returns the proxy nodes that slurm.conf defines. */
 export function definedNodes(
@@ -90,7 +99,7 @@ export function planLayout(
     : []
   const cpus = Math.max(
     previous?.cpusPerNode ?? 256,
-    // [ADMIT-3] Half of each node is kept for proxies that reattach.
+    // A proxy keeps its cores while results return, when the host already runs the next job.
     (2 * offers.reduce((sum, one) => sum + one.coresTotal, 0)) / nodeCount,
     ...offers.map((one) => 2 * one.coresPerTaskMax),
     ...matched.map((members) => members.reduce((sum, one) => sum + one.cpus, 0) / nodeCount),
@@ -152,15 +161,36 @@ export function confLines(
     `NodeName=${partition}${range(nodeCount + 1, fillerCount)} State=FUTURE`,
     `Features=${proxyFeature}`,
   ]
-  const queue = [
-    `PartitionName=${partition} Nodes=${partition}${range(1, nodeCount + fillerCount)}`,
-    'PriorityTier=0 MaxTime=UNLIMITED DefMemPerCPU=1 OverTimeLimit=0 PreemptMode=OFF',
-    'TRESBillingWeights=CPU=0',
+  const shared = [
+    `Nodes=${partition}${range(1, nodeCount + fillerCount)} PriorityTier=${proxyTier}`,
+    'MaxTime=UNLIMITED DefMemPerCPU=1 OverTimeLimit=0 PreemptMode=OFF TRESBillingWeights=CPU=0',
     ...(release >= 2108 && settingOf(conf, 'suspendprogram') !== ''
       ? ['SuspendTime=INFINITE']
       : []),
+  ].join(' ')
+  const proxies = proxyPartitionOf({ partition })
+  const earlier = partitionSettings(conf, partition) ?? []
+  return [
+    ...[nodes, ...(fillerCount > 0 ? [fillers] : [])].map((line) => line.join(' ')),
+    withAdditions(`PartitionName=${partition} State=DOWN ${shared}`, earlier),
+    withAdditions(
+      `PartitionName=${proxies} State=UP ${shared}`,
+      partitionSettings(conf, proxies) ?? earlier.filter(([key]) => !accessKey.test(key)),
+    ),
   ]
-  return [nodes, ...(fillerCount > 0 ? [fillers] : []), queue].map((line) => line.join(' '))
+}
+
+type Setting = readonly [key: string, text: string]
+
+function partitionSettings({ lines }: SlurmConf, name: string): Setting[] | undefined {
+  const line = lines.find((one) => fieldsOf(one).get('partitionname') === name)
+  return line === undefined ? undefined : [...settingsIn(line)]
+}
+
+/** Keeps what the administrator has added to an earlier line, such as AllowGroups. */
+function withAdditions(line: string, earlier: readonly Setting[]): string {
+  const own = fieldsOf(line)
+  return [line, ...earlier.filter(([key]) => !own.has(key)).map(([, text]) => text)].join(' ')
 }
 
 function range(first: number, count: number): string {

@@ -4,7 +4,7 @@
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { Failure, messageOf } from '../../system/failure.ts'
-import { removeReservations } from '../service/gate.ts'
+import { removeReservations } from '../service/route.ts'
 import {
   nameOf,
   readJobs,

@@ -5,7 +5,12 @@ import { existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { dirname, isAbsolute, resolve } from 'node:path'
 import { Failure } from '../../system/failure.ts'
-import { overflowPaths, parseSettings, type OverflowSettings } from '../settings.ts'
+import {
+  overflowPaths,
+  parseSettings,
+  proxyPartitionOf,
+  type OverflowSettings,
+} from '../settings.ts'
 import { conflictsOf, unsupportedOf, warningsOf } from './conflicts.ts'
 import { confLines, gresOf, planLayout, type Layout, type Offer } from './layout.ts'
 import { installHook } from './node-files.ts'
@@ -68,7 +73,8 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   await requireTrustedFiles({ ...slurm, launcher }, conf)
   const nodes = await liveNodes(slurm)
   const release = await slurmRelease(slurm)
-  const cluster = { conf, release, nodes: nodes.filter((one) => one.partition !== partition) }
+  const own = [partition, proxyPartitionOf(request)]
+  const cluster = { conf, release, nodes: nodes.filter((one) => !own.includes(one.partition)) }
   const layout = planLayout(cluster, offers, {
     previous,
     nodeCount,
@@ -164,7 +170,7 @@ function hasNodes(
 ): boolean {
   const current = live.filter(
     (one) =>
-      one.partition === partition &&
+      one.partition === proxyPartitionOf({ partition }) &&
       one.cpus === layout.cpusPerNode &&
       layout.features.every((name) => one.features.includes(name)) &&
       gresOf(layout)

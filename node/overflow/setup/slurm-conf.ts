@@ -69,6 +69,11 @@ export function fieldsOf(line: string): Fields {
   )
 }
 
+/** Returns the settings of a line as they are written, by key in lower case. */
+export function settingsIn(line: string): Fields {
+  return new Map([...line.matchAll(pair)].map(([text, key]) => [key!.toLowerCase(), text]))
+}
+
 /** Returns a setting of the whole cluster, or '' if it is not set. */
 export function settingOf({ lines }: Pick<SlurmConf, 'lines'>, key: Lowercase<string>): string {
   const settings = lines.filter((line) => !recordLine.test(line))

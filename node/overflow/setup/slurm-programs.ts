@@ -28,7 +28,7 @@ export function programPath(
 
 /** Returns the standard output. @throws if the program fails */
 export async function outputOf(slurm: Slurm, ...argv: readonly string[]): Promise<string> {
-  const env = slurmEnvironment(slurm)
+  const env = { ...slurmEnvironment(slurm), SLURM_TIME_FORMAT: '%s' }
   const { code, stdout, stderr } = await run(argv, {
     env,
     cwd: '/',

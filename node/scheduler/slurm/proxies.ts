@@ -5,6 +5,10 @@
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
 
 export const proxyFeature = 'gridnode-proxy'
+/** Follows the name that users request in the name of the partition in which proxies run. */
+export const proxySuffix = '-proxy'
+/** The highest `PriorityTier` that Slurm accepts. */
+export const proxyTier = 65_533
 
 export interface Proxies {
   readonly nodes: readonly string[]

@@ -1,33 +1,50 @@
-// Checks Slurm's side of overflow for `gridnode health`: the proxy nodes and their partition. Pure.
+// Checks Slurm's side of overflow for `gridnode health`: the proxy nodes and their partitions. Pure.
 
 import type { DriverFinding, DriverFindings } from '../driver.ts'
 import type { NodeRow } from './capacity.ts'
-import { isProxy, proxiesOf } from './proxies.ts'
+import { isProxy, proxiesOf, proxySuffix, proxyTier } from './proxies.ts'
 import { settingOf, type SlurmSettings } from './settings.ts'
 
-/** Admission reserves the nodes, so `reserved` and `maint` are normal. */
+/** With the lines of 0.5.0 the nodes are reserved, so `reserved` and `maint` are normal. */
 const unavailable = /down|drain|fail|inval|unknown|\*/
 
+/** Users request `consent`, and proxies run in `proxies`. With the lines of 0.5.0, one does `both`. */
+type Role = 'consent' | 'proxies' | 'both'
+
 /** The first value is the recommended one. */
-const partitionRules: readonly (readonly [key: string, values: readonly string[], harm: string])[] =
-  [
-    ['Default', ['NO'], 'jobs leave the site although their owners did not ask for it'],
-    ['PriorityTier', ['0'], 'jobs may leave although they could start here'],
-    ['MaxTime', ['UNLIMITED'], 'a job without a time limit appears to request that one'],
-    [
-      'DefaultTime',
-      ['UNLIMITED', 'NONE'],
-      'a job without a time limit appears to request that one',
-    ],
-    ['DefMemPerCPU', ['1'], 'a job without a memory request appears to have one'],
-    ['OverTimeLimit', ['0'], 'a job that exceeds its time limit may not end as TIMEOUT'],
-    [
-      'OverSubscribe',
-      ['NO'],
-      'the number of proxies does not follow the free cores of other sites',
-    ],
-    ['PreemptMode', ['OFF'], 'Slurm may preempt forwarded jobs'],
-  ]
+type Rule = readonly [key: string, values: readonly string[], harm: string]
+
+const commonRules: readonly Rule[] = [
+  ['Default', ['NO'], 'jobs leave the site although their owners did not ask for it'],
+  ['MaxTime', ['UNLIMITED'], 'a job without a time limit appears to request that one'],
+  ['DefaultTime', ['UNLIMITED', 'NONE'], 'a job without a time limit appears to request that one'],
+  ['DefMemPerCPU', ['1'], 'a job without a memory request appears to have one'],
+]
+
+const runningRules: readonly Rule[] = [
+  ['OverTimeLimit', ['0'], 'a job that exceeds its time limit may not end as TIMEOUT'],
+  ['OverSubscribe', ['NO'], 'a proxy may not get the CPUs that its job requests'],
+  ['PreemptMode', ['OFF'], 'Slurm may preempt forwarded jobs'],
+]
+
+const partitionRules: Readonly<Record<Role, readonly Rule[]>> = {
+  consent: [
+    ...commonRules,
+    ['PriorityTier', [String(proxyTier)], 'waiting jobs may show the reason PartitionDown'],
+  ],
+  proxies: [
+    ...commonRules,
+    ...runningRules,
+    ['PriorityTier', [String(proxyTier)], 'proxies may start late if the queue is long'],
+    ['Hidden', ['NO'], 'squeue omits forwarded jobs'],
+  ],
+  both: [...commonRules, ...runningRules],
+}
+
+function roleOf(name: string, all: readonly string[]): Role {
+  if (all.includes(name + proxySuffix)) return 'consent'
+  return all.some((other) => other + proxySuffix === name) ? 'proxies' : 'both'
+}
 
 /** @param rows all nodes of the cluster */
 export function proxyFindings(
@@ -51,12 +68,14 @@ function joinedFindings(faults: readonly DriverFinding[]): DriverFinding | undef
 }
 
 function* nodeFaults(rows: readonly NodeRow[]): Iterable<DriverFinding> {
-  for (const name of proxiesOf(rows).partitions) {
+  const { partitions } = proxiesOf(rows)
+  for (const name of partitions) {
     const { available } = rows.find(({ partition }) => partition === name)!
-    if (available === 'up') continue
+    const expected = roleOf(name, partitions) === 'consent' ? 'DOWN' : 'UP'
+    if (available.toUpperCase() === expected) continue
     yield {
       text: `the overflow partition ${name} has the state ${available}`,
-      todo: `run 'scontrol update PartitionName=${name} State=UP', or finish 'gridnode overflow remove'`,
+      todo: `run 'scontrol update PartitionName=${name} State=${expected}', or finish 'gridnode overflow remove'`,
     }
   }
   const down = rows.filter((row) => isProxy(row) && unavailable.test(row.state))
@@ -78,16 +97,22 @@ function* settingFaults(
       todo: `list only compute nodes for partition ${name} in slurm.conf, and do not use Nodes=ALL`,
     }
   }
-  if (proxies.partitions.length > 1) {
+  const roles = proxies.partitions.map((name) => roleOf(name, proxies.partitions))
+  if (roles.length === 1) {
+    yield {
+      text: `partition ${proxies.partitions[0]} has the line of gridnode 0.5.0, so proxies start late, and need a reservation that sreport counts`,
+      todo: "run 'gridnode overflow setup' as root, and replace the lines in slurm.conf",
+    }
+  } else if (roles.length > 2 || roles.includes('both')) {
     yield {
       text: `several partitions consist of proxy nodes: ${proxies.partitions.join(', ')}`,
-      todo: "keep only the partition that 'gridnode overflow setup' prints",
+      todo: "keep only the partitions that 'gridnode overflow setup' prints",
     }
   }
   for (const fields of partitions) {
     const name = fields.get('PartitionName')!
     if (!proxies.partitions.includes(name)) continue
-    for (const [key, values, harm] of partitionRules) {
+    for (const [key, values, harm] of partitionRules[roleOf(name, proxies.partitions)]) {
       const value = fields.get(key)
       if (values.includes(value ?? '')) continue
       yield {
