@@ -8,8 +8,8 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { minuteMs } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
-import { exitCodes } from '../base/failure.ts'
-import { lock } from '../base/lock-file.ts'
+import { exitCodes, messageOf } from '../base/failure.ts'
+import { isLocked, lock } from '../base/lock-file.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import { withStoredScheduler } from '../jobs/native/scheduler-location.ts'
 import { agentFiles } from '../results/agent/agent-files.ts'
@@ -28,20 +28,31 @@ import { resultDuties } from './result-duties.ts'
 
 /** Limit on what killed processes and former containers have left. */
 const leftoversMax = 1_000
+const successionMs = 2_000
 const exitSubject = 'the agent has exited'
 
 /** Runs the agent until no job that was submitted to this daemon needs it. */
-export async function runAgent(given: Context): Promise<number> {
+export const runAgent = (context: Context): Promise<number> => run(context, false)
+
+/** [FORWARD-1] Runs it with the duties of overflow as well. It replaces one that lacks them. */
+export const runForwardingAgent = (context: Context): Promise<number> => run(context, true)
+
+async function run(given: Context, forwards: boolean): Promise<number> {
   const log = openAgentLog(given)
   const err = { ...given.terminal.err, write: async (text: unknown) => log.warn(String(text)) }
-  const context = withStoredScheduler({ ...given, terminal: { ...given.terminal, err } })
+  const context = { ...given, terminal: { ...given.terminal, err } }
   const onCrash = (error: unknown): void => log.failed(exitSubject, error)
   process.once('uncaughtExceptionMonitor', onCrash)
   try {
-    await serve(context, log)
+    const more = forwards
+      ? await (await import('./overflow/duties.ts')).forwardingDuties(context)
+      : []
+    await serve(withStoredScheduler(context), log, more)
     return exitCodes.done
   } catch (error) {
     onCrash(error)
+    // The log in the spool does not need the state directory.
+    if (forwards) await given.terminal.err.write(`${messageOf(error)}\n`)
     postponeRestarts(context)
     return exitCodes.failed
   } finally {
@@ -49,7 +60,7 @@ export async function runAgent(given: Context): Promise<number> {
   }
 }
 
-async function serve(context: Context, log: AgentLog): Promise<void> {
+async function serve(context: Context, log: AgentLog, forwarding: readonly Duty[]): Promise<void> {
   const { terminal } = context
   const files = agentFiles(context)
   files.create()
@@ -57,19 +68,38 @@ async function serve(context: Context, log: AgentLog): Promise<void> {
   for (const one of [...files.directories, join(stateDirectory(terminal), 'parts')]) {
     prune(one, leftoversMax)
   }
-  const duties = [...resultDuties(context, records), ...nativeDuties(context), upkeep(context, log)]
+  const replaced = new AbortController()
+  const succession: Duty = {
+    name: 'succession',
+    isNeeded: () => false,
+    jobs: () => [],
+    round: async () => (isLocked(files.successor) && replaced.abort(), successionMs),
+  }
+  const isSuccessor = forwarding.length > 0
+  const more = isSuccessor ? forwarding : [succession]
+  const duties = [
+    ...resultDuties(context, records),
+    ...nativeDuties(context),
+    upkeep(context, log),
+    ...more,
+  ]
   do {
-    const release = await lock(files.lock, terminal, 0)
+    const request = isSuccessor ? await lock(files.successor, terminal, 0) : undefined
+    const release = await lock(files.lock, terminal, isSuccessor ? 2 * successionMs : 0).finally(
+      request,
+    )
     rmSync(files.starting, { force: true })
-    if (!release) return
+    // An agent of version 0.5.0 does not give way. Both then work, like those of two login nodes.
+    if (!release && !isSuccessor) return
     try {
       log.note(`started as process ${process.pid} for ${context.directory}`)
-      await runDuties(context, duties, { reporter: log })
+      await runDuties(context, duties, { reporter: log, signal: replaced.signal })
+      if (replaced.signal.aborted) return log.note('the agent for overflow takes over')
       log.note('no job needs the agent')
       rmSync(files.errors, { force: true })
       cancelRestarts(context)
     } finally {
-      release()
+      release?.()
     }
   } while (duties.some((duty) => duty.isNeeded()))
 }

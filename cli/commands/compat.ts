@@ -24,7 +24,7 @@ const internalSet: typeof ownSet = {
   ...ownSet,
   bring: async () => (await import('../agent/run-agent.ts')).runAgent,
   resume: async () => (await import('../results/start-agent.ts')).resumeAgents,
-  forward: async () => (await import('../agent/overflow/run-agent.ts')).runAgent,
+  forward: async () => (await import('../agent/run-agent.ts')).runForwardingAgent,
 }
 
 export const compat: Command = {

@@ -53,7 +53,9 @@ const { dataBytes, windowBytes, silenceMs } = sessionBounds
 /** @throws TooOld, or a CommandFailure with the code of the refusal */
 export async function openSession(
   context: Context,
-  home: Pick<JobHome, 'job' | 'site'> & Partial<Pick<JobHome, 'detail'>>,
+  home: Pick<JobHome, 'job' | 'site'> & {
+    readonly detail?: Pick<JobHome['detail'], 'native' | 'proxy'>
+  },
   start: SessionStart,
   signal: AbortSignal,
 ): Promise<Session> {

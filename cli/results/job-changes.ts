@@ -43,24 +43,3 @@ export function openChanges(context: Context, user?: string): NextChange {
     }
   }
 }
-
-interface Work {
-  jobs(): readonly string[]
-  /** Changes whenever `jobs` does. */
-  version(): string
-  /** Returns undefined if nothing is left to do. */
-  round(): Promise<unknown>
-}
-
-/** Runs the rounds of overflow's agent. */
-export async function repeatOnChanges(context: Context, work: Work): Promise<void> {
-  const next = openChanges(context)
-  for (let version = work.version(); await work.round(); version = work.version()) {
-    await context.terminal.sleep(pollMs / 4)
-    const stop = new AbortController()
-    const here = async (): Promise<void> => {
-      while (work.version() === version) await context.terminal.sleep(pollMs / 4, stop.signal)
-    }
-    await Promise.race([next(work.jobs(), stop.signal), here()]).finally(() => stop.abort())
-  }
-}

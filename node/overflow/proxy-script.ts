@@ -35,41 +35,21 @@ flags=
 field() {
   squeue --all --array -h -t all -j "$GRIDNODE_PROXY_JOB" -o "%A $1" | sed -n "s/^$GRIDNODE_PROXY_JOB //p"
 }
-# change REQUEST SETTING...: changes the job as its owner, or else through the service [FORWARD-9].
-change() {
-  local file=$user/changes/$GRIDNODE_PROXY_JOB reply=
-  (($# > 1)) && scontrol update "JobId=$name" "\${@:2}" 2>/dev/null && return
-  mkdir -p -- "$user/changes" && rm -f -- "$file" && echo "$1" >"$file" || return
-  for _ in {1..600}; do { read -r && read -r reply; } <"$file" && break; reply=none; sleep 0.2; done
-  rm -f -- "$file"
-  [[ -z $reply ]]
-}
-# Returns the job without the agent's help. It has not run, so it must not fail.
+# [FORWARD-9] Has the service return the job. It has not run, so it must not fail.
 give_up() {
   echo "gridnode: cannot forward this job: $1" >&2
-  trap '' TERM
-  for _ in {1..300}; do [[ $(field %i 2>/dev/null) ]] && break; sleep 2; done
-  name=$(field %i) grid=$(field %P) comment=$(field %k | sed 's/^(null)$//; s/\\(^\\|; \\)gridnode: .*//')
-  requeue=$(squeue --all -h -j "$name" -O Requeue:1)
-  for _ in {1..20}; do [[ -e $user/../../recorded/$GRIDNODE_PROXY_JOB ]] || sleep 0.5; done
-  [[ $requeue == 1 ]] || change requeue Requeue=1
-  [[ $(field %T) != RUNNING ]] || scontrol requeue "$name" || exit 1
-  homes=$(field %P | tr , '\\n' | grep -vxF -- "$grid" | paste -sd ,)
-  [[ $homes ]] || homes=$(sinfo --all -h -o %P | sed -n 's/\\*$//p')
-  [[ $requeue == 1 ]] || scontrol update "JobId=$name" Requeue=0 2>/dev/null
-  change "comment returned: $1" "Comment=\${comment:+$comment; }gridnode: returned: $1"
-  scontrol update "JobId=$name" "Partition=$homes" 2>/dev/null
-  for _ in {1..3}; do [[ ,$(field %P), != *,"$grid",* ]] || change return; done
-  export user name
-  export -f change
-  (setsid bash -c 'sleep 3; change start StartTime=now' &) </dev/null &>/dev/null
-  exit ${terminatedCode}
+  trap 'exit ${terminatedCode}' TERM
+  local file=$user/changes/$GRIDNODE_PROXY_JOB
+  for _ in {1..360}; do
+    mkdir -p -- "$user/changes" && rm -f -- "$file" && echo "return $1" >"$file" || break
+    sleep 10 & wait $!
+  done
+  # The hook requeues the job.
+  kill -KILL $$
 }
 
 rm -rf -- "$job" && mkdir -- "$job" && mkfifo -- "$job/wake" && exec 4<>"$job/wake" &&
   cat <&3 >"$job/environment" || give_up "cannot write to $job"
-# The agent creates the results of all jobs with one group.
-[[ \${GROUPS[0]} == "$(id -g -- "$USER")" ]] || give_up 'it was not submitted with your primary group'
 exec 3<&- 5<&0 6>&1 7>&2
 note_signal() {
   echo "$1" >>"$job/signals"

@@ -40,6 +40,7 @@ async function serveWhile(
       settings,
       signal: admission.signal,
       paths: overflowPaths,
+      mayLeave: () => true,
       market: openMarket(connect(settings.directory), admission.signal),
       log: (line) => log(shortLine(line)),
     }).finally(() => nodes.abort()),

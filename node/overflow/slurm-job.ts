@@ -1,9 +1,10 @@
-// Reads Slurm's record of a job, and changes the comment and the partitions in it.
+// Reads Slurm's record of a job, and composes its comment.
 
 import { clip } from '../../protocol/base/clip.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { readSlurmTime } from '../../protocol/scripts/options/quantities.ts'
-import { clock } from '../system/clock.ts'
+
+export { isOverflowPartition } from '../scheduler/native/slurm-proxies.ts'
 
 /** Fields of `squeue --Format`. Slurm leaves those empty that it lacks: Container and Exclusive. */
 const fields = [
@@ -13,7 +14,7 @@ const fields = [
   ...(['tres-per-node', 'tres-per-job', 'tres-per-task', 'tres-per-socket'] as const),
   ...(['cpus-per-tres', 'mem-per-tres', 'Licenses', 'Reservation', 'HetJobID'] as const),
   ...(['BurstBuffer', 'Container', 'Reason', 'WorkDir', 'Command', 'Name', 'Comment'] as const),
-  'Exclusive',
+  ...(['Exclusive', 'STDIN', 'STDOUT', 'STDERR'] as const),
 ] as const
 
 export type Field = (typeof fields)[number]
@@ -40,7 +41,7 @@ export const jobFormat = fields.map((name) => `${name}:${fieldEnd}`).join(',') +
 /** The backfill scheduler gives this limit to a job that has none. */
 export const yearMinutes = 365 * 24 * 60
 const phaseBytesMax = 600
-const endedStates =
+export const endedStates =
   /^(COMPLETED|CANCELLED|FAILED|TIMEOUT|NODE_FAIL|PREEMPTED|BOOT_FAIL|DEADLINE|OUT_OF_MEMORY)$/
 
 export function parseJobs(text: string): SlurmJob[] {
@@ -101,24 +102,15 @@ export function minutesOf(limit: string): number | undefined {
 /** [FORWARD-3] Workflow managers identify their jobs by the comment, so the owner's text stays. */
 export function commentWith(current: string, phase: string): string {
   const own = current.replace(/(^|; )gridnode: .*$/s, '')
+  if (phase === '') return own
   return `${own}${own === '' ? '' : '; '}gridnode: ${clip(printable(phase), phaseBytesMax)}`
 }
 
-const marks = ['returned', 'reattaching', 'waiting'] as const
+const marks = ['returned', 'reattaching'] as const
 
 /** The first word of a phase on which the service acts. */
 export type Mark = (typeof marks)[number]
 
 export function markOf(comment: string): Mark | undefined {
   return marks.find((mark) => comment.includes(`gridnode: ${mark}`))
-}
-
-/** Without slurmdbd, slurmctld refuses this change at random, with an `errno` of an earlier call. */
-export async function changePartitions<Refusal>(attempt: () => Promise<Refusal | undefined>) {
-  const deadline = clock.deadline(10_000)
-  for (let retriesLeft = 30; ; retriesLeft--) {
-    const refusal = await attempt()
-    if (refusal === undefined || retriesLeft === 0 || deadline.aborted) return refusal
-    await clock.sleep(50)
-  }
 }

@@ -5,19 +5,56 @@
 //   signals      one line for each signal that the proxy has received, and with `+` if its child has
 //   wake         a FIFO that the proxy reads while it lives
 //   accepted     the agent has seen the job; contains the number of signals that it has handled
-//   claim        a link to `agent`, which submits the job, or to `proxy`, which returns it
-//   running      the job occupies cores at another site, for admission
+//   claim        a link to `agent`, which lets the job leave, or to `proxy`, which returns it
 //   limit        the time limit that the service is asked for, in minutes
 //   requested    Slurm's time limit before the proxy itself asked for more
 //   exit, done   the exit code, or -1 if the job has no outcome; the proxy has exited with it
+// Root writes `listed/UID/`, with an index and the submissions, and the grants in `recorded/ID`.
 
-/** What the service does for the owner of a forwarded job [ADMIT-14]. It is a line in `changes/ID`. */
+import type { SlurmJob } from './slurm-job.ts'
+
+/** What the service does for the owner of a job [ADMIT-14]. It is a line in `changes/ID`. */
 export type Change =
-  | `comment ${string}`
-  | `limit ${number}`
+  | 'move'
+  | 'back'
   | 'requeue'
-  | 'confine'
-  | 'return'
-  | 'start'
+  | `limit ${number}`
+  | `${'wait' | 'stay' | 'comment' | 'return' | 'retry'} ${string}`
 
 export const changeBytesMax = 2_048
+/** Begins the reply for a job that the service has cancelled, because it can run nowhere. */
+export const strandedPrefix = 'stranded: '
+
+export const indexName = 'index'
+
+/** [ADMIT-1] An entry of the index: a pending job or array task that may leave. */
+export interface ListedJob {
+  readonly id: number
+  /** '' outside an array. */
+  readonly task: string
+  /** The name of its submission's file. */
+  readonly key: string
+  /** Slurm's estimate of its start, or 0. */
+  readonly expectedEpochMs: number
+}
+
+/** [ADMIT-2] */
+export interface Submission {
+  readonly fields: SlurmJob['fields']
+  readonly submittedEpochMs: number
+  readonly isMemoryPerCpu: boolean
+  /** The array's limit on concurrent tasks, or 0. */
+  readonly throttle: number
+  readonly cluster: string
+  readonly qos: string
+  /** It also waits in a partition of compute nodes. */
+  readonly hasHome: boolean
+  /** Why it can have no proxy. */
+  readonly obstacle: string | undefined
+  /** Absent if the controller's state cannot be read. The script is in base64. */
+  readonly saved?: {
+    readonly script: string
+    readonly args: readonly string[]
+    readonly variables: readonly string[]
+  }
+}

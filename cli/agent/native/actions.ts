@@ -13,21 +13,33 @@ import { storeOutputs } from '../../compat/native/outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from '../../compat/native/parents-and-end.ts'
 import { register } from '../../compat/native/registration.ts'
 import { removeScript } from '../../compat/native/stored-script.ts'
-import { nativeJobs, openOwnerScheduler, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { openOutdated, type Outdated } from '../../results/misses/outdated-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
 import type { Placeholder } from '../placeholder.ts'
-import { heldJob, type JobName } from './held-job.ts'
-import { requireMovable, throttleOf } from './movable.ts'
+import type { JobName } from './held-job.ts'
+import { throttleOf } from './movable.ts'
 import type { openPreparer } from './prepare.ts'
 import { adoptSnapshot, compareSnapshot, type PlannedJob } from './snapshot.ts'
 
-/** What the hand-overs of all jobs share. */
-export interface Shared {
-  readonly context: Context
+/** How jobs are kept in the home's scheduler: as held jobs, or with proxies. */
+export interface Custody {
   readonly records: NativeRecords
+  list(): Promise<NativeJobs>
+  /** Excludes the user's other processes. Returns the function that releases the lock. */
+  lock(name: string): Promise<() => void>
+  placeholder(acting: Acting): Promise<Placeholder>
+  /** @throws CommandFailure `not_portable` */
+  requireMovable(job: PlannedJob, acting: Acting): Promise<void>
+  /** [NATIVE-15] */
+  withRequest(job: PlannedJob, acting: Acting): Promise<PlannedJob['plan']>
+}
+
+/** What the hand-overs of all jobs share. */
+export interface Shared extends Custody {
+  readonly context: Context
   readonly prepare: ReturnType<typeof openPreparer>
 }
 
@@ -101,10 +113,9 @@ export function nameOf({
 }
 
 export async function perform(acting: Acting, action: Action): Promise<Outcome> {
-  const { context } = acting
   switch (action.kind) {
     case 'lock': {
-      const release = await lock(context, holdsLock)
+      const release = await acting.lock(holdsLock)
       await refresh(acting).catch((error: unknown) => {
         release()
         throw error
@@ -118,7 +129,8 @@ export async function perform(acting: Acting, action: Action): Promise<Outcome> 
       return done
     case 'prepare':
       return acting.prepare(plannedJob(acting), {
-        scheduler: await schedulerOf(acting),
+        review: (job) =>
+          acting.requireMovable(job, acting).then(() => acting.withRequest(job, acting)),
         signal: acting.stop.signal,
         ask: (notes) => report(acting, { copy: { ...notes, tasks_max: action.tasksMax } }),
       })
@@ -128,19 +140,19 @@ export async function perform(acting: Acting, action: Action): Promise<Outcome> 
       await report(acting, action.update)
       return done
     case 'observe':
-      return { kind: 'done', tasks: await (await placeholderOf(acting)).observe(action.tasks) }
+      return { kind: 'done', tasks: await (await acting.placeholder(acting)).observe(action.tasks) }
     case 'claim': {
       // The claim is stored, so a dependent job that is submitted after this check sees it.
-      const release = await lock(context, placeholderLock)
-      await requireMovable(plannedJob(acting), await schedulerOf(acting)).finally(release)
-      return { kind: 'done', tasks: await (await placeholderOf(acting)).claim(action.tasks) }
+      const release = await acting.lock(placeholderLock)
+      await acting.requireMovable(plannedJob(acting), acting).finally(release)
+      return { kind: 'done', tasks: await (await acting.placeholder(acting)).claim(action.tasks) }
     }
     case 'leave':
       return leave(acting, action)
     case 'release':
       return release(acting, action.tasks)
     case 'throttle':
-      await (await placeholderOf(acting)).throttle(action.tasks)
+      await (await acting.placeholder(acting)).throttle(action.tasks)
       return done
     case 'finish':
       return finish(acting, action.tasks)
@@ -153,22 +165,8 @@ export async function perform(acting: Acting, action: Action): Promise<Outcome> 
   }
 }
 
-async function lock({ terminal }: Context, name: string): Promise<() => void> {
-  const release = await openRecords(terminal).lock(name)
-  if (!release) throw failure('busy', `another process of yours keeps the lock '${name}'`)
-  return release
-}
-
 async function refresh(acting: Acting): Promise<void> {
-  acting.listed = await nativeJobs(acting.context)
-}
-
-function schedulerOf({ context, listed, job }: Acting) {
-  return openOwnerScheduler(context, listed.scheduler, job)
-}
-
-async function placeholderOf(acting: Acting): Promise<Placeholder> {
-  return heldJob(acting.context, await schedulerOf(acting), nameOf(acting))
+  acting.listed = await acting.list()
 }
 
 function workOf({ job, listed }: Acting): NativeWork {
@@ -182,7 +180,9 @@ function plannedJob(acting: Acting): PlannedJob {
 }
 
 async function report(acting: Acting, update: NativeUpdate): Promise<void> {
-  const body = acting.listed.hasFences ? update : forReleasedDaemon(update)
+  const expected = update.copy && workOf(acting).expectedEpochMs
+  const timed = expected ? { ...update, copy: { ...update.copy, expected_ms: expected } } : update
+  const body = acting.listed.hasFences ? timed : forReleasedDaemon(update)
   await updateNative(acting.context, acting.job, body)
   await refresh(acting)
 }
@@ -198,7 +198,7 @@ async function compare(
   { snapshot: id, isReview }: Extract<Action, { kind: 'compare' }>,
 ): Promise<Outcome> {
   const job = plannedJob(acting)
-  if (isReview) await requireMovable(job, await schedulerOf(acting))
+  if (isReview) await acting.requireMovable(job, acting)
   const snapshot = acting.records.snapshots.get(acting.job)
   if (snapshot?.idAtHosts !== id) return { kind: 'stale', path: 'its snapshot' }
   const epochMs =
@@ -240,20 +240,22 @@ async function release(acting: Acting, tasks: Ranges): Promise<Outcome> {
     const what = `the output of job ${nameOf(acting).id} has lines of a discarded run`
     records.addNotes(expiredJobs, `gridnode: ${what}: ${printable(messageOf(error))}\n`)
   }
-  await (await placeholderOf(acting)).release(tasks)
+  await (await acting.placeholder(acting)).release(tasks)
   return done
 }
 
 async function finish(acting: Acting, tasks: Ranges): Promise<Outcome> {
   const { context, records, job } = acting
-  const unlock = await lock(context, placeholderLock)
+  const unlock = await acting.lock(placeholderLock)
   try {
     const held = records.held.get(job)
     const [row] = held ? await rowsOf(context, [job]) : []
     // The daemon still lists a job that has become known to it since the last round.
     if (row && row.endedEpochMs === undefined) return { kind: 'failed' }
     if (row)
-      await (await placeholderOf(acting)).finish(tasks, { unsuccessful: unsuccessfulTasks(row) })
+      await (
+        await acting.placeholder(acting)
+      ).finish(tasks, { unsuccessful: unsuccessfulTasks(row) })
     else if (held) {
       // The ID may belong to another job by now.
       const what = `the site no longer has job ${held.id}; if the scheduler still holds it, cancel it`

@@ -7,6 +7,7 @@ import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native
 import { addRanges, formatRanges, rangesSize } from '../../../protocol/base/ranges.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { reviewDependents } from '../../compat/native/awaited-parents.ts'
 import { openNativeRecords } from '../../compat/native/native-records.ts'
@@ -19,8 +20,13 @@ import {
 } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
+import { openRecords } from '../../results/records.ts'
 import type { Duty, Round } from '../duty.ts'
-import { openHandOvers } from './hand-overs.ts'
+import { nameOf, type Acting, type Custody } from './actions.ts'
+import { handOverDuty, idleMs } from './hand-overs.ts'
+import { heldJob } from './held-job.ts'
+import { requireMovable } from './movable.ts'
+import { planWithRequest } from './recorded-request.ts'
 
 /** Work that is repeated beside the hand-overs, for as long as it applies. */
 interface Chore {
@@ -30,18 +36,13 @@ interface Chore {
   run(listed: NativeJobs): Promise<void>
 }
 
-/** A registration that has failed is repeated at this interval. */
-const idleMs = 30_000
 /** Longer than the delay with which schedulers write their accounting. */
 const missingMsMax = 60_000
 
 export function nativeDuties(context: Context): Duty[] {
-  const records = openNativeRecords(context)
-  let lastRead: string[] = []
-  const jobs = (): string[] =>
-    (lastRead = [...new Set([...records.jobs.keys(), ...records.held.keys()])])
-  const isNeeded = (): boolean => jobs().length > 0
-  const advance = openHandOvers(context, records)
+  const custody = heldCustody(context)
+  const { records } = custody
+  let lastRead: readonly string[] = []
   const missingSince = new Map<string, number>()
   const all: Chore[] = [
     {
@@ -82,33 +83,36 @@ export function nativeDuties(context: Context): Duty[] {
     },
   ]
   const chores = all.map((chore) => scheduled(context, chore))
-  const scheduler: Duty = {
-    name: 'native jobs',
-    isNeeded,
-    jobs,
-    async round(round) {
-      const known = jobs()
-      if (known.length === 0) return Infinity
-      const epochMs = context.terminal.nowEpochMs()
-      const listed = await nativeJobs(context)
-      const times = [
-        advance(round, { known, listed, epochMs }),
-        ...chores.map((one) => one(round, listed)),
-      ]
-      return Math.min(idleMs, Math.max(0, Math.min(...times) - context.terminal.nowEpochMs()))
-    },
-  }
+  const scheduler = handOverDuty(context, 'native jobs', custody, chores)
   const output: Duty = {
     name: 'output of native jobs',
     isNeeded: () => false,
     jobs: () => lastRead.slice(0, 1),
     async round({ signal }) {
-      if (!isNeeded()) return Infinity
+      if (!scheduler.isNeeded()) return Infinity
       await serveOutput(context, signal)
       return 0
     },
   }
-  return [scheduler, output]
+  return [{ ...scheduler, jobs: () => (lastRead = scheduler.jobs()) }, output]
+}
+
+function heldCustody(context: Context): Custody {
+  const schedulerOf = ({ listed, job }: Acting) =>
+    openOwnerScheduler(context, listed.scheduler, job)
+  return {
+    records: openNativeRecords(context),
+    list: () => nativeJobs(context),
+    async lock(name) {
+      const release = await openRecords(context.terminal).lock(name)
+      if (!release) throw failure('busy', `another process of yours keeps the lock '${name}'`)
+      return release
+    },
+    placeholder: async (acting) => heldJob(context, await schedulerOf(acting), nameOf(acting)),
+    requireMovable: async (job, acting) => requireMovable(job, await schedulerOf(acting)),
+    withRequest: async ({ work, plan }, acting) =>
+      planWithRequest(context, await schedulerOf(acting), work, plan),
+  }
 }
 
 /** Returns a function that starts the chore if it is due, and returns when it is due again. */

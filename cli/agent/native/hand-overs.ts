@@ -9,10 +9,17 @@ import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
-import type { NativeRecords } from '../../compat/native/native-records.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
-import type { Round } from '../duty.ts'
-import { indexOf, nameOf, observe, perform, type Acting, type Shared } from './actions.ts'
+import type { Duty, Round } from '../duty.ts'
+import {
+  indexOf,
+  nameOf,
+  observe,
+  perform,
+  type Acting,
+  type Custody,
+  type Shared,
+} from './actions.ts'
 import { openPreparer } from './prepare.ts'
 
 interface Tracked {
@@ -43,16 +50,48 @@ const passingCodes = [
   'spool_full',
   'not_run',
   'not_found',
+  'service_down',
 ]
 /** The failure of any other action says nothing about the job. */
 const judgingActions: readonly Action['kind'][] = ['prepare', 'compare', 'claim', 'throttle']
 /** Many jobs can end at once, and each then runs commands of the scheduler. */
 const closingMax = 4
 const brokenPauseMs = 5_000
+/** A registration that has failed is repeated at this interval. */
+export const idleMs = 30_000
+
+/** @param chores further work on each listing. Each returns when it is due again. */
+export function handOverDuty(
+  context: Context,
+  name: string,
+  custody: Custody,
+  chores: readonly ((round: Round, listed: NativeJobs) => number)[] = [],
+): Duty {
+  const { records } = custody
+  const jobs = (): string[] => [...new Set([...records.jobs.keys(), ...records.held.keys()])]
+  const advance = openHandOvers(context, custody)
+  return {
+    name,
+    isNeeded: () => jobs().length > 0,
+    jobs,
+    async round(round) {
+      const known = jobs()
+      if (known.length === 0) return Infinity
+      const epochMs = context.terminal.nowEpochMs()
+      const listed = await custody.list()
+      const times = [
+        advance(round, { known, listed, epochMs }),
+        ...chores.map((one) => one(round, listed)),
+      ]
+      return Math.min(idleMs, Math.max(0, Math.min(...times) - context.terminal.nowEpochMs()))
+    },
+  }
+}
 
 /** Returns a function that advances all jobs, and returns when it is due again. */
-export function openHandOvers(context: Context, records: NativeRecords) {
-  const shared: Shared = { context, records, prepare: openPreparer() }
+function openHandOvers(context: Context, custody: Custody) {
+  const { records } = custody
+  const shared: Shared = { ...custody, context, prepare: openPreparer() }
   const all = new Map<string, Tracked>()
   return (round: Round, { known, listed, epochMs }: Listing): number => {
     const { open, work } = indexOf(listed)

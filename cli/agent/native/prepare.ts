@@ -6,14 +6,13 @@ import type { Outcome } from '../../../protocol/agent/hand-over-types.ts'
 import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { SiteClient } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
-import { asDetail, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
-import { requireMovable } from './movable.ts'
+import { asDetail } from '../../jobs/native/owner-scheduler.ts'
 import { quoteJob } from './quote.ts'
-import { planWithRequest } from './recorded-request.ts'
 import { storeSnapshot, uploadJob, type PlannedJob } from './snapshot.ts'
 
 export interface Preparation {
-  readonly scheduler: OwnerScheduler
+  /** Returns the plan with the scheduler's request. @throws if the job must stay */
+  review(job: PlannedJob): Promise<PlannedJob['plan']>
   /** Ends the upload. */
   readonly signal: AbortSignal
   ask(notes: NonNullable<NativeUpdate['copy']>): Promise<void>
@@ -25,11 +24,10 @@ const smallBytesMax = 64 * 2 ** 20
 
 export function openPreparer(): (job: PlannedJob, preparation: Preparation) => Promise<Outcome> {
   const [quotes, small, large] = [openLane(), openLane(), openLane()]
-  return async (planned, { scheduler, signal, ask }) => {
+  return async (planned, { review, signal, ask }) => {
     let job = { ...planned, context: withSignal(planned.context, signal) }
     const verdict = await quotes(signal, async () => {
-      await requireMovable(job, scheduler)
-      job = { ...job, plan: await planWithRequest(job.context, scheduler, job.work, job.plan) }
+      job = { ...job, plan: await review(job) }
       return quoteJob(job)
     })
     if (verdict.kind === 'waits')

@@ -63,7 +63,7 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
   if (bids.length === 0) {
     // The owner's own requirement may refer to free cores or prices, which change.
     const mayChange = !!plan.batch.options.requirements?.length || !!quote.unnamed
-    return withoutBids(others, mayChange)
+    return withoutBids(others, mayChange ? [] : lastingReasons(plan))
   }
   // A host may have the layers that were packed before. The round knows that, and decides again.
   const seconds = Math.min(...bids.map(({ transferSeconds = 0 }) => transferSeconds))
@@ -73,20 +73,34 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
   return { kind: 'waits', reason: `its ${transfer}, and it is expected to start here before that` }
 }
 
-function withoutBids(others: Sites, mayChange: boolean): Verdict {
+/** A job that has only the overflow partition would otherwise wait for good. One that is too large does. */
+function lastingReasons({ forwarded }: PlannedJob['plan']): string[] {
+  const more = [
+    'placement',
+    'memory',
+    'ability',
+    'nodes',
+    'gpus',
+    'licences',
+    'walltime',
+    'budget',
+    'account',
+  ]
+  return ['requirements', ...(forwarded?.hasHome === false ? more : [])]
+}
+
+function withoutBids(others: Sites, lasting: readonly string[]): Verdict {
   const responses = others.filter(({ verdict }) => verdict !== 'silent')
   const isPassing = ({ reason = '' }: Sites[number]): boolean => passingReasons.includes(reason)
   if (responses.length === 0 || responses.some(isPassing)) return { kind: 'waits' }
   const reason = `no other site can run it${siteDetails(responses)}`
-  const lacksSoftware = others.every(
-    (one) => one.verdict === 'unfit' && one.reason === 'requirements',
-  )
-  if (lacksSoftware && !mayChange) throw failure('not_portable', reason)
+  if (others.every((one) => one.verdict === 'unfit' && lasting.includes(one.reason ?? '')))
+    throw failure('not_portable', reason)
   return { kind: 'waits', reason }
 }
 
 /** Returns the responses of the first sites in parentheses, or '' if there is none. */
-export function siteDetails(sites: Sites): string {
+function siteDetails(sites: Sites): string {
   const details = sites.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
   return details.length === 0 ? '' : ` (${details.join('; ')})`
 }

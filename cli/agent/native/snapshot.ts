@@ -52,7 +52,11 @@ export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
   const { context, batch, deferred } = asSubmitted(job)
   let files: FileVersions | undefined
   const adjust = (planned: JobShare): JobShare => {
-    files = fileVersionsOf(planned, surroundingsOf(job), job.work.submittedEpochMs)
+    files = fileVersionsOf(
+      planned,
+      surroundingsOf(job),
+      (job.plan.forwarded ?? job.work).submittedEpochMs,
+    )
     const environment = withWatchedNames(planned.options.environment ?? [], files.watched)
     return { ...planned, options: { ...planned.options, environment } }
   }
@@ -65,7 +69,7 @@ export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
  *
  * @throws CommandFailure if the job cannot run at another site
  */
-export async function planJob(job: PlannedJob): Promise<JobShare> {
+export async function planJob(job: Omit<PlannedJob, 'work'>): Promise<JobShare> {
   const { context, batch, deferred } = asSubmitted(job)
   return planBatch(context, batch, deferred)
 }
@@ -75,11 +79,14 @@ export async function compareSnapshot(job: PlannedJob, snapshot: Snapshot): Prom
   const { context, work } = job
   const total = rangesSize(job.plan.batch.options.array?.tasks ?? [])
   const ageMs = context.terminal.nowEpochMs() - snapshot.record.submittedEpochMs
+  // The other tasks of a forwarded array are jobs of their own, and may have started.
+  const { isTask = false } = job.plan.forwarded ?? {}
   return compareFiles(snapshot.files, await planJob(job), {
     ...surroundingsOf(job),
     isChecked: snapshot.record.snapshot !== undefined && work.copies.isChecked,
-    hasStarted: work.isSent || work.running > 0 || rangesSize(taskRanges(work.here)) < total,
-    isFixed: work.isSent || (work.array && ageMs < recentMsMax),
+    hasStarted:
+      isTask || work.isSent || work.running > 0 || rangesSize(taskRanges(work.here)) < total,
+    isFixed: work.isSent || ((isTask || work.array) && ageMs < recentMsMax),
   })
 }
 
@@ -102,7 +109,7 @@ export async function storeSnapshot(
   }
   openNativeRecords(context).snapshots.put(job, snapshot)
   const alter = await signedConstraints(context, { job, user, constraints, isSilent: true })
-  const defaulted = defaultedLimits(options)
+  const defaulted = plan.forwarded?.defaulted ?? defaultedLimits(options)
   return { snapshot, notes: { job: note, defaulted, ...(alter !== undefined && { alter }) } }
 }
 
@@ -114,7 +121,7 @@ export function adoptSnapshot(context: Context, { record, listing, rescan }: Sna
   openOutdated(context).remove(record.job)
 }
 
-export function asSubmitted({ context, plan }: PlannedJob) {
+export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
   const { batch, env, cwd, variables } = plan
   const silent = { ...context.terminal.err, write: async () => undefined }
   const terminal = { ...context.terminal, env, cwd, err: silent }
@@ -129,24 +136,27 @@ export function asSubmitted({ context, plan }: PlannedJob) {
 }
 
 /** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
-export function requireNoWarning({ draft }: JobShare): void {
+function requireNoWarning({ draft }: JobShare): void {
   const [first] = draft.warnings
   if (first) throw failure('not_portable', obstacleText(draft, first))
 }
 
 /** Output files have a default name, or that of this job's with another job ID. */
-function surroundingsOf({ context, work }: PlannedJob): Surroundings {
-  const { jobs, outputs } = openNativeRecords(context)
+function surroundingsOf({ context, work, plan: { forwarded } }: PlannedJob): Surroundings {
+  const { jobs, outputs } = openNativeRecords(context, forwarded && 'forwarding')
+  const isArray = forwarded?.isTask ?? work.array
   const names = outputs.get(work.job)
   const filesOf = (number: number): string[] =>
     Object.values(names ? streamFiles(names, { ...names, number, job: '', taskRows: [] }, 0) : {})
   const forAnyJob = (path: string): string => path.replaceAll(/\d+(?=[^/]*$)/g, '0')
   const patterns = filesOf(1)
     .filter((name) => !filesOf(2).includes(name))
-    .map((name) => forAnyJob(resolveLinks(resolve(names!.directory, name)).real))
+    .map((name) => resolve(names!.directory, name))
+    .concat(forwarded?.outputs ?? [])
+    .map((path) => forAnyJob(resolveLinks(path).real))
   return {
-    isArray: work.array,
-    hasSiblings: work.array || jobs.keys().length > 1,
+    isArray,
+    hasSiblings: isArray || jobs.keys().length > 1,
     isOutput: (path) => defaultOutputs.test(path) || patterns.includes(forAnyJob(path)),
   }
 }

@@ -2,39 +2,37 @@
 //
 // Invariant: each decision is stored before it is carried out, so that the next agent can repeat it.
 
-import { commentWith, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
-import { changeBytesMax } from '../../../node/overflow/spool.ts'
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import type { ListedJob } from '../../../node/overflow/spool.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
-import { clip } from '../../../protocol/base/clip.ts'
-import type { ProxySubmission } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobAction } from '../../../protocol/rules/jobs/request.ts'
+import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
+import type { NativeRecords } from '../../compat/native/native-records.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import type { StreamName } from '../../results/write-streams.ts'
-import { changeJob, type Requester } from './changes.ts'
+import type { ChangeJob } from './changes.ts'
+import type { Start } from './forecast.ts'
+import type { Slurm } from './slurm.ts'
+import { grantOf, readProxy, type Launch, type Proxy } from './spool.ts'
 
 export interface Forwarded {
   /** The proxy partition, and the job's own time limit and `Requeue` flag. */
   readonly partition: string
   readonly minutes: number | undefined
   readonly mayRequeue: boolean
-  /** The agent has set that flag. This stays until the next start, as a crash can undo the reset. */
-  readonly isRequeueForced?: boolean
   /** Slurm's count of restarts when the latest proxy started, and that proxy's process ID. */
   readonly restarts: number
   readonly pid: number
   /** Tells the job from a later one with the same ID. */
   readonly digest: string
-  /** The job's id at the daemon. `unsent` is present until the daemon has accepted it. */
-  readonly job?: string
-  readonly unsent?: ProxySubmission | undefined
+  /** The job's id at the daemon, from the claim on. */
+  readonly job?: string | undefined
   /** The value of `--signal` that the host applies. */
   readonly signal?: string | undefined
   /** The longest time limit that the agent has asked for. */
   readonly extendedMinutes?: number
-  /** The job's other partitions, while it is restricted to the proxy partition. */
-  readonly homes?: readonly string[]
   /** Present if the proxy was replaced: the streams whose files Slurm is known to have emptied. */
   readonly emptied?: readonly StreamName[] | undefined
   readonly returning?: Return
@@ -50,44 +48,42 @@ export interface Return {
 }
 
 /** What all jobs of the agent share. */
-export interface Agent extends Requester {
-  /** By Slurm's job ID. */
+export interface Agent {
+  readonly context: Context
+  readonly spool: string
+  readonly slurm: Slurm
+  /** The partition that users name. */
+  readonly partition: string
+  readonly change: ChangeJob
+  readonly records: NativeRecords
+  /** By Slurm's job ID: the service's list, and the jobs whose proxies have started. */
+  listed: ReadonlyMap<number, ListedJob>
+  readonly tracked: ReadonlyMap<number, Tracked>
+  /** What a proxy has shown of a job that was staged with something else, until it leaves. */
+  readonly launches: Table<Launch>
   readonly table: Table<Forwarded>
   /** [FORWARD-10] How long the agent has worked. Stalls and steps of the clock do not count. */
   activeMs: number
-  /** Limits concurrent snapshots. */
-  inTurn<Result>(work: () => Promise<Result>): Promise<Result>
 }
 
-type Wait =
-  | 'waiting'
-  | 'queued'
-  | 'held'
-  | 'unsent'
-  | 'timeout'
-  | 'recorded'
-  | 'withdrawn'
-  | 'refused'
-  | 'orphaned'
-  | 'returned'
+type Wait = 'copy' | 'phase' | 'timeout' | 'withdrawn' | 'orphaned'
 
 /** One job, as the agent last saw it. */
 export interface Tracked {
   readonly id: number
   stored: Forwarded | undefined
-  /** The record of a job that was requeued without a run, until the controller has saved that. */
-  former?: Forwarded | undefined
   seen?: SlurmJob | undefined
   /** Identifies the circumstances under which `seen` was read. */
   seenAt?: string
   /** Null if the daemon does not have the job. */
   row?: BatchRow | null | undefined
-  sending?: Promise<void> | undefined
+  /** That of a proxy whose job has not left. */
+  launch?: Launch | undefined
+  /** The phase in the comment, and the current one. */
   phase?: string | undefined
+  nextPhase?: string
   /** The start of the current wait of each kind. */
   since: { [Kind in Wait]?: number | undefined }
-  stagedBytes?: number | undefined
-  isHeld?: boolean
   hasStarted?: boolean
   /** The comment shows how the run has ended. */
   hasOutcome?: boolean
@@ -99,7 +95,7 @@ export function store({ table }: Agent, one: Tracked, change: Partial<Forwarded>
     table.put(String(one.id), stored)
   } catch (error) {
     // A job must be able to return, even if its owner's quota is exhausted.
-    if (change.unsent) throw error
+    if (change.job) throw error
   }
   one.stored = stored
 }
@@ -108,22 +104,32 @@ export function waitedMs({ activeMs }: Agent, one: Tracked, kind: Wait): number 
   return activeMs - (one.since[kind] ??= activeMs)
 }
 
-/** [FORWARD-3] A job does not wait for its comment while the service is down. */
-export async function showPhase(agent: Agent, one: Tracked, phase: string): Promise<void> {
-  await requirePhase(agent, one, phase).catch((error: unknown) => {
-    if (!hasCode(error, 'service_down')) throw error
-  })
+/** Returns the running proxy of a job that the service has moved, and that has not left yet. */
+export function awaitingProxy(
+  { tracked, spool }: Agent,
+  id: number,
+): { readonly proxy: Proxy; readonly start: Start; readonly hasHome: boolean } | undefined {
+  const { stored, seen, launch } = tracked.get(id) ?? {}
+  if (!stored || !launch || seen?.state !== 'running' || (stored.job ?? stored.returning))
+    return undefined
+  const [proxy, grant] = [readProxy(spool, id), grantOf(spool, id)]
+  if (!proxy?.isAlive || proxy.pid !== stored.pid || !grant) return undefined
+  return {
+    ...grant,
+    proxy,
+    start: { job: { fields: seen.fields, minutes: stored.minutes }, launch },
+  }
 }
 
-export async function requirePhase(agent: Agent, one: Tracked, phase: string): Promise<void> {
+/** [FORWARD-3] A job does not wait for its comment while the service is down. */
+export async function showPhase(agent: Agent, one: Tracked, phase: string): Promise<void> {
   if (phase === one.phase) return
-  // The owner may have changed the comment.
-  const job = await agent.slurm.job(one.id)
-  if (job && job.state !== 'ended') {
-    const setting = `Comment=${commentWith(job.fields.Comment, phase)}`
-    await changeJob(agent, job, [setting], `comment ${clip(phase, changeBytesMax / 2)}`)
+  try {
+    await agent.change(one.id, `comment ${phase}`)
+    one.phase = phase
+  } catch (error) {
+    if (!hasCode(error, 'service_down')) throw error
   }
-  one.phase = phase
 }
 
 /** A refusal means that the task is no longer in a state for the request. */

@@ -35,7 +35,7 @@ const gpuOptions: readonly (readonly [Field, string])[] = [
 ]
 
 /** The partition's DefMemPerCPU, which marks a job that requests no memory. */
-const defaultMemory = '1M'
+export const defaultMemory = '1M'
 
 const identityNames =
   /^SLURM_(JOB_(NAME|ACCOUNT|QOS|PARTITION)|ARRAY_\w+|SUBMIT_(DIR|HOST)|CLUSTER_NAME|OPEN_MODE)$/
@@ -51,10 +51,10 @@ const foreignNames =
 
 /** Returns why no other site could run the job as this cluster would, if that is so. */
 export function whyLocal(
-  { fields }: SlurmJob,
+  { fields }: Pick<SlurmJob, 'fields'>,
   { env, files, args }: Pick<Launch, 'env' | 'files' | 'args'>,
 ): string | undefined {
-  // The service uses reservations of its own for admission.
+  // With the lines of version 0.5.0, proxies run in a reservation of the service.
   const local = localFields.find(([name]) => !/^(|gridnode-overflow-.*)$/.test(fields[name]))
   if (local) return local[1]
   if (files.stdin !== '/dev/null') return 'it reads standard input from a file (--input)'
@@ -67,7 +67,10 @@ export function whyLocal(
   return other && `it uses the resource ${other} of this cluster`
 }
 
-export function sbatchArguments({ fields, minutes }: SlurmJob, env: Variables): string[] {
+export function sbatchArguments(
+  { fields, minutes }: Pick<SlurmJob, 'fields' | 'minutes'>,
+  env: Variables,
+): string[] {
   const option = (name: string, value: string | number | false | undefined): string[] =>
     value === undefined || value === '' || value === false ? [] : [`--${name}=${value}`]
   /** A job sees the variable only if it has requested the value. */
@@ -97,7 +100,6 @@ export function sbatchArguments({ fields, minutes }: SlurmJob, env: Variables): 
   ]
 }
 
-/** Slurm's versions write `gpu:2`, `gres:gpu:2`, `gres/gpu:2` and `gres/gpu=2`. */
 /** Only a variable that --export names is sent if it looks like a secret. */
 function exportedNames(env: Variables): string | undefined {
   const names = env['SLURM_EXPORT_ENV']?.split(',').map((one) => one.split('=', 1)[0]!)
@@ -111,7 +113,10 @@ function exportedNames(env: Variables): string | undefined {
  * The task sees the IDs and the name that the job has at its home. The host derives SLURM_JOB_ID from
  * the job's number: up to version 0.5.0, its srun would take a value that is sent for a job of its own.
  */
-export function identityVariables({ fields }: SlurmJob, env: Variables): EnvironmentOption[] {
+export function identityVariables(
+  { fields }: Pick<SlurmJob, 'fields'>,
+  env: Variables,
+): EnvironmentOption[] {
   const isSent = (name: string): boolean =>
     name === 'PBS_JOBID' || [identityNames, stepNames, borrowedNames].some((one) => one.test(name))
   return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })

@@ -11,10 +11,9 @@ import {
   type Forwarded,
   type Tracked,
 } from './forwarded.ts'
-import { forceRequeue } from './requeue.ts'
 
 /** The controller saves its state every few seconds, and a node repeats its report every 15 s. */
-const saveMsMax = 20_000
+export const saveMsMax = 20_000
 
 /** Returns whether a job whose proxy has exited with its code needs nothing more. */
 export async function isEndSaved(
@@ -34,7 +33,7 @@ export async function isEndSaved(
   // Slurm would miss the proxy only when its node next registers.
   if (!(await isOutcomeLost(agent, stored)) || now - (await slurm.bootEpochMs()) < saveMsMax)
     return false
-  await requeue(agent, one, job)
+  await requeue(agent, one)
   return false
 }
 
@@ -45,27 +44,11 @@ export async function repeatLostRequeue(agent: Agent, one: Tracked, job: SlurmJo
   const bootEpochMs = await agent.slurm.bootEpochMs()
   if (agent.context.terminal.nowEpochMs() - bootEpochMs < saveMsMax) return
   // The proxy of a later start may still be in the prolog.
-  if (job.startEpochMs <= bootEpochMs) await requeue(agent, one, job)
+  if (job.startEpochMs <= bootEpochMs) await requeue(agent, one)
 }
 
-/** Returns whether a job that has left without a run needs nothing more. */
-export async function isReturnSaved(
-  agent: Agent,
-  one: Tracked,
-  job: SlurmJob | undefined,
-): Promise<boolean> {
-  const former = one.former!
-  const isSameStart = job?.state === 'running' && job.restarts === former.restarts
-  if (isSameStart && job.startEpochMs <= (await agent.slurm.bootEpochMs())) {
-    store(agent, one, former)
-    Object.assign(one, { former: undefined, phase: undefined, since: {} })
-    return false
-  }
-  return waitedMs(agent, one, 'returned') > saveMsMax
-}
-
-async function requeue(agent: Agent, one: Tracked, job: SlurmJob): Promise<void> {
-  const refusal = await forceRequeue(agent, one, job)
+async function requeue(agent: Agent, one: Tracked): Promise<void> {
+  const refusal = await agent.change(one.id, 'requeue')
   // Slurm also refuses if the job has ended or been requeued meanwhile.
   if (refusal !== undefined && (await agent.slurm.job(one.id))?.state === 'running') {
     await showPhase(agent, one, `retrying: the proxy is lost, and the requeue failed: ${refusal}`)

@@ -7,9 +7,7 @@ import { formatBytes, formatDuration, minuteMs } from '../../../protocol/base/un
 import { hasCode } from '../../base/failure.ts'
 import { openRecords } from '../../results/records.ts'
 import { outputFilesOf, writeAgain } from '../../results/write-streams.ts'
-import { changeJob } from './changes.ts'
 import { showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
-import { mayRunAgain } from './requeue.ts'
 import { endProxy, requestLimit, type Proxy } from './spool.ts'
 
 /** Slurm checks time limits every 30 s, but OverTimeLimit may postpone that. */
@@ -33,7 +31,7 @@ export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: Bat
       requestLimit(proxy, undefined)
       // A proxy that has been replaced is younger than the run.
       const limit = Math.min(minutes ?? Infinity, Math.max(1, Math.floor(elapsedMinutes)))
-      await changeJob(agent, job, [`TimeLimit=${limit}`], `limit ${limit}`)
+      await agent.change(one.id, `limit ${limit}`)
     }
     if (waitedMs(agent, one, 'timeout') < timeoutMsMax) return
   }
@@ -42,6 +40,11 @@ export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: Bat
   // Dependent jobs must not start without the files.
   const isIncomplete = row.isPurged === true
   endProxy(proxy, task.state === 'done' && !isIncomplete ? 0 : Math.max(1, task.exitCode ?? 1))
+}
+
+/** The owner may have cleared the flag since the job was sent. */
+async function mayRunAgain({ slurm }: Agent, one: Tracked): Promise<boolean> {
+  return one.stored!.mayRequeue && (await slurm.job(one.id))?.fields.Requeue !== '0'
 }
 
 /** Slurm measures only the proxy, so the comment has the real usage. */

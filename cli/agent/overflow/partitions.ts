@@ -6,8 +6,6 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 export interface Partition {
   readonly name: string
   readonly isDefault: boolean
-  /** The time limit of such a job. */
-  readonly minutes: number | undefined
   /** Omits the maximum time and the memory of a whole node, which few sites could offer. */
   readonly defaults: JobOptions
 }
@@ -23,7 +21,6 @@ export function parsePartitions(text: string, config: string): Partition[] {
       ...(usual && { walltimeSeconds: usual * 60 }),
       ...(per && { [per === 'CPU' ? 'memoryMibPerCore' : 'memoryMib']: Number(mib) }),
     }
-    const minutes = usual ?? minutesOf(field('MaxTime'))
-    return { name, isDefault: field('Default') === 'YES', minutes, defaults }
+    return { name, isDefault: field('Default') === 'YES', defaults }
   })
 }

@@ -37,7 +37,10 @@ export async function forwardSignal(agent: Agent, one: Tracked, proxy: Proxy): P
 async function signalScript({ context }: Agent, one: Tracked, name: string): Promise<boolean> {
   const command = ['/bin/sh', '-c', killScript, name]
   const start = { session: freshNonce(), task: 0, command, terminal: 0, rows: 0, columns: 0 }
-  const [home, deadline] = [{ site: '', job: one.stored!.job! }, AbortSignal.timeout(sessionMsMax)]
+  const [home, deadline] = [
+    { site: '', job: one.stored!.job!, detail: one.row! },
+    AbortSignal.timeout(sessionMsMax),
+  ]
   try {
     const opened = await openSession(context, home, start, deadline)
     opened.stream.end()

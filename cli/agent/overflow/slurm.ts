@@ -1,12 +1,7 @@
 // Runs Slurm's commands as the owner of the forwarded jobs. Concurrent queries share one command, so
 // that the load on the controller does not grow with the number of proxies.
 
-import {
-  changePartitions,
-  jobFormat,
-  parseJobs,
-  type SlurmJob,
-} from '../../../node/overflow/slurm-job.ts'
+import { jobFormat, parseJobs, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { openOwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
@@ -16,13 +11,9 @@ import { parsePartitions, type Partition } from './partitions.ts'
 export interface Slurm {
   /** Returns undefined if Slurm no longer has the job. */
   job(id: number): Promise<SlurmJob | undefined>
-  /** Returns whether a job of another user is pending in the partition. */
-  isContended(partition: string): Promise<boolean>
   /** Returns when the controller was started. */
   bootEpochMs(): Promise<number>
   partitions(): Promise<Partition[]>
-  update(job: SlurmJob, setting: string): Promise<string | undefined>
-  requeue(job: SlurmJob): Promise<string | undefined>
   cancel(job: SlurmJob): Promise<string | undefined>
 }
 
@@ -44,6 +35,7 @@ export async function openSlurm(context: Context): Promise<Slurm> {
     const argv = [
       'squeue',
       '--all',
+      '--local',
       '--array',
       '--noconvert',
       '-h',
@@ -77,11 +69,6 @@ export async function openSlurm(context: Context): Promise<Slurm> {
       next.ids.add(id)
       return (await next.jobs).find((one) => one.id === id)
     },
-    async isContended(partition) {
-      const argv = ['squeue', '-h', '-t', 'pending', `--partition=${partition}`, '-o', '%U']
-      const users = (await output(...argv)).split('\n')
-      return users.some((uid) => uid !== '' && Number(uid) !== process.getuid!())
-    },
     async bootEpochMs() {
       const config = await output('scontrol', 'show', 'config')
       return Number(/^BOOT_TIME *= *(\d+)$/m.exec(config)?.[1] ?? 0) * 1_000
@@ -94,11 +81,6 @@ export async function openSlurm(context: Context): Promise<Slurm> {
       known = { epochMs: now, partitions: parsePartitions(...texts) }
       return known.partitions
     },
-    update({ name }, setting) {
-      const attempt = () => control('scontrol', 'update', `JobId=${name}`, setting)
-      return setting.startsWith('Partition=') ? changePartitions(attempt) : attempt()
-    },
-    requeue: ({ name }) => control('scontrol', 'requeue', name),
     cancel: ({ name }) => control('scancel', name),
   }
 }

@@ -16,7 +16,9 @@ import {
   writeFileSync,
   writeSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
+import { statusFile } from '../../../node/overflow/service/status.ts'
+import { indexName, type ListedJob, type Submission } from '../../../node/overflow/spool.ts'
 import { replaceThrough } from '../../base/shared-files.ts'
 import type { StreamName } from '../../results/write-streams.ts'
 import { attempt } from '../../submit/local-paths.ts'
@@ -43,6 +45,9 @@ export interface Launch extends Pick<Proxy, 'umask' | 'args' | 'empty'> {
   readonly directory: string
   readonly files: Readonly<Record<'stdin' | StreamName, string>>
 }
+
+/** Copies keep their places across a restart of the service. */
+const outageMsMax = 300_000
 
 export function proxyIds(spool: string): number[] {
   return readdirSync(spool)
@@ -79,20 +84,24 @@ export function readProxy(spool: string, id: number): Proxy | undefined {
 
 export function readLaunch({ path, pid, scriptPath, umask, args, empty }: Proxy): Launch {
   const link = (name: string): string => readlinkSync(`/proc/${pid}/${name}`)
-  const variables = fieldsOf(join(path, 'environment'), '\0').flatMap((entry) => {
-    const at = entry.indexOf('=')
-    return at > 0 ? [[entry.slice(0, at), entry.slice(at + 1)] as const] : []
-  })
   return {
     umask,
     args,
     empty,
     script: readFileSync(scriptPath),
-    env: Object.fromEntries(variables),
+    env: variablesOf(fieldsOf(join(path, 'environment'), '\0')),
     directory: link('cwd'),
     // The shell redirects descriptors 0 to 2 for its own commands, so the proxy keeps copies.
     files: { stdin: link('fd/5'), stdout: link('fd/6'), stderr: errorPath({ pid }) },
   }
+}
+
+export function variablesOf(entries: readonly string[]): Launch['env'] {
+  const pairs = entries.flatMap((entry) => {
+    const at = entry.indexOf('=')
+    return at > 0 ? [[entry.slice(0, at), entry.slice(at + 1)] as const] : []
+  })
+  return Object.fromEntries(pairs)
 }
 
 export function errorPath({ pid }: Pick<Proxy, 'pid'>): string {
@@ -137,15 +146,46 @@ export function requestLimit(proxy: Proxy, minutes: number | undefined): void {
   else write(proxy, 'limit', minutes)
 }
 
-export function markRunning(proxy: Proxy, isRunning: boolean): void {
-  const path = join(proxy.path, 'running')
-  if (!isRunning) rmSync(path, { force: true })
-  else if (!existsSync(path)) write(proxy, 'running', 1)
+/** Returns undefined unless the service has moved the job, and is not returning it. */
+export function grantOf(spool: string, id: number): { readonly hasHome: boolean } | undefined {
+  const status = statSync(join(spool, '../../recorded', String(id)), { throwIfNoEntry: false })
+  return status && { hasHome: status.size > 0 }
 }
 
-/** Returns whether the service has noted the job's place in the queue, which a requeue erases. */
-export function isRecorded(spool: string, id: number): boolean {
-  return existsSync(join(spool, '../../recorded', String(id)))
+/** Shows the service that the agent reads its lists. */
+export function announceAgent(spool: string): void {
+  writeFileSync(join(spool, 'lists'), '')
+}
+
+/** Changes with the index. Returns '' if there is none, or if the service has been down for long. */
+export function indexVersion(spool: string, nowEpochMs: number): string {
+  const [index, status] = [listedPath(spool, indexName), statusFile(join(spool, '../..'))].map(
+    (path) => statSync(path, { throwIfNoEntry: false }),
+  )
+  return index && nowEpochMs - (status?.mtimeMs ?? 0) < outageMsMax
+    ? `${index.ino} ${index.mtimeMs}`
+    : ''
+}
+
+export function readIndex(spool: string): readonly ListedJob[] {
+  return (readListed(spool, indexName) as ListedJob[] | undefined) ?? []
+}
+
+export function readSubmission(spool: string, key: string): Submission | undefined {
+  return readListed(spool, key) as Submission | undefined
+}
+
+function readListed(spool: string, name: string): unknown {
+  try {
+    return JSON.parse(readFileSync(listedPath(spool, name), 'utf8'))
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  }
+}
+
+function listedPath(spool: string, name: string): string {
+  return join(spool, '../../listed', basename(spool), name)
 }
 
 /** The service appends a line with its refusal, which is empty if it has made the change. */

@@ -1,19 +1,22 @@
 // Takes the next step for one job, from the state of its proxy, its Slurm job and its job at the daemon.
 
 import { readFileSync } from 'node:fs'
-import { markOf, minutesOf, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import {
+  isOverflowPartition,
+  markOf,
+  minutesOf,
+  type SlurmJob,
+} from '../../../node/overflow/slurm-job.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { messageOf } from '../../base/failure.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
-import { changeJob } from './changes.ts'
-import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
-import { isEndSaved, isOutcomeLost, isReturnSaved, repeatLostRequeue } from './lost-outcome.ts'
+import { request, showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
+import { isEndSaved, isOutcomeLost, repeatLostRequeue, saveMsMax } from './lost-outcome.ts'
 import { deliver } from './outcome.ts'
 import { extendLimit, followRun } from './remote-run.ts'
-import { restoreRequeueFlag } from './requeue.ts'
 import { isWithdrawn, returnHome } from './return-home.ts'
-import { prepare, returnFor, submit } from './send.ts'
 import {
   accept,
   claim,
@@ -24,7 +27,7 @@ import {
   removeProxy,
   requestedLimit,
   type Proxy,
-  markRunning,
+  grantOf,
 } from './spool.ts'
 
 /** `soon`: the next step waits for something that nothing reports, and that takes little time. */
@@ -32,6 +35,8 @@ export type Next = 'soon' | 'later' | 'never'
 
 /** The intervals of the queries for a job with a proxy, and for one without. */
 const [attachedPollMs, detachedPollMs] = [60_000, 4_000]
+/** [FORWARD-4] The job has no place in the queue while its proxy waits for another copy. */
+const copyMsMax = 60_000
 
 export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
   const found = readProxy(agent.spool, one.id)
@@ -41,19 +46,22 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
     return 'soon'
   }
   if (found?.claimant === 'proxy') {
-    const isOver =
-      !one.sending && (!one.stored || (await isWithdrawn(agent, one, 'its proxy has returned it')))
+    const isOver = !one.stored || (await isWithdrawn(agent, one, 'its proxy has returned it'))
     return isOver ? forget(agent, one, found) : 'later'
   }
   const proxy = found?.isAlive ? found : undefined
+  // [FORWARD-8] A query would not show yet whether the controller has saved the end.
+  const doneMs = agent.context.terminal.nowEpochMs() - (one.stored?.deliveredEpochMs ?? 0)
+  if (!found && one.stored?.isDone && Math.abs(doneMs) < saveMsMax) return 'later'
   const job = await observe(agent, one, proxy)
-  if (proxy && job?.state === 'running' && !one.sending) await attach(agent, one, proxy, job)
+  if (proxy && job?.state === 'running') await attach(agent, one, proxy, job)
   const { stored } = one
   if (!stored) {
-    if (one.former && !found) return (await isReturnSaved(agent, one, job)) ? 'never' : 'later'
     if (proxy) endProxy(proxy)
     // A proxy creates its directory before it has written all files.
-    return job?.state === 'running' && !one.former ? 'later' : forget(agent, one, found)
+    return job?.state === 'running' && isOnProxyNodes(agent, job)
+      ? 'later'
+      : forget(agent, one, found)
   }
   if (stored.isDone)
     return (await isEndSaved(agent, one, job)) ? forget(agent, one, found) : 'later'
@@ -61,17 +69,12 @@ export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
   const isAttached = proxy !== undefined && job?.state === 'running'
   if (isAttached && stored.job !== undefined && !proxy.claimant && !claim(proxy)) return 'soon'
   if (isAttached && (!stored.returning || one.hasStarted)) extendLimit(agent, one, proxy)
-  if (proxy) markRunning(proxy, (one.row?.tasks.running ?? 0) > 0)
-  if (one.sending) {
-    if (proxy && !isAttached) endProxy(proxy)
-    return 'soon'
-  }
   if (stored.returning) {
     return (await returnHome(agent, one, proxy)) ? forget(agent, one, found) : 'soon'
   }
   if (isAttached) return advance(agent, one, proxy)
   const isOver = await settleDetached(agent, one, job)
-  if (isOver && !one.hasOutcome) await showEnd(agent, one)
+  if (isOver && !one.hasOutcome && stored.job !== undefined) await showEnd(agent, one)
   if (proxy) endProxy(proxy)
   return isOver ? forget(agent, one, found) : 'later'
 }
@@ -100,36 +103,30 @@ async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): 
   const script = attempt(() => readFileSync(proxy.scriptPath, 'latin1'))
   if (!readProxy(agent.spool, one.id)?.isAlive) return
   const digest = sha256Hex(JSON.stringify([script, proxy.args, fields.WorkDir]))
-  if (stored?.digest === digest && stored.isRequeueForced) {
-    await restoreRequeueFlag(agent, one, job)
-    one.seen = { ...job, fields: { ...fields, Requeue: '0' } }
-  }
   const isRerun =
     stored && (proxy.isRerun || stored.isDone) && !(await isOutcomeLost(agent, stored))
   const { pid, empty: emptied } = proxy
   if (stored?.digest === digest && stored.job !== undefined && !isRerun) {
-    const cleared = { isDone: false, deliveredEpochMs: undefined, isRequeueForced: false }
+    const cleared = { isDone: false, deliveredEpochMs: undefined }
     store(agent, one, { restarts, pid, emptied, ...cleared })
   } else {
     if (stored?.job !== undefined) await request(agent, one, 'cancel')
     const [partition = ''] = job.partitions
-    Object.assign(one, { row: undefined, hasStarted: false, isHeld: false, hasOutcome: false })
+    Object.assign(one, { row: undefined, hasStarted: false, hasOutcome: false })
     const mayRequeue = one.seen!.fields.Requeue !== '0'
     one.stored = { partition, minutes, mayRequeue, restarts, pid, digest }
     store(agent, one, {})
   }
-  Object.assign(one, { since: {}, phase: undefined, former: undefined })
+  Object.assign(one, { since: {}, phase: undefined, launch: undefined })
 }
 
 async function advance(agent: Agent, one: Tracked, proxy: Proxy): Promise<Next> {
   const { row, stored } = one
-  if (stored!.job === undefined) {
-    beginSending(agent, one, proxy)
-    await showPhase(agent, one, 'sending files')
-  } else if (stored!.unsent) await submit(agent, one)
+  if (stored!.job === undefined) awaitCopy(agent, one, proxy)
   else if (row === null || row?.proxy?.returnedBecause !== undefined) {
-    const why = row?.proxy!.returnedBecause ?? 'the daemon no longer has its results'
-    store(agent, one, { returning: { why } })
+    const { returnedBecause: why = 'the daemon no longer has its results', isTemporary = false } =
+      row?.proxy ?? {}
+    store(agent, one, { returning: { why, isTemporary } })
   } else if (row) {
     const isEnded = row.endedEpochMs !== undefined
     if (isEnded && openRecords(agent.context.terminal).get(row.job)?.whole !== false) {
@@ -140,14 +137,20 @@ async function advance(agent: Agent, one: Tracked, proxy: Proxy): Promise<Next> 
   return 'soon'
 }
 
-/** The proxy needs attention during a long upload too. */
-function beginSending(agent: Agent, one: Tracked, proxy: Proxy): void {
+function awaitCopy(agent: Agent, one: Tracked, proxy: Proxy): void {
   try {
-    one.sending = prepare(agent, one, readLaunch(proxy)).finally(() => (one.sending = undefined))
+    one.launch ??= readLaunch(proxy)
   } catch (error) {
-    if (!readProxy(agent.spool, one.id)?.isAlive) return
-    store(agent, one, { returning: returnFor(error) })
+    if (readProxy(agent.spool, one.id)?.isAlive)
+      store(agent, one, { returning: { why: messageOf(error) } })
   }
+  if (waitedMs(agent, one, 'copy') < copyMsMax) return
+  const why = 'no other site had cores for it when its proxy started'
+  store(agent, one, { returning: { why, isTemporary: true } })
+}
+
+function isOnProxyNodes({ partition }: Agent, { partitions }: SlurmJob): boolean {
+  return partitions.some((name) => isOverflowPartition(name, partition))
 }
 
 /** Handles a job that has no running proxy. Returns whether it needs nothing more. */
@@ -156,31 +159,32 @@ async function settleDetached(
   one: Tracked,
   job: SlurmJob | undefined,
 ): Promise<boolean> {
-  const { job: id, partition, restarts, unsent, homes = [] } = one.stored!
-  if (job?.state === 'running' && job.partitions.includes(partition)) {
+  const { job: id, restarts } = one.stored!
+  if (job?.state === 'running' && isOnProxyNodes(agent, job)) {
     await repeatLostRequeue(agent, one, job)
     return false
   }
   one.since.orphaned = undefined
-  if (job && job.state !== 'ended') await restoreRequeueFlag(agent, one, job)
-  if (id === undefined) return true
-  if (job && !job.partitions.includes(partition)) {
+  const isEnded =
+    !job || job.state === 'ended' || (job.state === 'completing' && job.restarts === restarts)
+  if (id === undefined) {
+    if (!isEnded) await agent.change(one.id, 'retry its proxy has failed')
+    return true
+  }
+  // The service moves a pending job again if a crash of the controller has undone that.
+  if (
+    job &&
+    !(job.state === 'pending' ? grantOf(agent.spool, one.id) : isOnProxyNodes(agent, job))
+  ) {
     return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')
   }
-  if (!job || job.state === 'ended' || (job.state === 'completing' && job.restarts === restarts)) {
-    if (unsent) return isWithdrawn(agent, one, 'it was cancelled')
+  if (isEnded) {
     // [FORWARD-7] Slurm waits for the proxy until KillWait.
     await request(agent, one, 'cancel')
     await copyCancelledBack(agent.context, [{ job: id }])
     return true
   }
-  // [FORWARD-8] The job would otherwise start here as well.
-  const others = job.partitions.filter((name) => name !== partition)
-  if (others.length > 0) {
-    store(agent, one, { homes: [...new Set([...homes, ...others])] })
-    await changeJob(agent, job, [`Partition=${partition}`], 'confine')
-  }
-  // The service needs this comment, which a crash of the controller can undo.
+  // A crash of the controller can undo the comment.
   if (markOf(job.fields.Comment) !== 'reattaching') one.phase = undefined
   await showPhase(agent, one, 'reattaching to its run at another site')
   return false
@@ -195,12 +199,9 @@ async function showEnd(agent: Agent, one: Tracked): Promise<void> {
 function forget({ table, spool }: Agent, one: Tracked, proxy: Proxy | undefined): Next {
   const { stored } = one
   if (stored) table.remove(String(one.id))
-  if (stored && (stored.returning || stored.job === undefined)) {
-    Object.assign(one, { former: stored, seenAt: '' })
-  }
-  one.stored = undefined
+  Object.assign(one, { stored: undefined, seenAt: '' })
   const current = readProxy(spool, one.id)
   if (current?.isAlive || current?.pid !== proxy?.pid) return 'later'
   removeProxy(spool, one.id)
-  return one.former ? 'later' : 'never'
+  return 'never'
 }

@@ -5,7 +5,10 @@
 
 import type { Claim } from '../../../protocol/agent/hand-over-types.ts'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
-import type { NativeRegistration } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type {
+  DefaultedLimits,
+  NativeRegistration,
+} from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { openTable, type Table } from '../../base/state-table.ts'
@@ -24,6 +27,16 @@ export interface TravelPlan {
   readonly umask: number
   /** The job does not leave before this time. */
   readonly beginEpochMs: number
+  /** [FORWARD-2] What the daemon does not know of a job from Slurm's own sbatch. */
+  readonly forwarded?: {
+    readonly submittedEpochMs: number
+    readonly hasHome: boolean
+    /** It is a task of an array. */
+    readonly isTask: boolean
+    /** Its output files, if their names have its ID. */
+    readonly outputs: readonly string[]
+    readonly defaulted: DefaultedLimits
+  }
 }
 
 export interface NativeRecord {
@@ -92,12 +105,16 @@ export interface NativeRecords {
 
 const outputsMax = 20_000
 
-export function openNativeRecords(context: Context): NativeRecords {
+/** The agents of other login nodes must not see forwarded jobs, which they cannot move. */
+export function openNativeRecords(
+  context: Context,
+  kind: 'native' | 'forwarding' = 'native',
+): NativeRecords {
   return {
-    jobs: openTable(context, 'native'),
+    jobs: openTable(context, kind),
     snapshots: openTable(context, 'native-snapshots'),
     settings: openTable(context, 'native-settings'),
-    held: openTable(context, 'native-held'),
+    held: openTable(context, `${kind}-held`),
     awaiting: openTable(context, 'native-awaiting'),
     outputs: openTable(context, 'native-outputs', outputsMax),
     site: openTable(context, 'native-sites'),

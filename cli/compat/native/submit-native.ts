@@ -233,10 +233,10 @@ async function namesSites(context: Context, clusters: string): Promise<boolean> 
 }
 
 /** Describes the job for `status` and for the accounting. Returns undefined for too large an array. */
-function lightDocument(
+export function lightDocument(
   { terminal }: Context,
   dialect: Dialect,
-  { script, name, directory }: NativeReading,
+  { script, name, directory }: Pick<NativeReading, 'script' | 'name' | 'directory'>,
   options: JobOptions,
 ): JobDocument | undefined {
   const user = openUser(terminal)

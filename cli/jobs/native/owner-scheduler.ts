@@ -45,8 +45,8 @@ export async function openOwnerScheduler(context: Context, kind: string, job?: s
   return { dialect, shell, observeJobs, signal: new AbortController().signal }
 }
 
-export function nativeJobs(context: Context): Promise<NativeJobs> {
-  const query = { user: userName(context.terminal) }
+export function nativeJobs(context: Context, forwarded?: 1): Promise<NativeJobs> {
+  const query = { user: userName(context.terminal), ...(forwarded && { forwarded }) }
   return context.client().call('GET /v1/native-jobs', { query })
 }
 

@@ -30,6 +30,8 @@ export function agentFiles({ terminal, directory }: AgentPlace, loginNode = logi
     errors: path('errors'),
     /** Contains the pid of an agent that does not have the lock yet. */
     starting: path('starting'),
+    /** An agent with more duties holds this lock while it waits for the first. */
+    successor: path('successor'),
     directories: [locks, own] as const,
     create: () => [locks, own].forEach((one) => mkdirSync(one, { recursive: true, mode: 0o700 })),
   }

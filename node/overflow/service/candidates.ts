@@ -1,8 +1,9 @@
-// [ADMIT-7] Decides which pending jobs automatic overflow may move, and whose turn it is.
+// [ADMIT-1] [ADMIT-7] Decides which pending jobs may be listed for their owners' agents.
 
+import { copyLimits } from '../../../protocol/machine/home/copies/eligibility.ts'
 import type { QueuedJob } from './slurm.ts'
 
-/** The period after a return in which no task of the array is moved. */
+/** The period after a return in which automatic overflow lists no task of the array. */
 export interface Bar {
   readonly arrayId: number
   readonly until: number
@@ -12,27 +13,44 @@ export interface Bar {
 type Bars = ReadonlyMap<number, Bar>
 
 const firstBarSeconds = 600
-/** A job that would start at home within this time stays. */
+/** Under automatic overflow, a job that would start at home within this time stays. */
 const marginSeconds = 60
+/** Longer than Slurm's default `batch_sched_delay`. */
+const firstCycleSeconds = 4
 
-/** Guest jobs are not portable, because the driver submits them with `--no-requeue`. */
-export function isMovable(job: QueuedJob, partition: string, barred: Bars, now: number): boolean {
-  return (
-    job.isReady &&
-    job.isPortable &&
-    job.mark === undefined &&
-    !job.partitions.includes(partition) &&
-    job.limitMinutes > 0 &&
-    !isBarred(job, barred, now)
-  )
+/**
+ * Returns whether the job's proxy could start now. The reason of a job with several partitions may
+ * concern any of them, or none.
+ *
+ * @param hasOwnLimits the proxy partition has a QOS
+ */
+export function isWaiting(
+  job: QueuedJob,
+  partition: string,
+  now: number,
+  hasOwnLimits: boolean,
+): boolean {
+  const isEligible = job.eligible > 0 && job.eligible <= now && job.priority > 0
+  if (job.state !== 'PENDING' || !job.isBatch || !isEligible) return false
+  if (/^(Dependency|JobArrayTaskLimit|Cleaning|Invalid)/.test(job.reason)) return false
+  if (/^(Assoc|QOS(Grp|Max)|Max)/.test(job.reason) && !hasOwnLimits) return false
+  if (job.partitions.join() === partition) return true
+  return job.mark !== 'returned' && (job.isReady || job.eligible + firstCycleSeconds <= now)
 }
 
-export function isBarred(
-  { arrayId }: Pick<QueuedJob, 'arrayId'>,
-  barred: Bars,
-  now: number,
-): boolean {
-  return (barred.get(arrayId)?.until ?? 0) > now
+/** Guest jobs are not portable, because the driver submits them with `--no-requeue`. */
+export function isAutomatic(job: QueuedJob, barred: Bars, now: number): boolean {
+  const isBarred = (barred.get(job.arrayId)?.until ?? 0) > now
+  return job.isReady && job.isPortable && job.limitMinutes > 0 && !isBarred && isLate(job, now)
+}
+
+/** Without an estimate, the past wait stands for the future one. An array's is that of its first task. */
+function isLate(job: QueuedJob, now: number): boolean {
+  const hasWaited = now - (job.accrued || job.submitted) >= marginSeconds
+  const hasEstimate = job.starts > now - marginSeconds
+  return (
+    job.starts > now + marginSeconds || (hasWaited && (!hasEstimate || job.tasks.includes(',')))
+  )
 }
 
 /** Tasks that return during a bar were moved before it, so they do not prolong it. */
@@ -43,20 +61,20 @@ export function barAfterReturn(job: QueuedJob, barred: Bars, now: number): Bar {
   return { arrayId: job.arrayId, until: now + seconds, seconds }
 }
 
-/**
- * Returns the tasks that gain by leaving, or '' for a job that is no array. Without an estimate, the
- * past wait stands for the future one. Slurm's estimate for an array is that of its first task.
- */
-export function lateTasks(job: QueuedJob, now: number): string[] {
-  const hasWaited = now - (job.accrued || job.submitted) >= marginSeconds
-  const hasEstimate = job.starts > now - marginSeconds
-  const isFirstLate = hasEstimate ? job.starts > now + marginSeconds : hasWaited
-  return isFirstLate || hasWaited ? job.tasks.split(',').slice(isFirstLate ? 0 : 1) : []
+/** [NATIVE-12] Returns how many tasks of an array are listed, after `moved` of them have left. */
+export function windowOf(moved: number): number {
+  return Math.min(copyLimits.tasksPerJob + moved, copyLimits.windowMax)
 }
 
-/** Returns the user with the fewest cores at other sites, and then the longest time since a turn. */
-export function nextUser<T extends { readonly cores: number; readonly servedMs: number }>(
-  users: Iterable<T>,
-): T | undefined {
-  return [...users].toSorted((a, b) => a.cores - b.cores || a.servedMs - b.servedMs)[0]
+/**
+ * [ADMIT-3] Slurm does not show for which job it preempts. That one waits for `Resources`, or is
+ * expected to start when the victim's grace time ends.
+ */
+export function mayHavePreempted(job: QueuedJob, victims: readonly QueuedJob[]): boolean {
+  return victims.some(
+    (victim) =>
+      (victim.qos !== job.qos || !job.partitions.includes(victim.partitions[0]!)) &&
+      victim.preempted >= job.eligible &&
+      (job.reason !== 'Priority' || (job.starts > 0 && job.starts <= victim.ends + marginSeconds)),
+  )
 }

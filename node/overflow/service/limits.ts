@@ -6,11 +6,11 @@
 import { codeOf } from '../../system/failure.ts'
 import type { OverflowSettings } from '../settings.ts'
 import { fieldsOf } from '../setup/slurm-conf.ts'
-import { minutesOf } from '../slurm-job.ts'
+import { isOverflowPartition, minutesOf } from '../slurm-job.ts'
 import {
   command,
   nameOf,
-  readJobs,
+  readJob,
   scontrol,
   setPartitions,
   updateJob,
@@ -65,10 +65,10 @@ export async function restoreLimit(service: Service, job: QueuedJob): Promise<vo
 function isDue({ settings, records }: Service, job: QueuedJob): boolean {
   if (job.state === 'COMPLETING' || records.limits.get(job.id)?.checked === stateOf(job))
     return false
-  if (job.state !== 'PENDING') return job.partitions[0] !== settings.partition
+  if (job.state !== 'PENDING') return !isOverflowPartition(job.partitions[0]!, settings.partition)
   // A job that reattaches keeps its extension.
-  const mayReattach = records.proxies.has(job.id) && job.mark !== 'waiting'
-  return !(mayReattach && job.partitions.includes(settings.partition))
+  const known = records.proxies.get(job.id)
+  return !known || known.returned !== undefined
 }
 
 function stateOf({ state, restarts, partitions, priority, limitMinutes }: QueuedJob): string {
@@ -83,7 +83,7 @@ export async function restoreLimits(service: Service): Promise<void> {
     if (!absent.delete(listed.id) || !isDue(service, listed)) continue
     await service.attempt('restore a time limit', async () => {
       // The list may be minutes old.
-      const job = (await readJobs(settings, listed.id)).find(({ id }) => id === listed.id)
+      const job = await readJob(settings, listed.id)
       if (job) await restoreLimit(service, job)
     })
   }
@@ -104,7 +104,7 @@ export async function readHomePartitions(
   settings: OverflowSettings,
   job: QueuedJob,
 ): Promise<HomePartition[]> {
-  const { qos } = await readRequest(settings, job)
+  const { qos } = job
   // Only a cluster with accounting has a QOS.
   const argv = ['sacctmgr', '-nP', 'show', 'qos', 'format=Name,MaxWall,Flags']
   const rows = qos === '' ? [] : (await command(settings, argv)).split('\n')
@@ -116,7 +116,7 @@ export async function readHomePartitions(
   const lines = (await scontrol(settings, 'show', 'partitions')).split('\n')
   return lines.map(fieldsOf).flatMap((fields) => {
     const [name, own] = [fields.get('partitionname'), qosNamed(qos)]
-    if (name === undefined || name === settings.partition) return []
+    if (name === undefined || isOverflowPartition(name, settings.partition)) return []
     const time = (key: string): number => minutesOf(fields.get(key) ?? '') ?? Infinity
     const shared = qosNamed(fields.get('qos'))
     const [first, second] = own.flags.includes('OverPartQOS') ? [own, shared] : [shared, own]
@@ -129,15 +129,4 @@ export async function readHomePartitions(
       minutesUsual: Math.min(usual, time('defaulttime')),
     }
   })
-}
-
-/** Returns the parts of a job's request that the list of all jobs omits. */
-export async function readRequest(
-  settings: OverflowSettings,
-  job: QueuedJob,
-): Promise<{ readonly mayRequeue: boolean; readonly qos: string }> {
-  const argv = ['squeue', '--all', '--local', '-h', '-r', '-t', 'all', '-j', nameOf(job)]
-  const text = await command(settings, [...argv, '-O', 'Requeue:|,QOS:'])
-  const [flag, qos = ''] = text.trim().split('|')
-  return { mayRequeue: flag !== '0', qos: qos === '(null)' ? '' : qos }
 }

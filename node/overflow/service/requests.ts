@@ -24,7 +24,6 @@ export interface SpoolEntry {
   readonly id: number
   /** Differs for each start of the proxy. */
   readonly key: string
-  readonly isRunning: boolean
   /** The requested time limit, or 0. */
   readonly limitMinutes: number
 }
@@ -130,7 +129,6 @@ function entryOf(directory: number, { uid, id }: Pick<SpoolEntry, 'uid' | 'id'>)
     uid,
     id,
     key: `${uid}/${id}/${ino}/${birthtimeMs}`,
-    isRunning: has('running'),
     limitMinutes: /^\d{1,9}\n$/.test(text) ? Number(text) : 0,
   }
 }

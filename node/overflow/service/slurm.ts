@@ -5,10 +5,11 @@
 import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { parseSeconds, parseTime } from '../../scheduler/slurm/output.ts'
+import { clock } from '../../system/clock.ts'
 import { entropy } from '../../system/entropy.ts'
 import { codeOf, Failure } from '../../system/failure.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
-import { changePartitions, exclusivityOf, gpusIn, markOf, type Mark } from '../slurm-job.ts'
+import { endedStates, exclusivityOf, gpusIn, markOf, type Mark } from '../slurm-job.ts'
 import { readLogin } from './opt-in.ts'
 
 const jobFields = [
@@ -45,6 +46,14 @@ const jobFields = [
   'Exclusive',
   'Reservation',
   'Comment',
+  'GroupID',
+  'QOS',
+  'Name',
+  'cpus-per-task',
+  'EligibleTime',
+  'EndTime',
+  'PreemptTime',
+  'Dependency',
 ] as const
 
 /** A job, or the pending tasks of an array. Times are in epoch seconds, and 0 if unknown. */
@@ -55,8 +64,12 @@ export interface QueuedJob {
   /** Such as `3` or `1,3,4`; '' outside an array. */
   readonly tasks: string
   readonly uid: number
+  readonly gid: number
   readonly account: string
+  /** '' without accounting. */
+  readonly qos: string
   readonly state: string
+  readonly reason: string
   /** The job waits only for resources or for other jobs' turns. */
   readonly isReady: boolean
   readonly partitions: readonly string[]
@@ -67,6 +80,14 @@ export interface QueuedJob {
   readonly accrued: number
   /** For a pending job, Slurm's estimate. */
   readonly starts: number
+  readonly ends: number
+  /** When its dependencies and its begin time allow a start. */
+  readonly eligible: number
+  /** When its grace time began. */
+  readonly preempted: number
+  /** Changes if the job is edited, except for its time and memory. It is equal for an array's tasks. */
+  readonly request: string
+  readonly mayRequeue: boolean
   /** 0 without a limit. */
   readonly limitMinutes: number
   readonly cores: number
@@ -87,26 +108,13 @@ export interface QueuedJob {
 
 export interface ProxyNode {
   readonly name: string
-  readonly cores: number
-  readonly coresAllocated: number
-  readonly isUp: boolean
-  /** Slurm has drained the node because of one job. */
-  readonly isSelfDrained: boolean
-}
-
-export interface Reservation {
-  readonly name: string
-  readonly nodes: string
-  readonly cores: number
-  readonly isWholeNode: boolean
-  readonly ends: number
+  /** Slurm has taken the node out of service because of one job, or of a reboot. */
+  readonly needsResume: boolean
 }
 
 export type PriorityRule =
   | { readonly kind: 'basic' }
   | { readonly kind: 'multifactor'; readonly ageWeight: number; readonly ageSecondsMax: number }
-
-export const reservationPrefix = 'gridnode-overflow-'
 
 const timeoutMs = 60_000
 const outputBytesMax = 400 * 2 ** 20
@@ -143,9 +151,9 @@ export function nameOf({ arrayId, tasks }: Pick<QueuedJob, 'arrayId' | 'tasks'>)
 export async function updateJob(
   settings: OverflowSettings,
   job: Pick<QueuedJob, 'arrayId' | 'tasks'>,
-  change: string,
+  ...changes: readonly string[]
 ): Promise<void> {
-  await scontrol(settings, 'update', `JobId=${nameOf(job)}`, change)
+  await scontrol(settings, 'update', `JobId=${nameOf(job)}`, ...changes)
 }
 
 /**
@@ -164,16 +172,22 @@ export async function setLimitAsOwner(
   await command(settings, job.uid === process.getuid!() ? update : [...identity, ...update])
 }
 
+/** Without slurmdbd, slurmctld refuses this change at random, with an `errno` of an earlier call. */
 export async function setPartitions(
   settings: OverflowSettings,
   job: Pick<QueuedJob, 'arrayId' | 'tasks'>,
   partitions: readonly string[],
+  ...changes: readonly string[]
 ): Promise<void> {
-  const change = `Partition=${partitions.join()}`
-  const error = await changePartitions(() =>
-    updateJob(settings, job, change).catch((one: Error) => one),
-  )
-  if (error) throw error
+  const deadline = clock.deadline(10_000)
+  for (let retriesLeft = 30; ; retriesLeft--) {
+    try {
+      return await updateJob(settings, job, `Partition=${partitions.join()}`, ...changes)
+    } catch (error) {
+      if (codeOf(error) !== 'slurm' || retriesLeft === 0 || deadline.aborted) throw error
+      await clock.sleep(50)
+    }
+  }
 }
 
 export async function cancelJob(settings: OverflowSettings, job: QueuedJob): Promise<void> {
@@ -184,10 +198,23 @@ export function queueFormat(separator: string): string {
   return jobFields.map((field) => `${field}:${separator}`).join()
 }
 
-/** Lists unfinished jobs. With any filter but a single ID, slurmctld would still send all jobs. */
+export function hasEnded({ state }: QueuedJob): boolean {
+  return endedStates.test(state)
+}
+
+/** Returns undefined if the job has ended. */
+export async function readJob(
+  settings: OverflowSettings,
+  id: number,
+): Promise<QueuedJob | undefined> {
+  return (await readJobs(settings, id)).find((job) => job.id === id)
+}
+
+/** With any filter but a single ID, slurmctld would still send all jobs. */
 export async function readJobs(
   settings: OverflowSettings,
   id?: number | string,
+  states = 'PD,R,S,CG,CF,ST',
 ): Promise<QueuedJob[]> {
   const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
   // Users can read the arguments of a process, but not its environment.
@@ -197,7 +224,7 @@ export async function readJobs(
     // Otherwise squeue hides a requeued task in the row of its array.
     SQUEUE_ARRAY: '1',
   }
-  const argv = ['squeue', '--all', '--local', '--noheader', '--states=PD,R,S,CG,CF,ST', '--sort=i']
+  const argv = ['squeue', '--all', '--local', '--noheader', `--states=${states}`, '--sort=i']
   try {
     return parseQueue(
       await command(settings, id === undefined ? argv : [...argv, `--jobs=${id}`], env),
@@ -232,6 +259,11 @@ export function parseQueue(text: string, separator: string): QueuedJob[] {
 
 type JobRow = Record<(typeof jobFields)[number], string>
 
+const requestFields = [
+  ...(['ArrayJobID', 'SubmitTime', 'Partition', 'Account', 'QOS', 'Name', 'Requeue'] as const),
+  ...(['NumTasks', 'cpus-per-task', 'tres-per-job', 'tres-per-node', 'tres-per-task'] as const),
+]
+
 function jobOf(row: JobRow): QueuedJob {
   const tasks = row.ArrayTaskID
   if (
@@ -249,7 +281,10 @@ function jobOf(row: JobRow): QueuedJob {
     arrayId: Number(row.ArrayJobID),
     tasks,
     uid: Number(row.UserID),
+    gid: numberOf(row.GroupID),
     account: row.Account,
+    qos: row.QOS,
+    reason: row.Reason,
     state: row.State,
     // The long text is how Slurm describes `Resources` if partitions share nodes.
     isReady:
@@ -261,6 +296,11 @@ function jobOf(row: JobRow): QueuedJob {
     submitted: parseSeconds(row.SubmitTime),
     accrued: parseSeconds(row.AccrueTime),
     starts: parseSeconds(row.StartTime),
+    ends: parseSeconds(row.EndTime),
+    eligible: row.Dependency === '' ? parseSeconds(row.EligibleTime) : 0,
+    preempted: parseSeconds(row.PreemptTime),
+    request: [local, ...requestFields.map((field) => row[field])].join('\0'),
+    mayRequeue: row.Requeue !== '0',
     limitMinutes: Math.ceil((parseTime(row.TimeLimit) ?? 0) / 60),
     cores: Math.max(1, numberOf(row.NumCPUs)),
     nodes: Math.max(1, numberOf(row.NumNodes)),
@@ -289,7 +329,7 @@ function numberOf(text = ''): number {
   return Number(/^-?\d{1,12}/.exec(text)?.[0] ?? 0)
 }
 
-function fieldOf(text: string, name: string): string {
+export function fieldOf(text: string, name: string): string {
   return new RegExp(`(?:^|\\s)${name}(?:=| += )(\\S*)`).exec(text)?.[1] ?? ''
 }
 
@@ -299,27 +339,12 @@ export function parseNodes(text: string): ProxyNode[] {
     .filter((line) => line.startsWith('NodeName='))
     .map((line) => ({
       name: fieldOf(line, 'NodeName'),
-      cores: numberOf(fieldOf(line, 'CPUTot')),
-      coresAllocated: numberOf(fieldOf(line, 'CPUAlloc')),
       // A reserved node keeps its reason after it is resumed.
-      isSelfDrained:
-        fieldOf(line, 'State').includes('DRAIN') &&
-        / Reason=(Duplicate jobid|batch job complete failure|Kill task failed)/.test(line),
-      isUp: !/DOWN|DRAIN|FAIL|UNKNOWN|NOT_RESPONDING|INVAL|MAINT|\*/.test(fieldOf(line, 'State')),
-    }))
-}
-
-/** Returns only the reservations of the service. */
-export function parseReservations(text: string): Reservation[] {
-  return text
-    .split('\n')
-    .filter((line) => line.startsWith(`ReservationName=${reservationPrefix}`))
-    .map((line) => ({
-      name: fieldOf(line, 'ReservationName'),
-      nodes: fieldOf(line, 'Nodes'),
-      cores: numberOf(fieldOf(line, 'CoreCnt')),
-      isWholeNode: fieldOf(line, 'CoreIDs') === '',
-      ends: parseSeconds(fieldOf(line, 'EndTime')),
+      needsResume:
+        /DRAIN|DOWN/.test(fieldOf(line, 'State')) &&
+        / Reason=(Duplicate jobid|batch job complete failure|Kill task failed|Node unexpectedly rebooted)/.test(
+          line,
+        ),
     }))
 }
 

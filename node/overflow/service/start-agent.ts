@@ -1,4 +1,4 @@
-// [ADMIT-11] Starts a user's agent for a job that has no proxy that could do so.
+// [ADMIT-11] Starts a user's agent with that user's rights.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -9,8 +9,18 @@ import { slurmEnvironment } from '../settings.ts'
 import { readLogin } from './opt-in.ts'
 import type { ServiceParts } from './state.ts'
 
-/** Has no effect if the agent is running. Its environment is that of a proxy. */
-export async function startAgent({ settings, paths }: ServiceParts, uid: number): Promise<void> {
+const endAgent = 'read -r pid <agent && [ "/proc/$pid/cwd" -ef . ] && kill -KILL "$pid"; exec "$@"'
+
+/**
+ * Has no effect if the agent is running. Its environment is that of a proxy.
+ *
+ * @param replaces a running agent is of version 0.5.0, and ignores listed jobs
+ */
+export async function startAgent(
+  { settings, paths }: ServiceParts,
+  uid: number,
+  replaces: boolean,
+): Promise<void> {
   const { prefix, env: own } = await asUser(uid)
   const cwd = join(paths.spool, String(uid))
   // Only root can write to the parent, so the user cannot replace the directory with a link.
@@ -21,12 +31,20 @@ export async function startAgent({ settings, paths }: ServiceParts, uid: number)
     NODE_COMPILE_CACHE: join(paths.state, 'no-cache'),
     ...own,
   }
-  const child = spawn(prefix[0], [...prefix.slice(1), ...agentCommand(settings)], {
-    cwd,
-    env,
-    detached: true,
-    stdio: 'ignore',
-  })
+  const child = spawn(
+    prefix[0],
+    [
+      ...prefix.slice(1),
+      ...(replaces ? ['sh', '-c', endAgent, 'sh'] : []),
+      ...agentCommand(settings),
+    ],
+    {
+      cwd,
+      env,
+      detached: true,
+      stdio: 'ignore',
+    },
+  )
   child.unref()
   await once(child, 'spawn')
 }

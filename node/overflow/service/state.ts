@@ -15,23 +15,34 @@ import { clock } from '../../system/clock.ts'
 import { parseJson } from '../../system/decoding.ts'
 import { replaceFile } from '../../system/files.ts'
 import type { OverflowSettings } from '../settings.ts'
+import type { Fields } from '../setup/slurm-conf.ts'
 import type { Bar } from './candidates.ts'
-import type { Demand } from './gate.ts'
-import type { FreeCores, Market } from './market.ts'
+import type { Market } from './market.ts'
 import type { Ties } from './place.ts'
+import type { Route } from './route.ts'
 import type { QueuedJob } from './slurm.ts'
 
 const number = integer({ min: -Number.MAX_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER })
 const place = openRecord({ submitted: number, accrued: number, priority: number })
 const job = { id: number, restarts: number, place }
 
-/** A job that has started as a proxy, and has neither ended nor returned. */
+export const whyBytesMax = 500
+
+/** A job that has been moved to the proxy partition. */
 const proxyShape = openRecord({
   ...job,
   uid: number,
   cores: number,
   limitMinutes: number,
-  /** The partitions that the service has removed, so that the job reattaches. */
+  /** Absent in the records of version 0.5.0. */
+  arrayId: optional(number),
+  /** The time of the move, until the proxy has started. */
+  moved: optional(number),
+  returning: optional(openRecord({ why: text({ bytesMax: whyBytesMax }), mayRetry: number })),
+  /** When it got its partitions back, and when it ended. */
+  returned: optional(number),
+  ended: optional(number),
+  /** Its partitions before the move. */
   homes: optional(list(text({ bytesMax: 1_024 }), { max: 10_000 })),
 })
 /** A job whose limit the service has changed from `minutes`. Slurm last confirmed the job `at`. */
@@ -43,33 +54,25 @@ const limitShape = openRecord({
 })
 /** A pending job whose `nice` value is lowered by `bonus`, which includes `tie`. */
 const returnShape = openRecord({ ...job, since: number, nice: number, bonus: number, tie: number })
-/** A pending job or task to which the service has added the proxy partition. */
-const moveShape = openRecord({
-  arrayId: number,
-  tasks: text({ bytesMax: 10, pattern: /^\d*$/ }),
-  uid: number,
-  cores: number,
-  restarts: number,
-  place,
-  since: number,
-})
+/** A job that is not listed for a time, after `count` moves that came to nothing. */
+const pauseShape = openRecord({ id: number, until: number, count: number })
 
-/** Each record belongs to an unfinished job, so Slurm's MaxJobCount is the effective limit. */
+/** Each record belongs to a job, so Slurm's MaxJobCount is the effective limit. */
 const bounds = { max: 10_000_000 }
 const storedShape = openRecord({
   proxies: list(proxyShape, bounds),
   returns: list(returnShape, bounds),
-  moves: list(moveShape, bounds),
+  pauses: optional(list(pauseShape, bounds)),
   limits: optional(list(limitShape, bounds)),
   barred: list(openRecord({ arrayId: number, until: number, seconds: number }), bounds),
 })
 
-export type Move = Shaped<typeof moveShape>
+export type ProxyRecord = Shaped<typeof proxyShape>
 
 export interface Records {
-  readonly proxies: Map<number, Shaped<typeof proxyShape>>
+  readonly proxies: Map<number, ProxyRecord>
   readonly returns: Map<number, Shaped<typeof returnShape>>
-  readonly moves: Set<Move>
+  readonly pauses: Map<number, Shaped<typeof pauseShape>>
   readonly limits: Map<number, Shaped<typeof limitShape>>
   /** The jobs and arrays that have returned. */
   readonly barred: Map<number, Bar>
@@ -82,22 +85,44 @@ export interface ServiceParts {
   readonly market: Market
   readonly signal: AbortSignal
   log(line: string): void
+  /** Returns false while the site's self-test keeps the job at home. */
+  mayLeave(job: QueuedJob): boolean
 }
 
 export interface Service extends ServiceParts {
   readonly records: Records
   /** Runs `action`, and reports its failure in the log and the status. Returns whether it succeeded. */
   attempt(what: string, action: () => Promise<void>): Promise<boolean>
-  /** The last list of all jobs. `at` is 0 before the first. */
+  /** Runs changes of jobs that must not overlap with others. */
+  exclusively<Result>(action: () => Promise<Result>): Promise<Result>
+  /** When the service has last changed a job, for recent changes. */
+  readonly touched: Map<number, number>
+  /** The last list of the unfinished jobs. `at` is 0 before the first. */
   queue: {
     readonly at: number
+    readonly atMs: number
     readonly jobs: readonly QueuedJob[]
     readonly ties: Ties
-    readonly waiting: Demand['waiting']
+    /** A job for overflow has just been submitted, or has ended. */
+    readonly hasNews: boolean
   }
-  running: { readonly proxies: number; readonly cores: number; readonly settledCores: number }
-  sites: FreeCores
-  openCores: number
+  cluster: Cluster
+  /** [ADMIT-1] The jobs that may leave, by ID. They are complete once `isListing` is set. */
+  listed: Map<number, QueuedJob>
+  isListing: boolean
+  hasDaemon: boolean
+}
+
+export interface Cluster {
+  readonly route: Route
+  /** The output of `scontrol show config`. */
+  readonly config: string
+  /** Those of overflow. */
+  readonly partitions: readonly Fields[]
+  /** The administrator has closed none of them. */
+  readonly isOpen: boolean
+  /** The proxy partition has a QOS. */
+  readonly hasOwnLimits: boolean
 }
 
 /** Slurm's times follow the system clock. */
@@ -119,7 +144,7 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
   const tables = {
     proxies: new Map(stored?.proxies.map((one) => [one.id, one])),
     returns: new Map(stored?.returns.map((one) => [one.id, one])),
-    moves: new Set(stored?.moves),
+    pauses: new Map(stored?.pauses?.map((one) => [one.id, one])),
     limits: new Map(stored?.limits?.map((one) => [one.id, one])),
     barred: new Map(stored?.barred.map((one) => [one.arrayId, one])),
   }
@@ -127,7 +152,8 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
     ...tables,
     save() {
       const lists = Object.entries(tables).map(([name, table]) => [name, [...table.values()]])
-      const current = JSON.stringify(Object.fromEntries(lists))
+      // Version 0.5.0 requires `moves`.
+      const current = JSON.stringify({ ...Object.fromEntries(lists), moves: [] })
       if (current !== saved) replaceFile(file, current, 0o600)
       saved = current
     },

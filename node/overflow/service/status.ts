@@ -37,9 +37,9 @@ const staleMs = 90_000
 
 export const stateTexts: Readonly<Record<ServiceStatus['state'], string>> = {
   open: 'other sites have free cores',
-  full: 'no other site has free cores, or no proxy is available',
+  full: 'no other site has free cores, so jobs queue there',
   no_daemon: 'the overflow service cannot reach the daemon',
-  no_slurm: 'the overflow service cannot reserve the proxy nodes',
+  no_slurm: 'the overflow service cannot use the proxy partition',
   stopped: 'the overflow service is not running',
 }
 

@@ -16,6 +16,11 @@ export type ProxyState = 'waiting' | 'home' | 'ended' | 'hidden'
 
 const activePhases = ['queued', 'held', 'stuck', 'running', 'suspended']
 
+/** Proxies run in the second partition, or in the first with the lines of version 0.5.0. */
+export function isOverflowPartition(name: string, partition: string): boolean {
+  return name === partition || name === `${partition}-proxy`
+}
+
 /** Returns the state of each job, in the same order. */
 export async function observeProxies(
   shell: NativeShell,
@@ -42,7 +47,7 @@ export function proxyStates(text: string, proxies: readonly Proxy[]): ProxyState
     if (state === undefined) return 'hidden'
     if (isAtHome && state === 'CANCELLED') return 'ended'
     if (isAtHome && !/^(RUNNING|COMPLETED|FAILED|TIMEOUT)$/.test(state)) return 'waiting'
-    if (!partitions.split(',').includes(partition)) return 'home'
+    if (!partitions.split(',').some((name) => isOverflowPartition(name, partition))) return 'home'
     // A job that is being requeued is completing too.
     if (state === 'COMPLETING') return 'waiting'
     const phase = phaseOf(state, 'None', undefined)

@@ -1,0 +1,144 @@
+// [FORWARD-2] Predicts how Slurm will launch a pending job, and compares that with what its proxy gets.
+
+import { realpathSync } from 'node:fs'
+import { userInfo } from 'node:os'
+import { join, resolve } from 'node:path'
+import { overflowPaths } from '../../../node/overflow/settings.ts'
+import { minutesOf, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import type { ListedJob, Submission } from '../../../node/overflow/spool.ts'
+import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import { failure } from '../../base/failure.ts'
+import { attempt } from '../../submit/local-paths.ts'
+import { defaultMemory, identityVariables, submittersVariables } from './job-request.ts'
+import { variablesOf, type Launch } from './spool.ts'
+
+export interface Start {
+  readonly job: Pick<SlurmJob, 'fields' | 'minutes'>
+  /** Undefined if only the proxy will show it. */
+  readonly launch: Launch | undefined
+}
+
+const loginMsMax = 60_000
+/** slurmd sets these. */
+const nodeNames = /^(SLURM|SRUN_|(HOSTNAME|ENVIRONMENT|TMPDIR|DISPLAY|XAUTHORITY|PWD)$)/
+
+export async function forecast(listed: ListedJob, submission: Submission): Promise<Start> {
+  const { saved, isMemoryPerCpu } = submission
+  // A job shows 0 if neither it nor its partition requests memory.
+  const MinMemory = submission.fields.MinMemory.replace(/^0$/, defaultMemory)
+  const fields = {
+    ...submission.fields,
+    MinMemory,
+    JobID: String(listed.id),
+    ArrayTaskID: listed.task,
+  }
+  const job = { fields, minutes: minutesOf(fields.TimeLimit) }
+  if (!saved) return { job, launch: undefined }
+  const own = variablesOf(saved.variables)
+  const env: Launch['env'] = {
+    ...('SLURM_GET_USER_ENV' in own && (await loginVariables())),
+    ...own,
+    SLURM_JOB_ID: fields.JobID,
+    SLURM_JOBID: fields.JobID,
+    SLURM_JOB_NAME: fields.Name,
+    SLURM_CLUSTER_NAME: submission.cluster,
+    SLURM_MEM_PER_CPU: isMemoryPerCpu ? String(Number.parseInt(MinMemory)) : '',
+    ...(fields.Account !== '' && { SLURM_JOB_ACCOUNT: fields.Account }),
+    ...(submission.qos !== '' && { SLURM_JOB_QOS: submission.qos }),
+    ...(listed.task !== '' && {
+      SLURM_ARRAY_JOB_ID: fields.ArrayJobID,
+      SLURM_ARRAY_TASK_ID: listed.task,
+    }),
+  }
+  const launch: Launch = {
+    script: Buffer.from(saved.script, 'base64'),
+    args: saved.args,
+    env,
+    umask: Number.parseInt(own['SLURM_UMASK'] ?? '022', 8),
+    directory: directoryOf(fields),
+    files: filesOf(listed, submission),
+    empty: own['SLURM_OPEN_MODE'] === 'a' ? [] : ['stdout', 'stderr'],
+  }
+  return { job, launch }
+}
+
+function directoryOf({ WorkDir }: SlurmJob['fields']): string {
+  return attempt(() => realpathSync(WorkDir)) ?? WorkDir
+}
+
+export function filesOf({ id, task }: ListedJob, { fields }: Submission): Launch['files'] {
+  const array = task !== ''
+  const numbers = {
+    job: '',
+    number: Number(fields.ArrayJobID),
+    ...(array && { firstTaskNumber: id, taskIndices: task }),
+  }
+  const facts = {
+    ...numbers,
+    dialect: 'slurm',
+    name: fields.Name,
+    user: userInfo().username,
+    array,
+  } as const
+  const path = (pattern: string): string =>
+    resolve(directoryOf(fields), expandPattern(facts, { task: Number(task), site: '' }, pattern))
+  const stdout = path(fields.STDOUT || (array ? 'slurm-%A_%a.out' : 'slurm-%j.out'))
+  return {
+    stdin: fields.STDIN || '/dev/null',
+    stdout,
+    stderr: fields.STDERR ? path(fields.STDERR) : stdout,
+  }
+}
+
+/** [PROXY-4] Runs the same script as a proxy node. */
+async function loginVariables(): Promise<Launch['env']> {
+  const { run } = await import('../../../node/scheduler/processes/exec.ts')
+  const script = join(overflowPaths.state, 'node', 'login')
+  const { code, stdout, stderr } = await run(
+    [
+      '/bin/bash',
+      '--noprofile',
+      '--norc',
+      script,
+      userInfo().username,
+      'printf "\\0"; /usr/bin/env -0',
+    ],
+    { timeoutMs: loginMsMax, env: { PATH: '/usr/bin:/bin', ENVIRONMENT: 'BATCH' }, cwd: '/' },
+  )
+  if (code !== 0) throw failure('not_portable', `/etc/profile has failed: ${stderr.trim()}`)
+  return variablesOf(stdout.split('\0').slice(1))
+}
+
+/** Returns what a copy that was staged for `planned` would get wrong, if anything. */
+export function differenceOf(planned: Start, real: Start): string | undefined {
+  if (!planned.launch || !real.launch) return 'script'
+  const { env } = planned.launch
+  // A login sets variables that differ each time, and only the named ones are sent.
+  const names = (
+    'SLURM_GET_USER_ENV' in env
+      ? (env['SLURM_EXPORT_ENV'] ?? '').split(',').map((one) => one.split('=', 1)[0]!)
+      : Object.keys(submittersVariables(env))
+  ).filter((name) => !nodeNames.test(name))
+  const traitsOf = (job: Start['job'], launch: Launch): Record<string, unknown> => {
+    const { stdin, stdout, stderr } = launch.files
+    const { fields } = job
+    const identity = identityVariables(job, { ...launch.env, SLURM_JOB_PARTITION: '' })
+    return {
+      script: Buffer.from(launch.script).toString('latin1'),
+      arguments: launch.args,
+      directory: launch.directory,
+      umask: launch.umask,
+      streams: [stdin, stdout === stderr, stdout === '/dev/null', stderr === '/dev/null'],
+      // A proxy has no limits unless its job states them.
+      'time limit': real.job.minutes !== undefined && job.minutes,
+      memory: real.job.fields.MinMemory !== defaultMemory && fields.MinMemory,
+      request: [fields.Requeue, fields['tres-per-node'], fields['tres-per-job']],
+      ...Object.fromEntries(names.map((name) => [`$${name}`, launch.env[name]])),
+      ...Object.fromEntries(identity.map(({ name, value }) => [`$${name}`, value])),
+    }
+  }
+  const [before, after] = [traitsOf(planned.job, planned.launch), traitsOf(real.job, real.launch)]
+  return Object.keys({ ...before, ...after }).find(
+    (key) => JSON.stringify(before[key]) !== JSON.stringify(after[key]),
+  )
+}

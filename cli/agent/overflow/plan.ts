@@ -1,0 +1,169 @@
+// [FORWARD-2] Restates a Slurm job as one of the batch commands, and registers it with the daemon.
+
+import { realpathSync } from 'node:fs'
+import { relative } from 'node:path'
+import { clip } from '../../../protocol/base/clip.ts'
+import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
+import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
+import {
+  overrideJobOptions,
+  type JobOptions,
+} from '../../../protocol/scripts/options/job-options.ts'
+import { failure } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { openUser } from '../../base/user-key.ts'
+import { defaultOptions } from '../../compat/batch/defaults.ts'
+import { readBatchScript } from '../../compat/batch/script.ts'
+import { variableOptions } from '../../compat/batch/variables.ts'
+import { gridOptions, hasOwnOptions, understood } from '../../compat/native/native-job.ts'
+import type { TravelPlan } from '../../compat/native/native-records.ts'
+import { lightDocument } from '../../compat/native/submit-native.ts'
+import { openRecords } from '../../results/records.ts'
+import type { StreamName } from '../../results/write-streams.ts'
+import { attempt } from '../../submit/local-paths.ts'
+import { limitsFromSlurm } from '../../submit/resource-limits.ts'
+import { scriptText } from '../../submit/script-text.ts'
+import { siteDefaults } from '../../submit/site-defaults.ts'
+import { withSiteNames } from '../../submit/site-names.ts'
+import { defaultedLimits, planJob } from '../native/snapshot.ts'
+import type { Start } from './forecast.ts'
+import type { Agent } from './forwarded.ts'
+import {
+  identityVariables,
+  sbatchArguments,
+  submittersVariables,
+  unsendableVariable,
+  whyLocal,
+  withHomeId,
+} from './job-request.ts'
+import type { Launch } from './spool.ts'
+
+export interface Candidate {
+  readonly id: number
+  /** That of its entry in the service's list. */
+  readonly key: string
+  readonly start: Start
+  readonly hasHome: boolean
+  readonly submittedEpochMs: number
+}
+
+type Plan = TravelPlan & {
+  /** `signal` is the value of `--signal` that the host applies. */
+  readonly forwarded: Candidate & { readonly signal: string | undefined }
+}
+
+const signalVariable = 'GRIDNODE_SIGNAL'
+
+/** Queues for the cores of a job whose launch is unknown. It has no files, and its gate never opens. */
+const unknownLaunch: Launch = {
+  script: Buffer.from('#!/bin/sh\nexit 1\n'),
+  args: [],
+  env: {},
+  umask: 0o022,
+  directory: '/',
+  files: { stdin: '/dev/null', stdout: '/dev/null', stderr: '/dev/null' },
+  empty: [],
+}
+
+export function planOfJob({ records }: Agent, job: string): Plan | undefined {
+  return records.jobs.get(job)?.plan as Plan | undefined
+}
+
+/** Returns the job's id at the daemon. @throws CommandFailure if it cannot run at another site */
+export async function registerJob(agent: Agent, candidate: Candidate): Promise<string> {
+  const { context, records, partition } = agent
+  const site = await siteDefaults(context)
+  const plan = await planOf(agent, candidate, site)
+  const { batch } = plan
+  const { share } = await planJob({ context, plan })
+  const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
+  const { merged } = await withSiteNames(context, layers)
+  const document = lightDocument(context, 'slurm', { ...batch, name: batch.fallbackName }, merged)!
+  const { note, sid } = signJob({ ...document, place: 'remote' }, openUser(context.terminal).signer)
+  const proxy = { partition, has_home: Number(candidate.hasHome) }
+  await context
+    .client()
+    .call('POST /v1/native-jobs', { body: { job: note, id: candidate.id, proxy } })
+  records.jobs.put(jobIdOf(sid), { plan })
+  openRecords(context.terminal).supersedeOverdue(share.root)
+  return jobIdOf(sid)
+}
+
+export function outputPattern({ directory, files }: Launch, stream: StreamName): string {
+  const path = files[stream]
+  return literalPattern(path.startsWith(`${directory}/`) ? relative(directory, path) : path)
+}
+
+async function planOf(agent: Agent, candidate: Candidate, site: JobOptions): Promise<Plan> {
+  const { terminal } = agent.context
+  const { job, launch = unknownLaunch } = candidate.start
+  const { directory, umask, args } = launch
+  const env = { ...submittersVariables(launch.env), HOME: terminal.env['HOME'] }
+  const err = { ...terminal.err, write: async () => undefined }
+  const context = { ...agent.context, terminal: { ...terminal, env, cwd: directory, err } }
+  const { text: script, isUtf8 } = portableScript(job, launch, site)
+  // Slurm's record does not show --signal.
+  const { environment = [] } = understood('slurm', [], script).options
+  const signals = environment.filter(({ name }) => name === signalVariable)
+  const { job: read } = await readBatchScript(context, 'slurm', sbatchArguments(job, launch.env), {
+    script: withHomeId(script),
+    command: job.fields.Command || '(null)',
+    options: {
+      ...gridOptions(script),
+      name: clip(printable(job.fields.Name), 120) || 'job',
+      place: 'remote',
+      stdoutPath: outputPattern(launch, 'stdout'),
+      stderrPath: outputPattern(launch, 'stderr'),
+      ...(launch.empty.length < 2 && { appendStdout: true, appendStderr: true }),
+      ...(launch === unknownLaunch && { workDirectory: '/' }),
+      environment: signals,
+    },
+  })
+  const defaulted = defaultedLimits(read.options)
+  const partitions = defaulted.length > 0 ? await agent.slurm.partitions() : []
+  const usual = partitions.find(({ isDefault }) => isDefault)?.defaults ?? {}
+  const batch = { ...read, options: overrideJobOptions(usual, read.options), isUtf8, args }
+  const variables = overrideJobOptions(
+    variableOptions(batch, { directory, env, process: { umask, limits: limitsFromSlurm(env) } }),
+    {
+      environment: identityVariables(job, { ...launch.env, SLURM_JOB_PARTITION: agent.partition }),
+    },
+  )
+  const { STDOUT, STDERR, ArrayTaskID } = job.fields
+  const forwarded = {
+    ...candidate,
+    signal: signals.at(-1)?.value,
+    defaulted,
+    isTask: ArrayTaskID !== '',
+    outputs: /%\d*[jJAa]/.test(STDOUT + STDERR) ? [launch.files.stdout, launch.files.stderr] : [],
+  }
+  return { batch, env, cwd: directory, variables, umask, beginEpochMs: 0, forwarded }
+}
+
+/** @throws CommandFailure if the job must run at its home */
+function portableScript(job: Start['job'], launch: Launch, site: JobOptions) {
+  const stays = (why: string): Error => failure('not_portable', why)
+  const why = whyLocal(job, launch)
+  if (why !== undefined) throw stays(why)
+  // Slurm starts such a job in /tmp.
+  if (
+    launch !== unknownLaunch &&
+    attempt(() => realpathSync(job.fields.WorkDir)) !== launch.directory
+  ) {
+    throw stays(`the proxy machine cannot access ${job.fields.WorkDir}`)
+  }
+  const script = scriptText(launch.script)
+  if (!script) throw stays('the script is not a text file')
+  const variable = unsendableVariable(script.text, launch.env)
+  if (variable) throw stays(`it uses $${variable} of this cluster`)
+  const defaults = { ...site, ...defaultOptions(launch.env) }
+  // Images and remote data would also run the user's programs on this machine.
+  if (hasOwnOptions(script.text, defaults)) {
+    throw stays("it has #GRID options that only gridnode's own commands apply")
+  }
+  if ({ ...defaults, ...gridOptions(script.text) }.place === 'home') {
+    throw stays('it is restricted to this site')
+  }
+  return script
+}

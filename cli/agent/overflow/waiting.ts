@@ -1,0 +1,225 @@
+// [FORWARD-2] Keeps one job at the daemon for each Slurm job that may leave, and tells the service of
+// those that cannot.
+//
+// Invariant: a job that has left is the proxy's concern, and is never withdrawn here.
+
+import type { ListedJob } from '../../../node/overflow/spool.ts'
+import type { BatchRow } from '../../../protocol/api/batch.ts'
+import { failure, hasCode, messageOf } from '../../base/failure.ts'
+import { asDetail, nativeJobs, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
+import type { Duty, Round } from '../duty.ts'
+import { differenceOf, filesOf, forecast } from './forecast.ts'
+import { awaitingProxy, store, type Agent } from './forwarded.ts'
+import { planOfJob, registerJob, type Candidate } from './plan.ts'
+import { reportStranded } from './return-home.ts'
+import { grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
+
+interface Registered {
+  readonly job: string
+  readonly key: string
+  /** The reason in the job's comment. */
+  shown?: string
+}
+
+interface Waiting {
+  readonly agent: Agent
+  readonly round: Round
+  /** By Slurm's job ID. */
+  readonly registered: Map<number, Registered>
+  readonly postponedMs: Map<number, number>
+}
+
+const [pollMs, retryMs, reviewMs] = [250, 30_000, 60_000]
+/** The hand-overs of the first jobs should not wait for the last. */
+const registrationsPerRoundMax = 16
+const passingCodes = ['busy', 'spool_full', 'queue_full', 'scheduler_down']
+
+export function waitingDuties(agent: Agent): Duty[] {
+  const { context, records, spool } = agent
+  const [registered, postponedMs] = [new Map<number, Registered>(), new Map<number, number>()]
+  for (const job of records.jobs.keys()) {
+    const { forwarded } = planOfJob(agent, job) ?? {}
+    if (forwarded) registered.set(forwarded.id, { job, key: forwarded.key })
+  }
+  let [version, reviewedMs] = ['', -Infinity]
+  const registration: Duty = {
+    name: "registering Slurm's jobs",
+    isNeeded: () => registered.size + agent.listed.size > 0,
+    jobs: () => [],
+    async round(round) {
+      const waiting = { agent, round, registered, postponedMs }
+      const current = indexVersion(spool, context.terminal.nowEpochMs())
+      if (current !== version)
+        agent.listed = new Map((current ? readIndex(spool) : []).map((one) => [one.id, one]))
+      version = current
+      if (agent.activeMs - reviewedMs > reviewMs) {
+        await withdrawUnknown(waiting)
+        reviewedMs = agent.activeMs
+      }
+      await update(waiting)
+      return pollMs
+    },
+  }
+  const jobs = (): string[] =>
+    [...registered].flatMap(([id, { job }]) => (hasLeft(agent, id) ? [] : job))
+  const verdicts: Duty = {
+    name: "following Slurm's waiting jobs",
+    isPaced: true,
+    isNeeded: () => false,
+    jobs,
+    async round(round) {
+      const asked = new Set(jobs())
+      const rows = new Map((await rowsOf(context, [...asked])).map((row) => [row.job, row]))
+      for (const [id, one] of registered)
+        if (asked.has(one.job))
+          applyRow({ agent, round, registered, postponedMs }, id, rows.get(one.job))
+      return retryMs
+    },
+  }
+  return [registration, verdicts]
+}
+
+function hasLeft({ tracked }: Agent, id: number): boolean {
+  return tracked.get(id)?.stored?.job !== undefined
+}
+
+/** A crash can leave a job at the daemon without its record here. */
+async function withdrawUnknown({ agent, registered }: Waiting): Promise<void> {
+  const known = new Set([...registered.values()].map(({ job }) => job))
+  for (const { job, away } of (await nativeJobs(agent.context, 1)).work)
+    if (away === '' && !known.has(job)) await withdraw(agent, job, 'its agent has lost it')
+}
+
+async function withdraw({ context, records }: Agent, job: string, why: string): Promise<void> {
+  // The next agent must not take this end for a verdict.
+  records.jobs.put(job, {})
+  await updateNative(context, job, { stays: why })
+}
+
+async function update(waiting: Waiting): Promise<void> {
+  const { agent, round, registered, postponedMs } = waiting
+  for (const [id, untilMs] of postponedMs) if (untilMs <= agent.activeMs) postponedMs.delete(id)
+  for (const [id, one] of registered) {
+    const why = hasLeft(agent, id) ? undefined : whyOutdated(agent, id, one)
+    if (why === undefined) continue
+    registered.delete(id)
+    const [row] = await rowsOf(agent.context, [one.job])
+    if (!row?.proxy?.isAtHome || hasLeft(agent, id)) continue
+    round.note(`job ${id}: ${why}`)
+    await withdraw(agent, one.job, why)
+  }
+  let left = registrationsPerRoundMax
+  for (const id of new Set([...agent.tracked.keys(), ...agent.listed.keys()])) {
+    if (registered.has(id) || postponedMs.has(id) || left === 0) continue
+    try {
+      const candidate = await candidateOf(agent, id)
+      if (!candidate) continue
+      left--
+      registered.set(id, { job: await registerJob(agent, candidate), key: candidate.key })
+    } catch (error) {
+      if (hasCode(error, 'unreachable')) throw error
+      const why = messageOf(error)
+        .split('\n', 1)[0]!
+        .replace(/^sbatch: error: /, '')
+      if (passingCodes.some((code) => hasCode(error, code))) showWait(waiting, id, why)
+      else keepAtHome(waiting, id, why)
+      postponedMs.set(id, agent.activeMs + retryMs)
+    }
+  }
+}
+
+function whyOutdated(agent: Agent, id: number, { job, key }: Registered): string | undefined {
+  const [proxy, listed] = [awaitingProxy(agent, id), agent.listed.get(id)]
+  if (proxy) {
+    const planned = planOfJob(agent, job)?.forwarded.start
+    const difference = planned && differenceOf(planned, proxy.start)
+    return difference && `it is staged again with the ${difference} of its proxy`
+  }
+  if (listed?.key === key || grantOf(agent.spool, id)) return undefined
+  return listed ? 'it was changed in Slurm' : 'it no longer waits for another site'
+}
+
+async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefined> {
+  const { spool, launches, context } = agent
+  const [proxy, listed] = [awaitingProxy(agent, id), agent.listed.get(id)]
+  if (proxy) {
+    const { start, hasHome } = proxy
+    launches.put(String(id), start.launch!)
+    return { id, key: '', start, hasHome, submittedEpochMs: context.terminal.nowEpochMs() }
+  }
+  const submission =
+    listed &&
+    !agent.tracked.get(id)?.stored &&
+    !grantOf(spool, id) &&
+    readSubmission(spool, listed.key)
+  if (!submission) return undefined
+  const { hasHome, submittedEpochMs, obstacle, fields } = submission
+  if (obstacle !== undefined) throw new Error(obstacle)
+  const { job, launch } = await forecast(listed, submission)
+  const earlier = fields.RestartCnt === '0' ? undefined : launches.get(String(id))
+  return {
+    id,
+    key: listed.key,
+    start: { job, launch: earlier ?? launch },
+    hasHome,
+    submittedEpochMs,
+  }
+}
+
+function applyRow(waiting: Waiting, id: number, row: BatchRow | undefined): void {
+  const { agent, registered, postponedMs } = waiting
+  const one = registered.get(id)!
+  if (hasLeft(agent, id)) return
+  if (!row?.proxy?.isAtHome) return void registered.delete(id)
+  const { returnedBecause, waitsBecause = '' } = row.proxy
+  if (row.tasks.cancelled + row.tasks.failed === 0) {
+    // Each new round clears the reason for a moment.
+    if (waitsBecause !== '' && waitsBecause !== one.shown)
+      showWait(waiting, id, (one.shown = waitsBecause))
+    return
+  }
+  if (row.endedEpochMs === undefined && returnedBecause === undefined) return
+  registered.delete(id)
+  postponedMs.set(id, agent.activeMs + retryMs)
+  if (returnedBecause !== undefined || row.state !== 'cancelled')
+    return keepAtHome(waiting, id, returnedBecause ?? row.note)
+  // It has been cancelled through gridnode, unless Slurm has ended it.
+  const isPending = agent.listed.has(id)
+  if (!isPending && !awaitingProxy(agent, id)) return
+  inBackground(waiting, id, async () => {
+    const job = await agent.slurm.job(id)
+    if (job?.state === (isPending ? 'pending' : 'running')) await agent.slurm.cancel(job)
+  })
+}
+
+function showWait(waiting: Waiting, id: number, why: string): void {
+  const { agent } = waiting
+  if (agent.listed.has(id)) inBackground(waiting, id, () => agent.change(id, `wait ${why}`))
+}
+
+/** A refusal means that the job no longer waits. If it is listed again, so is this repeated. */
+function keepAtHome(waiting: Waiting, id: number, reason: string): void {
+  const { agent, round } = waiting
+  const [why, listed] = [asDetail(reason), agent.listed.get(id)]
+  round.note(`job ${id}: stays at home: ${why}`)
+  if (awaitingProxy(agent, id)) return store(agent, agent.tracked.get(id)!, { returning: { why } })
+  if (!listed) return
+  const path = errorFileOf(agent, listed)
+  inBackground(waiting, id, async () =>
+    reportStranded(path, why, await agent.change(id, `stay ${why}`)),
+  )
+}
+
+function errorFileOf({ spool }: Agent, listed: ListedJob): string | undefined {
+  const submission = readSubmission(spool, listed.key)
+  return submission && filesOf(listed, submission).stderr
+}
+
+function inBackground({ round }: Waiting, id: number, work: () => Promise<unknown>): void {
+  const subject = 'changing a waiting job'
+  work().then(
+    () => round.succeeded(subject),
+    (error: unknown) => round.failed(subject, failure('not_run', `job ${id}: ${messageOf(error)}`)),
+  )
+}

@@ -1,0 +1,50 @@
+// [ADMIT-11] Keeps an agent running for each user who has listed or moved jobs.
+
+import { lstatSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { clock } from '../../system/clock.ts'
+import { isAway, showWait } from './moves.ts'
+import { startAgent } from './start-agent.ts'
+import type { Service } from './state.ts'
+
+/** An agent shows every second that it works. */
+const silenceMsMax = 3_000
+const restartMs = 5_000
+const unreportedMsMax = 60_000
+const commentsMax = 16
+
+/** Returns the function that makes one pass. */
+export function openAgents(service: Service): () => Promise<void> {
+  const silent = new Map<number, { readonly sinceMs: number; readonly startedMs: number }>()
+  return async () => {
+    const listed = Map.groupBy(service.listed.values(), ({ uid }) => uid)
+    const away = [...service.records.proxies.values()].filter(isAway)
+    const users = new Set([...listed.keys(), ...away.map(({ uid }) => uid)])
+    for (const uid of silent.keys()) if (!users.has(uid)) silent.delete(uid)
+    for (const uid of users) {
+      const spool = join(service.paths.spool, String(uid))
+      const timeOf = (name: string) =>
+        lstatSync(join(spool, name), { throwIfNoEntry: false })?.mtimeMs
+      const isCurrent = timeOf('lists') !== undefined
+      if (isCurrent && Math.abs(clock.systemNow() - (timeOf('pulse') ?? 0)) < silenceMsMax) {
+        silent.delete(uid)
+        continue
+      }
+      const now = clock.monotonicMs()
+      const { sinceMs = now, startedMs = -Infinity } = silent.get(uid) ?? {}
+      const isBroken = now - sinceMs > unreportedMsMax
+      if (now - startedMs < (isBroken ? unreportedMsMax / 2 : restartMs)) continue
+      const replaces = !isCurrent && !silent.has(uid)
+      silent.set(uid, { sinceMs, startedMs: now })
+      await service.attempt(`start the agent of user ${uid}`, async () => {
+        await startAgent(service, uid, replaces)
+        if (!isBroken) return
+        const why = `its agent does not respond; see ${spool}/agent.log on ${hostname()}`
+        for (const job of listed.get(uid)?.slice(0, commentsMax) ?? [])
+          await showWait(service, job, why)
+        throw new Error(`it does not respond; see ${spool}/agent.log`)
+      })
+    }
+  }
+}

@@ -1,0 +1,264 @@
+// [ADMIT-3] [ADMIT-13] Moves a job to the proxy partition, and back to its own.
+//
+// Invariants: a move or a return is stored before it is made, so that it is completed after a crash of
+// the service or of the controller. Partitions and limits come from Slurm's records, because Slurm
+// does not check what root sets.
+
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { isUnanswered } from '../../scheduler/native/observe.ts'
+import { run } from '../../scheduler/processes/exec.ts'
+import { Failure } from '../../system/failure.ts'
+import { slurmEnvironment } from '../settings.ts'
+import { commentWith, isOverflowPartition, yearMinutes } from '../slurm-job.ts'
+import { barAfterReturn } from './candidates.ts'
+import { readHomePartitions, restoreLimit, setLimit } from './limits.ts'
+import { hasForfeited, placeOf } from './place.ts'
+import { recordReturn } from './returns.ts'
+import { reservationPrefix } from './route.ts'
+import {
+  cancelJob,
+  nameOf,
+  readJob,
+  scontrol,
+  setPartitions,
+  updateJob,
+  type QueuedJob,
+} from './slurm.ts'
+import { asUser } from './start-agent.ts'
+import { nowSeconds, type ProxyRecord, type Service } from './state.ts'
+
+const timeoutMs = 60_000
+/** A job that can run at home is not requeued for overflow more often. */
+const returnsMax = 3
+const [pauseSecondsMin, pauseSecondsMax] = [15, 1_800]
+
+export function refused(message: string): Failure {
+  return new Failure('refused', message)
+}
+
+/** Returns whether the job has been moved, and has neither ended nor got its partitions back. */
+export function isAway(known: ProxyRecord | undefined): known is ProxyRecord {
+  return known !== undefined && !known.ended && !known.returned
+}
+
+export function recordOf({ records }: Service, job: QueuedJob): ProxyRecord {
+  const { id, arrayId, uid, cores, restarts, limitMinutes, partitions } = job
+  const place = records.returns.get(id)?.place ?? placeOf(job, nowSeconds())
+  return {
+    id,
+    arrayId,
+    uid,
+    cores,
+    restarts,
+    limitMinutes,
+    place,
+    homes: partitions,
+    moved: nowSeconds(),
+  }
+}
+
+export function storeRecord(service: Service, record: ProxyRecord): void {
+  service.records.proxies.set(record.id, record)
+  service.records.save()
+  writeGrants(service)
+}
+
+/** An agent sends only a job that has a grant. */
+export function writeGrants(service: Service): void {
+  const directory = join(service.paths.run, 'recorded')
+  const present = new Set(readdirSync(directory))
+  for (const known of service.records.proxies.values()) {
+    if (known.returning || known.returned || present.delete(String(known.id))) continue
+    const hasHome = computePartitions(service, known.homes ?? []).length > 0
+    writeFileSync(join(directory, String(known.id)), hasHome ? 'home\n' : '')
+  }
+  for (const name of present) rmSync(join(directory, name))
+}
+
+export function isOnRoute({ cluster: { route } }: Service, job: QueuedJob): boolean {
+  return job.partitions.join() === route.partition && job.reservation === (route.reservation ?? '')
+}
+
+export async function moveToProxies(
+  { settings, cluster: { route } }: Service,
+  job: QueuedJob,
+): Promise<void> {
+  const reservation = route.reservation
+    ? [`ReservationName=${route.reservation}`]
+    : withoutReservation(job)
+  await setPartitions(settings, job, [route.partition], ...reservation)
+}
+
+function withoutReservation({ reservation }: QueuedJob): string[] {
+  return reservation.startsWith(reservationPrefix) ? ['ReservationName='] : []
+}
+
+function computePartitions({ settings }: Service, names: readonly string[]): string[] {
+  return [...new Set(names)].filter((name) => !isOverflowPartition(name, settings.partition))
+}
+
+/** Undoes the move of a job whose proxy has not started. It keeps its age. */
+export async function moveBack(
+  service: Service,
+  job: QueuedJob,
+  known: ProxyRecord,
+  why = job.reason,
+): Promise<void> {
+  const { settings } = service
+  const partitions = known.homes ?? [settings.partition]
+  if (isOnRoute(service, job))
+    await setPartitions(settings, job, partitions, ...withoutReservation(job))
+  pause(service, job, 0)
+  storeRecord(service, { ...known, returned: nowSeconds() })
+  service.log(`job ${nameOf(job)}: moved back, because its proxy has not started (${why})`)
+  // Under MaxJobsAccrue, a change of partitions resets the age.
+  const after = await readJob(settings, job.id)
+  if (after?.state !== 'PENDING') return
+  if (after.accrued > known.place.accrued) recordReturn(service, after, known.place, nowSeconds())
+  await showWait(service, after, `Slurm did not start its proxy (${why})`)
+}
+
+function pause({ records }: Service, { id }: QueuedJob, notBefore: number): void {
+  const { count = 0 } = records.pauses.get(id) ?? {}
+  const until = nowSeconds() + Math.min(pauseSecondsMax, pauseSecondsMin * 2 ** count)
+  records.pauses.set(id, { id, count: count + 1, until: Math.max(until, notBefore) })
+}
+
+/** The text stays true if the job then starts at home. */
+export async function showWait(service: Service, job: QueuedJob, why: string): Promise<void> {
+  const hasHome = computePartitions(service, job.partitions).length > 0
+  await showComment(service, job, why && `${hasHome ? 'not forwarded' : 'waiting'}: ${why}`)
+}
+
+async function showComment({ settings }: Service, job: QueuedJob, phase: string): Promise<void> {
+  const comment = commentWith(job.comment, phase)
+  if (comment !== job.comment) await updateJob(settings, job, `Comment=${comment}`)
+}
+
+/** Keeps a pending job from other sites. @throws Failure `stranded` after cancelling one that can run nowhere */
+export async function keepAtHome(service: Service, job: QueuedJob, why: string): Promise<void> {
+  if (computePartitions(service, job.partitions).length === 0) {
+    await setPartitions(service.settings, job, [await defaultPartitionFor(service, job, why)])
+  }
+  await showComment(service, job, `returned: ${why}`)
+}
+
+/** @throws Failure `stranded` after cancelling a job that can run nowhere */
+export async function beginReturn(
+  service: Service,
+  job: QueuedJob,
+  known: ProxyRecord,
+  { why, isTemporary }: { readonly why: string; readonly isTemporary: boolean },
+): Promise<void> {
+  const hasHome = !known.homes || computePartitions(service, known.homes).length > 0
+  const mayRetry =
+    isTemporary && !(hasHome && (service.records.pauses.get(job.id)?.count ?? 0) + 1 >= returnsMax)
+  if (!hasHome && !mayRetry) await defaultPartitionFor(service, job, why)
+  const record = { ...known, returning: known.returning ?? { why, mayRetry: Number(mayRetry) } }
+  storeRecord(service, record)
+  await continueReturn(service, job, record)
+}
+
+/** A job keeps its partition until it is pending, or the accounting would record the run in another. */
+export async function continueReturn(
+  service: Service,
+  job: QueuedJob,
+  known: ProxyRecord,
+): Promise<void> {
+  if (job.state === 'PENDING') await sendHome(service, job, known)
+  else if (job.state !== 'COMPLETING') await requeue(service, job)
+}
+
+export async function requeue({ settings }: Service, job: QueuedJob): Promise<void> {
+  if (!job.mayRequeue) await updateJob(settings, job, 'Requeue=1')
+  try {
+    await scontrol(settings, 'requeue', nameOf(job))
+  } finally {
+    if (!job.mayRequeue) await updateJob(settings, job, 'Requeue=0')
+  }
+}
+
+async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): Promise<void> {
+  const { settings, records } = service
+  const { why, mayRetry } = known.returning!
+  const listed = known.homes ?? job.partitions
+  const own = computePartitions(service, listed)
+  const partitions = mayRetry
+    ? [...own, ...(own.length < listed.length ? [settings.partition] : [])]
+    : own.length > 0
+      ? own
+      : [await defaultPartitionFor(service, job, why)]
+  if (mayRetry) await showWait(service, { ...job, partitions }, why)
+  else await showComment(service, job, `returned: ${why}`)
+  await setPartitions(settings, job, partitions, ...withoutReservation(job))
+  // Slurm delays a requeued job, which is necessary only on the node that it has left.
+  if (mayRetry) pause(service, job, job.eligible)
+  else records.barred.set(job.arrayId, barAfterReturn(job, records.barred, nowSeconds()))
+  // A job that has ended is requeued by its owner, who expects no earlier place.
+  if (!known.ended) recordReturn(service, job, known.place, job.submitted)
+  storeRecord(service, { ...known, returned: nowSeconds() })
+  const moved = await readJob(settings, job.id)
+  if (!moved) return
+  await restoreLimit(service, moved)
+  const homes = (await readHomePartitions(settings, job)).filter(({ name }) =>
+    partitions.includes(name),
+  )
+  // Slurm usually resets the limit that the job has taken from the proxy partition.
+  const usual = Math.min(...homes.map(({ minutesUsual }) => minutesUsual))
+  const isUnlimited = moved.limitMinutes === yearMinutes || (moved.limitMinutes === 0 && !mayRetry)
+  if (isUnlimited && usual < Infinity) await setLimit(service, moved, usual)
+  if (homes.length > 0 && !known.ended && !hasForfeited(job, job.submitted))
+    await updateJob(settings, job, 'StartTime=now')
+}
+
+/** A job that can run nowhere must not stay in the queue. */
+async function defaultPartitionFor(service: Service, job: QueuedJob, why: string): Promise<string> {
+  const { settings } = service
+  const { name } =
+    (await readHomePartitions(settings, job)).find(({ isDefault }) => isDefault) ?? {}
+  const refusal =
+    name === undefined
+      ? 'the cluster has no default partition'
+      : await refusalOf(service, job, name)
+  if (refusal === undefined) return name!
+  await showComment(service, job, `not run: ${why}; it cannot return to this cluster: ${refusal}`)
+  await cancelJob(settings, job)
+  throw new Failure('stranded', refusal)
+}
+
+/** The owner has not submitted the job to this partition, so the site's filter has not judged it. */
+async function refusalOf(
+  { settings, records }: Service,
+  job: QueuedJob,
+  partition: string,
+): Promise<string | undefined> {
+  const { account, qos, cores, nodes, memoryMib, gpus } = job
+  const minutes = (records.proxies.get(job.id) ?? job).limitMinutes % yearMinutes || undefined
+  const options = [
+    `--partition=${partition}`,
+    `--ntasks=${cores}`,
+    ...(nodes > 1 ? [`--nodes=${nodes}`] : []),
+    ...(account === '' ? [] : [`--account=${account}`]),
+    ...(qos === '' ? [] : [`--qos=${qos}`]),
+    ...(minutes === undefined ? [] : [`--time=${minutes}`]),
+    // The proxy partition gives 1 MiB per core to a job that requests none.
+    ...(memoryMib > cores ? [`--mem=${Math.ceil(memoryMib / nodes)}`] : []),
+    ...(gpus > 0 ? [`--gpus=${gpus}`] : []),
+  ]
+  const { prefix, env } = await asUser(job.uid)
+  const submit = (...mode: string[]) =>
+    run(
+      [...prefix, 'sbatch', ...mode, ...options, '--output=/dev/null', '--wrap=true'],
+      // The user's own defaults must not add options that the job lacks.
+      { timeoutMs, env: { ...slurmEnvironment(settings), ...env, HOME: '/' }, cwd: '/' },
+    )
+  if ((await submit('--test-only')).code === 0) return undefined
+  // The test also fails while the partition's nodes are down.
+  const { code, stdout, stderr } = await submit('--hold', '--parsable', '--job-name=gridnode-test')
+  const id = /^\d+/.exec(stdout)?.[0]
+  if (code !== 0 && isUnanswered(stderr)) throw new Failure('slurm', `sbatch: ${stderr.trim()}`)
+  if (code !== 0 || !id) return stderr.trim().replaceAll(/^sbatch: (error: )?/gm, '')
+  await run([...prefix, 'scancel', id], { timeoutMs, env: slurmEnvironment(settings), cwd: '/' })
+  return undefined
+}

@@ -1,0 +1,95 @@
+// [ADMIT-2] Collects what an agent needs in order to stage a pending job.
+
+import { constants, open } from 'node:fs/promises'
+import { join } from 'node:path'
+import { codeOf } from '../../system/failure.ts'
+import { exclusivityOf, jobFormat, parseJobs, type SlurmJob } from '../slurm-job.ts'
+import type { Submission } from '../spool.ts'
+import { readLogin } from './opt-in.ts'
+import { findArguments, parseEnvironment } from './saved-job.ts'
+import { command, fieldOf, nameOf, scontrol, type QueuedJob } from './slurm.ts'
+import { nowSeconds, type Service } from './state.ts'
+
+/** Slurm's default `max_script_size`. */
+const fileBytesMax = 4 * 2 ** 20
+const stateBytesMax = 2 ** 30
+/** The controller saves its state every five seconds. */
+const saveSecondsMax = 20
+/** These differ between the tasks of an array, or change while a job waits. */
+const transient = {
+  JobID: '',
+  ArrayTaskID: '',
+  Partition: '',
+  StartTime: '',
+  Reason: '',
+  Comment: '',
+}
+
+/** Returns a reader for one pass. It returns undefined for a job that cannot be read yet. */
+export function openSubmissions(service: Service) {
+  const { settings, cluster } = service
+  const location = fieldOf(cluster.config, 'StateSaveLocation')
+  let state: Promise<Buffer | undefined> | undefined
+
+  async function savedPart(job: QueuedJob, { Command, WorkDir }: SlurmJob['fields']) {
+    const directory = join(location, `hash.${job.arrayId % 10}`, `job.${job.arrayId}`)
+    const script = await readSaved(join(directory, 'script'), fileBytesMax)
+    const stored = await readSaved(join(directory, 'environment'), fileBytesMax)
+    const variables = stored && parseEnvironment(stored)
+    if (!script || !variables) return {}
+    const identity = { ...job, command: Command, directory: WorkDir }
+    const isPlain = Command === '' && job.tasks === ''
+    const bytes = isPlain
+      ? undefined
+      : await (state ??= readSaved(join(location, 'job_state'), stateBytesMax))
+    const more = isPlain ? { args: [], variables: [] } : bytes && findArguments(bytes, identity)
+    if (!more) return nowSeconds() < job.submitted + saveSecondsMax ? undefined : {}
+    const text = script.subarray(0, script.at(-1) === 0 ? -1 : undefined).toString('base64')
+    return {
+      saved: { script: text, args: more.args, variables: [...variables, ...more.variables] },
+    }
+  }
+
+  return async (job: QueuedJob): Promise<Submission | undefined> => {
+    const name = nameOf({ ...job, tasks: job.tasks.split(',', 1)[0]! })
+    const argv = ['squeue', '--all', '--local', '--array', '--noconvert', '-h', `--jobs=${name}`]
+    const [record] = parseJobs(await command(settings, [...argv, '-O', jobFormat]))
+    const saved = record?.state === 'pending' && (await savedPart(job, record.fields))
+    if (!saved) return undefined
+    // Only scontrol shows whether the nodes are requested or estimated, and the unit of the memory.
+    const shown = await scontrol(settings, 'show', 'job', name)
+    const request = shown.slice(shown.search(/ UserId=\S+\(\d+\) GroupId=/))
+    const perNode = Number.parseInt(fieldOf(request, 'NtasksPerN:B:S:C')) || Infinity
+    const stated = Number(/^(\d+)-/.exec(fieldOf(request, 'NumNodes'))?.[1] ?? 1)
+    const nodes = Math.max(stated, Math.ceil(Number(record.fields.NumTasks) / perNode) || 1)
+    const obstacles: readonly (readonly [boolean, string])[] = [
+      [job.gid !== (await readLogin(job.uid))?.gid, 'it was not submitted with your primary group'],
+      [fieldOf(request, 'ReqNodeList') !== '(null)', 'it names nodes of this cluster'],
+      [exclusivityOf(record.fields) === 'NODE', 'it requests entire nodes (--exclusive)'],
+      [nodes > settings.nodes.length, `it has more than ${settings.nodes.length} nodes`],
+    ]
+    return {
+      ...saved,
+      fields: { ...record.fields, ...transient, NumNodes: String(nodes) },
+      submittedEpochMs: job.submitted * 1_000,
+      isMemoryPerCpu: fieldOf(request, 'MinMemoryCPU') !== '',
+      throttle: Number(fieldOf(shown, 'ArrayTaskThrottle')) || 0,
+      cluster: fieldOf(cluster.config, 'ClusterName'),
+      qos: job.qos,
+      hasHome: job.partitions.some((one) => one !== settings.partition),
+      obstacle: obstacles.find(([applies]) => applies)?.[1],
+    }
+  }
+}
+
+/** Returns undefined if the file is too large, or not available on this machine. */
+async function readSaved(path: string, bytesMax: number): Promise<Buffer | undefined> {
+  try {
+    await using file = await open(path, constants.O_NOFOLLOW | constants.O_NONBLOCK)
+    const status = await file.stat()
+    return status.isFile() && status.size <= bytesMax ? await file.readFile() : undefined
+  } catch (error) {
+    if (['ENOENT', 'EACCES'].includes(codeOf(error) ?? '')) return undefined
+    throw error
+  }
+}
