@@ -48,9 +48,7 @@ export function isAutomatic(job: QueuedJob, barred: Bars, now: number): boolean 
 function isLate(job: QueuedJob, now: number): boolean {
   const hasWaited = now - (job.accrued || job.submitted) >= marginSeconds
   const hasEstimate = job.starts > now - marginSeconds
-  return (
-    job.starts > now + marginSeconds || (hasWaited && (!hasEstimate || job.tasks.includes(',')))
-  )
+  return job.starts > now + marginSeconds || (hasWaited && (!hasEstimate || job.tasks !== ''))
 }
 
 /** Tasks that return during a bar were moved before it, so they do not prolong it. */

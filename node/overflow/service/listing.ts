@@ -8,6 +8,8 @@ import { join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { clock } from '../../system/clock.ts'
 import { ignoring } from '../../system/failure.ts'
+import { conflictsOf } from '../setup/conflicts.ts'
+import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { indexName, type ListedJob } from '../spool.ts'
 import { isAutomatic, isWaiting, windowOf } from './candidates.ts'
 import { openConsent } from './consent.ts'
@@ -63,7 +65,10 @@ export function openListing(service: Service): () => Promise<void> {
       moved: Map.groupBy(records.proxies.values(), ({ arrayId = 0 }) => arrayId),
       active: Map.groupBy(active, ({ arrayId }) => arrayId),
     }
-    const waiting = Map.groupBy(cluster.isOpen ? waitingJobs(service) : [], ({ uid }) => uid)
+    // [PROXY-7] With a conflict, a job may list the partition without its owner's consent.
+    const isOpen =
+      cluster.isOpen && conflictsOf(settings, readSlurmConf(settings.slurmConf)).length === 0
+    const waiting = Map.groupBy(isOpen ? waitingJobs(service) : [], ({ uid }) => uid)
     for (const uid of users.keys()) if (!waiting.has(uid)) users.delete(uid)
     const failed = new Set<number>()
     for (const [uid, jobs] of waiting) {

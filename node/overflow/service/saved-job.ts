@@ -55,8 +55,14 @@ function argumentsIn(record: Buffer, job: Identity): SavedArguments | undefined 
   const time = owner < 0 ? -1 : head.indexOf(words(0, job.submitted), owner)
   const start = time < 0 ? -1 : record.indexOf(packed(job.directory), time)
   if (start < 0) return undefined
-  const listFrom = (first: Buffer | string, offset: number): string[] | undefined =>
-    stringsAt(record, record.indexOf(first, start) - offset)
+  const listFrom = (first: Buffer | string, offset: number): string[] | undefined => {
+    const at = record.indexOf(first, start)
+    // The text may also be the name of a stream, or a part of the command line.
+    return (
+      stringsAt(record, at - offset) ??
+      stringsAt(record, record.indexOf(first, Math.max(start, at + 1)) - offset)
+    )
+  }
   const argv = job.command === '' ? [] : listFrom(packed(job.command), 4)
   const variables = job.tasks === '' ? [] : listFrom('SLURM_ARRAY_TASK_COUNT=', 8)
   return argv && variables && { args: argv.slice(1), variables }

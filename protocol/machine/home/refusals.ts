@@ -49,14 +49,19 @@ export function fallBack(
   const why = `${host} did not start the task: ${refusal.reason}`
   placeAgain(turn, id, tasks, why, { isAttempt: false })
   // [JOB-7] The time that the host has wasted does not count.
-  const job = changeJob(turn, id, { lastProgressEpochMs: turn.now })!
-  // [FORWARD-5] The job is not in Slurm's queue meanwhile, so it waits only for a site that has bid.
-  // After a temporary refusal, the agent returns it as one that lacks a slot.
-  const isStranded = otherBidders(turn, tranche).every((site) => isBarred(turn, job, site))
-  if (job.proxy && isStranded && !refusal.isTemporary) endForwarded(turn, job, why)
+  changeJob(turn, id, { lastProgressEpochMs: turn.now })
+  returnIfStranded(turn, tranche, refusal)
   backOff(turn, id)
   turn.toPlace.add(id)
   return true
+}
+
+/** [FORWARD-5] A job that has only the overflow partition would otherwise wait for good. */
+function returnIfStranded(turn: Turn, tranche: HomeTranche, refusal: Refusal): void {
+  const job = turn.view.get('jobs', tranche.job)!
+  if (!job.proxy || refusal.isTemporary) return
+  if (!otherBidders(turn, tranche).every((site) => isBarred(turn, job, site))) return
+  endForwarded(turn, job, `${tranche.host} did not start the task: ${refusal.reason}`)
 }
 
 /** Returns those of the tasks that the host has not reported as started, and was not asked to return. */
@@ -75,6 +80,9 @@ export function unstartedTasks(turn: Turn, tranche: HomeTranche, tasks: Ranges):
 export function noteRefusedCopy(turn: Turn, tranche: HomeTranche, reason: string): void {
   if (!tranche.copy || !hasFallback(turn, tranche)) return
   barHost(turn, turn.view.get('jobs', tranche.job)!, tranche.host, refusalOf(reason))
+  const { native, races = [] } = turn.view.get('jobs', tranche.job)!
+  const isLast = races.every(({ copies }) => copies.every((one) => one.tranche === tranche.id))
+  if (native?.here.length && isLast) returnIfStranded(turn, tranche, refusalOf(reason))
 }
 
 /**

@@ -91,7 +91,10 @@ t('[TRANCHE-10] forwarded jobs return to their own partition, and run there', as
   const { single, array } = await submitAll('forwarded', submit)
   const places = () => ada.plain(`squeue -h -r -j ${single},${array} -o '%T %P %k'`)
   await eventually(async () => {
-    assert.match(await places(), /^(PENDING main .*returned: .*did not start the task.*\n?){4}$/)
+    assert.match(
+      await places(),
+      /^(PENDING grid,main .*returned: .*did not start the task.*\n?){4}$/,
+    )
     return true
   })
   await free(campus.site('slurm'))

@@ -17,8 +17,6 @@ const sbatch = (options: string, script = 'sleep 900') =>
   `sbatch --parsable -t 20 --mem 50 -o /dev/null ${options} --wrap '${script}'`
 const listed = async (options: string) =>
   (await run('root', `squeue -h -r ${options}`)).split('\n').filter(Boolean).toSorted()
-const moved = (): string[] =>
-  [...overflow.log().matchAll(/job (\d+)\S* of \w+: added/g)].map(([, id]) => id!)
 
 async function shows(options: string, expected: readonly string[]): Promise<void> {
   await eventually(
@@ -50,7 +48,7 @@ t.before.each(async () => {
   await reaches('"openCores":8')
 })
 
-t('[ADMIT-2] a burst waits for the daemon, and then starts only what can run', async () => {
+t('[ADMIT-1] a burst waits for the daemon, and then starts only what can run', async () => {
   await campus.site('slurm').stop('KILL')
   await reaches('no_daemon')
   const id = await run('ada', sbatch('-p main,grid -a 1-200'))
@@ -59,28 +57,31 @@ t('[ADMIT-2] a burst waits for the daemon, and then starts only what can run', a
   await campus.site('slurm').start()
   const eight = Array<string>(8).fill('gridnode: running at embedded.example')
   await shows('-u ada -t running -o %k', eight)
-  await run('ada', `scancel ${id}_[1-3]`)
+  await run('ada', `scancel $(squeue -h -j ${id} -t running -o %i | head -n 3)`)
   await shows('-u ada -t running -o %k', eight)
   assert.equal(
     await listed('-u ada -t pending -O Partition:/,RestartCnt:'),
-    Array<string>(189).fill('main,grid/0'),
+    Array<string>(189).fill('grid,main/0'),
   )
 })
 
-t('[ADMIT-4] a job that cannot travel starts before a later job', async () => {
-  const id = await run('ada', sbatch('-n 8 --input /etc/passwd'))
-  await run('bob', sbatch('-n 8'))
-  await eventually(() =>
-    run('ada', `sleep 1; scontrol update job ${id} Partition=main,grid && echo moved`),
-  )
-  await eventually(async () =>
-    /^-\d+\/(Resources|Priority)/.test((await listed(`-j ${id} -O Nice:/,Reason:`)).join()),
-  )
-  await run('bob', `scancel ${blocker}`)
-  await shows('-t running -O JobID:/,Partition:/,Nice:', [`${id}/main/0`])
-})
+t(
+  '[ADMIT-13] a job that cannot travel is not requeued, and starts before a later job',
+  async () => {
+    const id = await run('ada', sbatch('-n 8 --input /etc/passwd'))
+    await run('bob', sbatch('-n 8'))
+    await eventually(() =>
+      run('ada', `sleep 1; scontrol update job ${id} Partition=main,grid && echo moved`),
+    )
+    await eventually(async () =>
+      /^0\/gridnode: returned/.test((await listed(`-j ${id} -O RestartCnt:/,Comment:`)).join()),
+    )
+    await run('bob', `scancel ${blocker}`)
+    await shows('-t running -O JobID:/,Partition:/,Nice:', [`${id}/main/0`])
+  },
+)
 
-t('[ADMIT-6] [ADMIT-7] the users who have opted in share the free cores', async () => {
+t('[ADMIT-6] [ADMIT-7] only the jobs of users who have opted in leave', async () => {
   const ada = campus.site('slurm').user('ada')
   assert.match((await ada.attempt('gridnode overflow on --user bob')).err, /require root/)
   assert.match(await run('ada', 'gridnode overflow status'), /^Automatic overflow: off/)
@@ -94,24 +95,29 @@ t('[ADMIT-6] [ADMIT-7] the users who have opted in share the free cores', async 
     host: campus.site('slurm'),
   })
   await shows('-u ada -O JobID:/,Requeue:', [`${followed.trim()}/1`])
-  const arrays = [await run('ada', sbatch('-c 2 -a 1-3')), await run('bob', sbatch('-c 2 -a 1-3'))]
+  for (const user of ['ada', 'bob'] as const) await run(user, sbatch('-c 2 -a 1-2'))
   await eventually(async () =>
     (await listed('-t pending -O PendingTime:')).every((text) => Number(text) > 60),
   )
   await overflow.start()
   const running = (...users: User[]) =>
     shows(
-      '-p grid -o %u/%k',
+      '-p grid-proxy -o %u/%k',
       users.map((user) => `${user}/gridnode: running at embedded.example`),
     )
   await running('ada', 'ada', 'bob', 'bob')
-  await run('bob', 'gridnode overflow off; scancel -u bob -p grid')
+  await run('bob', 'gridnode overflow off; scancel -u bob -p grid-proxy')
+  await overflow.stop()
+  await overflow.start()
+  const later = await run('bob', sbatch('-c 2'))
+  await run('ada', sbatch('-c 2'))
   await running('ada', 'ada', 'ada')
   assert.equal(
-    arrays.map((id) => moved().filter((one) => one === id).length),
-    [3, 2],
+    await listed('-t pending -o %i/%P'),
+    [`${followed.trim()}/main`, `${later}/main`].toSorted(),
   )
-  assert.equal(moved().length, 5)
+  const agents = await run('ada', 'pgrep -u ada -af "^[^ ]*node .*own/(bring|forward)"')
+  assert.equal(agents.match(/own\/\w+/g), ['own/forward'])
 })
 
 t(
@@ -119,13 +125,13 @@ t(
   async () => {
     const id = await run('ada', sbatch('-p main,grid -c 8'))
     const fields = `-j ${id} -t running -O Partition:/,RestartCnt:/,Comment:`
-    await shows(fields, ['grid/0/gridnode: running at embedded.example'])
+    await shows(fields, ['grid-proxy/0/gridnode: running at embedded.example'])
     await run('bob', `scancel ${blocker}`)
     await reaches('"full"')
     await run(
       'ada',
       `cd /run/gridnode-overflow/users/$UID; read -r -d '' proxy <${id}/start; kill -KILL $proxy $(cat agent)`,
     )
-    await shows(fields, ['grid/1/gridnode: running at embedded.example'])
+    await shows(fields, ['grid-proxy/1/gridnode: running at embedded.example'])
   },
 )

@@ -61,6 +61,7 @@ const shows = (id: string, fields: string, expected: RegExp) =>
     assert.match(await run(`squeue -h -t all -j ${id} -O ${format}`), expected, overflow.log())
     return true
   })
+const failsElsewhere = '[ -z "$GRIDNODE_SITE" ] || exit 1'
 const spool = '/run/gridnode-overflow/users/$UID'
 const waits = 'trap "touch stop" USR1; until [ -e stop ]; do sleep 1 & wait || :; done'
 
@@ -81,7 +82,7 @@ async function forwarded(options: string, user = 'ada'): Promise<string> {
 
 t('[FORWARD-9] a job returns once, with its reason, and keeps its place', async () => {
   const free = await occupyMain(campus.site('slurm'))
-  const id = await submit('-p main,grid -t 5 -N 2 -n 8 --comment mine -i /etc/passwd', 'sleep 900')
+  const id = await submit('-p main,grid -t 5 -n 8 --comment mine', `${failsElsewhere}; sleep 900`)
   const later = await submit('-p main -t 5 -n 8', 'sleep 900', 'bob')
   const others = [
     await submit('-p main,grid --no-requeue -i /etc/passwd', 'cat'),
@@ -90,33 +91,37 @@ t('[FORWARD-9] a job returns once, with its reason, and keeps its place', async 
   await shows(
     id,
     'Partition,RestartCnt,Nice,Reason,Comment',
-    /^main\/1\/-\d+\/(?!BeginTime).*\/mine; gridnode: returned: .*standard input/,
+    /^main\/1\/-\d+\/(?!BeginTime).*\/mine; gridnode: returned: it failed/,
   )
-  for (const one of others) await shows(one, 'Partition', /^(main\/\n?)+$/)
+  await eventually(() =>
+    run(`sacct -DXnP -j ${id} -o Partition,State | grep -x 'grid-proxy|REQUEUED'`),
+  )
+  for (const one of others)
+    await shows(one, 'Partition,Comment', /^((grid,)?main\/gridnode: returned.*\n?)+$/)
   await free()
   await shows(id, 'State,Partition,RestartCnt,TimeLimit', /^RUNNING\/main\/1\/5:00/)
   await shows(later, 'State', /^PENDING/)
   await run(`scancel ${id} ${later}`, 'root')
-  await shows(others[0]!, 'State,RestartCnt,Requeue', /^COMPLETED\/1\/0/)
-  await shows(others[1]!, 'State,RestartCnt', /^(COMPLETED\/1\/\n?){2}$/)
+  await shows(others[0]!, 'State,RestartCnt,Requeue', /^COMPLETED\/0\/0/)
+  await shows(others[1]!, 'State,RestartCnt', /^(COMPLETED\/0\/\n?){2}$/)
 })
 
 t('[FORWARD-9] a job returns if the filter undoes the change, and the nodes are down', async () => {
   await run('scontrol update NodeName=n[1-2] State=DRAIN Reason=repair', 'root')
   const id = await submit('-p grid -t 5 -J undone -i /etc/passwd', 'cat', 'bob')
-  await shows(id, 'State,Partition,RestartCnt', /^PENDING\/main\/1/)
+  await shows(id, 'State,Partition,RestartCnt', /^PENDING\/main\/0/)
   await run('scontrol update NodeName=n[1-2] State=RESUME', 'root')
   await shows(id, 'State', /^COMPLETED/)
   assert.equal(await run('squeue -h -u bob'), '')
 })
 
-t('[FORWARD-9] a proxy returns its job without an agent', async () => {
+t('[FORWARD-9] a job with another group goes to the default partition', async () => {
   await run('groupadd lab; usermod -aG lab ada', 'root')
   const id = await run(`sg lab -c 'sbatch --parsable -p grid -t 5 --no-requeue --wrap true'`)
   await shows(
     id,
     'State,Partition,RestartCnt,Requeue,Comment',
-    /^COMPLETED\/main\/1\/0\/gridnode: returned: .*primary group/,
+    /^COMPLETED\/main\/0\/0\/gridnode: returned: .*primary group/,
   )
 })
 
@@ -125,7 +130,11 @@ t('[FORWARD-9] a requeued job reattaches, and does not start at home', async () 
   const id = await forwarded('-p main,grid -t 10')
   await free()
   await run(`scontrol requeue ${id}`)
-  await shows(id, 'State,Partition,RestartCnt,Comment', /^RUNNING\/grid\/1\/gridnode: running at/)
+  await shows(
+    id,
+    'State,Partition,RestartCnt,Comment',
+    /^RUNNING\/grid-proxy\/1\/gridnode: running at/,
+  )
   await run(`scancel -b -s USR1 ${id}`)
   await shows(id, 'State,Comment', /^COMPLETED\/gridnode: ran at embedded/)
   assert.equal(await run('cat ran'), 'run')
@@ -150,12 +159,11 @@ t("[ADMIT-14] the service changes only the requester's forwarded jobs", async ()
   await shows(atHome, 'State', /^RUNNING/)
   const records = () => run('squeue -h -S i -O JobID,State,Partition,TimeLimit,Comment:80')
   const before = await records()
-  for (const change of ['comment forged', 'limit 1', 'requeue', 'confine', 'return', 'start']) {
-    assert.equal(await request(others, change), 'you have no such job')
-    for (const id of [atHome, held])
-      assert.equal(await request(id, change), 'the job is not forwarded')
+  for (const change of ['comment forged', 'limit 1', 'requeue', 'move', 'return x', 'stay x']) {
+    for (const id of [others, atHome, held])
+      assert.equal(await request(id, change), 'you have no such forwarded job')
   }
-  for (const change of ['Partition=main', 'return main', 'limit 1 QOS=high', 'limit 0'])
+  for (const change of ['Partition=main', 'back', 'limit 1 QOS=high', 'limit 0'])
     assert.match(await request(own, change), /cannot be changed in this way/)
   await request(own, 'limit 60')
   assert.equal(await records(), before)
@@ -171,12 +179,14 @@ t('[ADMIT-5] an extension does not lift the limit of a partition at home', async
   const [finished = '', returned = ''] = ids
   await run(`scancel -b -s USR1 ${finished}`)
   await shows(finished, 'State', /^COMPLETED/)
-  await eventually(() => run(`test ! -e ${spool}/../../recorded/${finished} && echo forgotten`))
+  await eventually(async () =>
+    (await run('gridnode overflow status')).includes('Forwarded jobs: 1'),
+  )
   await run(`scontrol requeuehold ${finished}`)
-  await shows(finished, 'Partition,TimeLimit', /^main,grid\/1:00:00/)
+  await shows(finished, 'Partition,TimeLimit', /^grid,main\/1:00:00/)
   await run(`scontrol requeue ${returned}`)
   await shows(returned, 'State,Comment', /^PENDING.*reattaching/)
-  assert.equal(await request(returned, 'return'), '')
+  assert.equal(await request(returned, 'return too large'), '')
   await free()
   await shows(returned, 'Partition,TimeLimit,Reason', /^debug\/1:00:00\/JobHeldUser/)
 })

@@ -158,13 +158,16 @@ t('[FORWARD-4] [FORWARD-5] a job that cannot travel, or misses a file, runs at h
     for (const [at, [options]] of cases.entries())
       ids.push(await all[at]!.submit(`-p main,grid -o out ${options}`))
     for (const [at, [, , why]] of cases.entries())
-      await all[at]!.until(ids[at]!, new RegExp(`^PENDING\\|main\\|gridnode: returned: .*${why}`))
+      await all[at]!.until(
+        ids[at]!,
+        new RegExp(`^PENDING\\|[^|]*main[^|]*\\|gridnode: returned: .*${why}`),
+      )
   })
   for (const [at, one] of all.entries()) {
     await one.until(ids[at]!, /^COMPLETED\|main/)
     assert.equal([one.read('ran'), one.read('out')], ['at \n', '7\n'])
   }
-  assert.equal(await all[1]!.run(`squeue -h -t all -j ${ids[1]} -O Requeue`), '0')
+  assert.equal(await all[1]!.run(`squeue -h -t all -j ${ids[1]} -O Requeue:/,RestartCnt:`), '0/0')
 })
 
 t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', async () => {
@@ -222,11 +225,11 @@ t('[FORWARD-3] the comment shows why a signal has not arrived', async () => {
   await campus.site('slurm').stop()
   try {
     await one.run(`scancel -b -s USR1 ${id}`)
-    await one.until(id, /^RUNNING\|grid\|gridnode: retrying: /)
+    await one.until(id, /^RUNNING\|grid-proxy\|gridnode: retrying: /)
   } finally {
     await campus.site('slurm').start()
   }
-  await one.until(id, /^COMPLETED\|grid\|gridnode: ran at/)
+  await one.until(id, /^COMPLETED\|grid-proxy\|gridnode: ran at/)
 })
 
 t('[FORWARD-7] the daemon cancels a job whose proxy and agent are gone', async () => {
@@ -254,7 +257,7 @@ t(
   },
 )
 
-t('[FORWARD-1] a job with another group returns without an agent', async () => {
+t('[FORWARD-1] a job with another group runs at home', async () => {
   await campus.site('slurm').user('root').run('groupadd lab; usermod -aG lab ada')
   const one = directory('group', 'touch made')
   const id = await one.run(
@@ -339,3 +342,42 @@ t('[FORWARD-4] a job is forwarded although its owner has used up the quotes', as
   await one.until(id, /^(COMPLETED\|grid.*\n?){6}$/)
   assert.equal(await one.run(`squeue -h -t all -j ${id} -O RestartCnt | sort -u`), '0')
 })
+
+t(
+  "[FORWARD-2] a job is staged again from its proxy if Slurm's saved state was misread",
+  async () => {
+    const root = campus.site('slurm').user('root')
+    const one = directory('misread', 'echo "$COLOR $1 $GRIDNODE_SITE"')
+    const id = await one.submit('-H -p grid -t 5 -o out --export ALL,COLOR=red', "'a b'")
+    const saved = `${slurmDirectory}/state/hash.${id.at(-1)}/job.${id}/environment`
+    await campus.site('embedded').stop()
+    await one.run(`scontrol release ${id}`)
+    await eventually(async () => (await status(id)).proxy?.isAtHome)
+    await root.run(`sed -i s/COLOR=red/COLOR=tan/g ${saved}`)
+    await campus.site('embedded').start()
+    await one.until(id, /^COMPLETED\|grid-proxy/)
+    assert.equal(one.read('out'), 'tan a b embedded.example\n')
+  },
+)
+
+t('[NATIVE-6] a job that fails early at another site runs at its home', async () => {
+  const one = directory('early', 'echo "at $GRIDNODE_SITE" >>ran; [ -z "$GRIDNODE_SITE" ]')
+  let id = ''
+  await whileFull(async () => {
+    id = await one.submit('-p main,grid -t 5 -o out')
+    await one.until(id, /^PENDING\|main\|gridnode: returned: it failed at embedded/)
+  })
+  await one.until(id, /^COMPLETED\|main/)
+  assert.equal(one.read('ran'), 'at \n')
+})
+
+t(
+  '[FORWARD-3] [FORWARD-7] a job that fits no site says so, and gridnode can cancel it',
+  async () => {
+    const one = directory('large', 'true')
+    const id = await one.submit('-p grid -t 5 -c 32')
+    await one.until(id, /^PENDING\|grid\|gridnode: waiting: no other site can run it .*cores/)
+    await campus.site('slurm').user('ada').run(`gridnode cancel ${id}`)
+    await one.until(id, /^CANCELLED/)
+  },
+)

@@ -37,25 +37,31 @@ t('[FORWARD-10] the agent continues after a stall that outlasts the time limits'
   const before = await ada.agent()
   await ada.signalAgent('STOP')
   const waiting = await ada.submit('echo second >second')
-  await ada.shows(waiting, /^RUNNING grid 1:[3-5]/)
+  await ada.shows(running, /^RUNNING grid-proxy 1:[3-5]/)
   await ada.signalAgent('CONT')
-  for (const id of [running, waiting]) await ada.shows(id, /^COMPLETED grid .*ran at/)
+  for (const id of [running, waiting]) await ada.shows(id, /^COMPLETED grid-proxy .*ran at/)
   assert.equal([await ada.run('cat first second'), await ada.agent()], ['first\nsecond', before])
   const sent = await campus.site('slurm').client.get<JobDetail>(`/v1/jobs/${waiting}`)
   assert.equal(sent.walltimeSeconds, 60)
 })
 
-t('[FORWARD-10] without a working agent, a sent job ends and an unsent one returns', async () => {
-  const [ada, bob] = [actions('ada'), actions('bob')]
-  await bob.shows(await bob.submit('true'), /^COMPLETED grid/)
-  await bob.signalAgent('STOP')
-  const unsent = await bob.submit('echo "at $GRIDNODE_SITE" >>ran')
-  const sent = await ada.submit('sleep 15; echo "at $GRIDNODE_SITE" >>ran')
-  await ada.shows(sent, /running at/)
-  await ada.signalAgent('STOP')
-  await bob.shows(unsent, /^COMPLETED main .*returned: its agent does not respond/)
-  await ada.shows(sent, /^COMPLETED grid .*ran at/)
-  await bob.signalAgent('CONT')
-  await bob.shows(await bob.submit('true'), /^COMPLETED grid/)
-  assert.equal([await ada.run('cat ran'), await bob.run('cat ran')], ['at embedded.example', 'at'])
-})
+t(
+  '[FORWARD-10] without a working agent, a sent job ends and an unsent one says why it waits',
+  async () => {
+    const [ada, bob] = [actions('ada'), actions('bob')]
+    await bob.shows(await bob.submit('true'), /^COMPLETED grid/)
+    await bob.signalAgent('STOP')
+    const unsent = await bob.submit('echo "at $GRIDNODE_SITE" >>ran')
+    const sent = await ada.submit('sleep 15; echo "at $GRIDNODE_SITE" >>ran')
+    await ada.shows(sent, /running at/)
+    await ada.signalAgent('STOP')
+    await bob.shows(unsent, /^PENDING grid .*waiting: its agent does not respond/)
+    await ada.shows(sent, /^COMPLETED grid-proxy .*ran at/)
+    await bob.signalAgent('CONT')
+    await bob.shows(unsent, /^COMPLETED grid/)
+    assert.equal(
+      [await ada.run('cat ran'), await bob.run('cat ran')],
+      ['at embedded.example', 'at embedded.example'],
+    )
+  },
+)

@@ -1,16 +1,15 @@
-// Fuzzes what the overflow service reads as root: Slurm's output and the daemon's responses.
+// Fuzzes what the overflow service reads as root: Slurm's output and state, and the daemon's responses.
 
-import { parseOffers, parseSlots } from '../../../node/overflow/service/market.ts'
+import { parseOffers } from '../../../node/overflow/service/market.ts'
+import { findArguments, parseEnvironment } from '../../../node/overflow/service/saved-job.ts'
 import {
   nameOf,
   parseNodes,
   parsePriorityRule,
   parseQueue,
-  parseReservations,
-  reservationPrefix,
 } from '../../../node/overflow/service/slurm.ts'
 import { parseJson } from '../../../node/system/decoding.ts'
-import { queueRow, separator } from '../../node/overflow/queue-rows.ts'
+import { queued, queueRow, savedRecord, separator } from '../../node/overflow/queue-rows.ts'
 import { codeOf, onlyThrows, requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 
@@ -21,18 +20,11 @@ export const overflowServiceTargets: readonly Target[] = [
     seeds: () => [
       queueRow() + queueRow({ ArrayTaskID: '12', Comment: 'a\ngridnode: returned' }),
       'NodeName=grid1 CPUAlloc=6 CPUTot=256 State=MIXED+RESERVED\n',
-      `ReservationName=${reservationPrefix}a EndTime=9 Nodes=grid1 CoreCnt=2 CoreIDs=0-1\n`,
       'PriorityMaxAge  = 7-00:00:00\nPriorityWeightAge  = 1000\n',
     ],
     check(input) {
       const jobs = unlessMalformed(() => parseQueue(input, separator)) ?? []
-      const reservations = parseReservations(input)
-      for (const row of [
-        ...jobs,
-        ...parseNodes(input),
-        ...reservations,
-        parsePriorityRule(input),
-      ]) {
+      for (const row of [...jobs, ...parseNodes(input), parsePriorityRule(input)]) {
         const numbers = Object.values(row).filter((value) => typeof value === 'number')
         requireThat(numbers.every(Number.isSafeInteger), 'a number is no integer')
       }
@@ -44,10 +36,33 @@ export const overflowServiceTargets: readonly Target[] = [
           )
         }
       }
-      requireThat(
-        reservations.every(({ name }) => name.startsWith(reservationPrefix)),
-        'a foreign reservation is listed',
-      )
+    },
+  },
+  {
+    name: 'overflow-saved-state',
+    cost: 1,
+    seeds: () => [
+      savedRecord(
+        7,
+        1_000,
+        100,
+        0,
+        1_000,
+        '/w',
+        2,
+        '/w/j',
+        'a b',
+        1,
+        'SLURM_ARRAY_TASK_COUNT=2',
+      ).toString('latin1'),
+      '\x02\0\0\0A=1\0B=2\0',
+    ],
+    check(input) {
+      const bytes = Buffer.from(input, 'latin1')
+      const job = { ...queued({ ArrayTaskID: '1' }), command: '/w/j', directory: '/w' }
+      const { args = [], variables = [] } = findArguments(bytes, job) ?? {}
+      const texts = [...args, ...variables, ...(parseEnvironment(bytes) ?? [])]
+      requireThat(!texts.join('').includes('\0'), 'a string extends past its end')
     },
   },
   {
@@ -55,16 +70,10 @@ export const overflowServiceTargets: readonly Target[] = [
     cost: 2,
     seeds: () => [
       '[{"site":"b","own":false,"up":true,"coresFree":8,"coresPerTaskMax":4,"expiresInSeconds":9}]',
-      '{"plans":[{}],"sites":[{"site":"b","verdict":"bid","slots":3,"tasksMax":2}]}',
     ],
     check(input) {
-      const value = parseJson(input)
-      const cores = unlessMalformed(() => parseOffers(value).values()) ?? []
-      const slots = unlessMalformed(() => parseSlots(value, new Map([['b', 1]]))) ?? 0
-      requireThat(
-        [...cores, slots].every((count) => Number.isSafeInteger(count) && count >= 0),
-        'a count is out of range',
-      )
+      const cores = unlessMalformed(() => parseOffers(parseJson(input))) ?? 0
+      requireThat(Number.isSafeInteger(cores) && cores >= 0, 'a count is out of range')
     },
   },
 ]

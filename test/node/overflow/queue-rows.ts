@@ -38,6 +38,14 @@ const pending = {
   Exclusive: '',
   Reservation: '(null)',
   Comment: '(null)',
+  GroupID: '100',
+  QOS: 'normal',
+  Name: 'job',
+  cpusPerTask: '1',
+  EligibleTime: '1000',
+  EndTime: 'N/A',
+  PreemptTime: 'N/A',
+  Dependency: '(null)',
 }
 
 export function queueRow(fields: Partial<typeof pending> = {}): string {
@@ -46,4 +54,16 @@ export function queueRow(fields: Partial<typeof pending> = {}): string {
 
 export function queued(fields: Partial<typeof pending> = {}): QueuedJob {
   return parseQueue(queueRow(fields), separator)[0]!
+}
+
+/** Packs numbers and strings as the controller does in its saved state. */
+export function savedRecord(...values: readonly (number | string)[]): Buffer {
+  const word = (value: number) => Buffer.from(value.toString(16).padStart(8, '0'), 'hex')
+  return Buffer.concat(
+    values.flatMap((one) =>
+      typeof one === 'number'
+        ? word(one)
+        : [word(Buffer.byteLength(one) + 1), Buffer.from(`${one}\0`)],
+    ),
+  )
 }

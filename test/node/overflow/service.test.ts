@@ -5,82 +5,78 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   barAfterReturn,
-  isMovable,
-  lateTasks,
-  nextUser,
+  isAutomatic,
+  isWaiting,
 } from '../../../node/overflow/service/candidates.ts'
-import { openCoresOf, type Demand } from '../../../node/overflow/service/gate.ts'
-import { parseOffers, parseSlots } from '../../../node/overflow/service/market.ts'
+import { extendedLimit } from '../../../node/overflow/service/follow.ts'
+import { parseOffers } from '../../../node/overflow/service/market.ts'
 import { isOptedIn } from '../../../node/overflow/service/opt-in.ts'
 import { hasForfeited, lostPoints, tiesOf, winsTie } from '../../../node/overflow/service/place.ts'
 import { readSpool } from '../../../node/overflow/service/requests.ts'
+import { findArguments, parseEnvironment } from '../../../node/overflow/service/saved-job.ts'
 import { nameOf, parseQueue } from '../../../node/overflow/service/slurm.ts'
 import { readStatus, serviceFindings, statusFile } from '../../../node/overflow/service/status.ts'
-import { extendedLimit, scanPauseMs } from '../../../node/overflow/service/watch.ts'
+import { scanPauseMs } from '../../../node/overflow/service/watch.ts'
 import { assert, suite } from '../../harness.ts'
-import { queued, queueRow, separator } from './queue-rows.ts'
+import { queued, queueRow, savedRecord, separator } from './queue-rows.ts'
 
 const t = suite('overflow service')
 
-function open(demand: Partial<Demand>, coresAllocated = 0, isUp = true): number[] {
-  const nodes = [
-    { name: 'a', cores: 64, coresAllocated, isUp, isSelfDrained: false },
-    { name: 'b', cores: 64, coresAllocated: 0, isUp: true, isSelfDrained: false },
-  ]
-  return openCoresOf(nodes, {
-    freeCores: [8],
-    settledCores: 0,
-    proxiesLeft: 99,
-    waiting: [],
-    ...demand,
-  })
-}
+const isMovable = (job = queued(), barred = new Map(), now = 2_000) =>
+  isWaiting(job, 'grid', now, false) && isAutomatic(job, barred, now)
 
-t('[ADMIT-2] the open cores are those that one site has free and no proxy claims', () => {
-  assert.equal(open({}), [8, 0])
-  assert.equal(open({ freeCores: [] }), [0, 0])
-  assert.equal(open({ freeCores: [4, 4] }), [4, 0])
-  assert.equal(open({ freeCores: [4, 4] }, 5), [3, 0])
-  assert.equal(open({}, 8), [0, 0])
-  assert.equal(open({ settledCores: 8 }, 8), [8, 0])
-  assert.equal(open({ settledCores: 30 }, 30), [0, 8])
-  assert.equal(open({}, 0, false), [0, 8])
-  assert.equal(open({ freeCores: [999] }), [32, 0])
+t('[ADMIT-1] a job is listed only if its proxy could start, whichever reason Slurm shows', () => {
+  const waits = (change: object, now = 1_000, hasOwnLimits = false) =>
+    isWaiting(
+      queued({ Partition: 'grid', Reason: 'PartitionDown', ...change }),
+      'grid',
+      now,
+      hasOwnLimits,
+    )
+  assert.ok(waits({}))
+  for (const change of [
+    { EligibleTime: '1001' },
+    { Dependency: 'afterok:3(unfulfilled)' },
+    { PriorityLong: '0' },
+    { Reason: 'JobArrayTaskLimit' },
+    { Reason: 'QOSMaxJobsPerUserLimit' },
+    { BatchFlag: '0' },
+  ])
+    assert.ok(!waits(change), JSON.stringify(change))
+  assert.ok(waits({ Reason: 'QOSMaxJobsPerUserLimit' }, 1_000, true))
+  const both = { Partition: 'grid,main', Reason: 'None' }
+  assert.equal([waits(both, 1_003), waits(both, 1_004)], [false, true])
 })
 
-t('[ADMIT-2] the open cores suit the next job and the limit on proxies', () => {
-  assert.equal(
-    open({
-      waiting: [
-        { cores: 9, nodes: 1 },
-        { cores: 2, nodes: 2 },
-      ],
-    }),
-    [4, 4],
-  )
-  assert.equal(open({ proxiesLeft: 2 }), [2, 0])
-  assert.equal(open({ proxiesLeft: 2, waiting: [{ cores: 6, nodes: 1 }] }), [6, 0])
-  assert.equal(open({ proxiesLeft: 0, waiting: [{ cores: 6, nodes: 1 }] }), [0, 0])
+t("[ADMIT-2] the saved arguments are those of the job's own record, or unknown", () => {
+  const record = (id: number, uid: number, ...args: string[]) =>
+    savedRecord(id, uid, 100, 0, 1_000, '/w', args.length + 1, '/w/j', ...args)
+  const find = (...records: Buffer[]) =>
+    findArguments(Buffer.concat(records), { ...queued(), command: '/w/j', directory: '/w' })?.args
+  assert.equal(find(record(6, 1_000, 'a'), record(7, 1_000, '', 'b c'), record(8, 1_000)), [
+    '',
+    'b c',
+  ])
+  assert.equal(find(record(7, 1_001, 'secret')), undefined)
+  assert.equal(find(record(7, 1_000, 'a'), record(7, 1_000, 'b')), undefined)
+  assert.equal(find(record(7, 1_000, 'cut').subarray(0, -2)), undefined)
+  assert.equal(parseEnvironment(Buffer.from('\x02\0\0\0A=1\0B=x\ny\0')), ['A=1', 'B=x\ny'])
+  assert.equal(parseEnvironment(Buffer.from('\x02\0\0\0A=1\0')), undefined)
 })
 
-t('[ADMIT-2] only the certain slots of other sites count', () => {
+t('[ADMIT-9] only the numbers in current offers count as free cores', () => {
   const offer = { site: 'b', up: true, coresFree: 8, coresPerTaskMax: 4, expiresInSeconds: 9 }
-  const sites = parseOffers([offer])
-  assert.equal([...sites], [['b', 8]])
+  assert.equal(parseOffers([{ ...offer, contended: true }]), 8)
   for (const change of [
     { own: true },
     { up: false },
     { frozen: true },
-    { contended: true },
     { expiresInSeconds: 0 },
     { coresPerTaskMax: 0 },
     { coresFree: '8 Flags=MAINT' },
   ]) {
-    assert.equal(parseOffers([{ ...offer, ...change }]).size, 0, JSON.stringify(change))
+    assert.equal(parseOffers([{ ...offer, ...change }]), 0, JSON.stringify(change))
   }
-  const bid = { site: 'b', verdict: 'bid', slots: 3, tasksMax: 2 }
-  assert.equal(parseSlots({ plans: [{}], sites: [bid, { ...bid, site: 'c' }] }, sites), 2)
-  assert.equal(parseSlots({ plans: [], sites: [bid] }, sites), 0)
 })
 
 t('[ADMIT-4] a job gets the age that it lost, and never more than the full age', () => {
@@ -127,7 +123,7 @@ t("[ADMIT-6] a user's choice overrides the administrator's", () => {
 })
 
 t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
-  assert.ok(isMovable(queued(), 'grid', new Map(), 0))
+  assert.ok(isMovable(queued()))
 
   for (const change of [
     { Reason: 'Dependency' },
@@ -143,47 +139,40 @@ t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
     { ReqNodes: 'n1' },
     { Feature: 'old' },
     { OverSubscribe: 'NO' },
-    { Partition: 'main,grid' },
     { Comment: 'mine; gridnode: returned: too large' },
   ]) {
-    assert.ok(!isMovable(queued(change), 'grid', new Map(), 0), JSON.stringify(change))
+    assert.ok(!isMovable(queued(change)), JSON.stringify(change))
   }
 })
 
 t('[ADMIT-7] a return stops an array for a time that doubles', () => {
   const task = queued({ JobID: '9', ArrayTaskID: '3' })
-  const barred = new Map([[7, barAfterReturn(queued(), new Map(), 0)]])
+  const barred = new Map([[7, barAfterReturn(queued(), new Map(), 2_000)]])
   assert.equal(
-    [599, 600].map((now) => isMovable(task, 'grid', barred, now)),
+    [2_599, 2_600].map((now) => isMovable(task, barred, now)),
     [false, true],
   )
   assert.equal(
-    [599, 600].map((now) => barAfterReturn(task, barred, now).until),
-    [600, 1_800],
+    [2_599, 2_600].map((now) => barAfterReturn(task, barred, now).until),
+    [2_600, 3_800],
   )
 })
 
 t('[ADMIT-7] a job moves only if it gains more than the margin', () => {
   const late = (now: number, StartTime: string, tasks = '') =>
-    lateTasks({ ...queued({ StartTime }), tasks }, now)
-  assert.equal([late(1_000, '1061'), late(1_000, '1060'), late(5_000, '5030')], [[''], [], []])
-  assert.equal([late(1_059, 'N/A'), late(1_060, 'N/A')], [[], ['']])
-  assert.equal(late(5_000, '5030', '1,3,5,8'), ['3', '5', '8'])
-})
-
-t('[ADMIT-7] the user with the fewest cores is next', () => {
-  const users = [
-    { cores: 4, servedMs: 0 },
-    { cores: 1, servedMs: 9 },
-    { cores: 1, servedMs: 5 },
-  ]
-  assert.equal(nextUser(users), users[2])
+    isMovable({ ...queued({ StartTime }), tasks }, new Map(), now)
+  assert.equal(
+    [late(1_000, '1061'), late(1_000, '1060'), late(5_000, '5030')],
+    [true, false, false],
+  )
+  assert.equal([late(1_059, 'N/A'), late(1_060, 'N/A')], [false, true])
+  assert.equal(late(5_000, '5030', '1,3,5,8'), true)
 })
 
 t('[ADMIT-8] a long queue is listed rarely', () => {
   assert.equal(
     [10, 100_000].map((jobs) => scanPauseMs({ jobs, tookMs: 20 })),
-    [1_000, 200_000],
+    [2_000, 200_000],
   )
 })
 

@@ -3,12 +3,8 @@
 import { join } from 'node:path'
 import { sbatchArguments, whyLocal } from '../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
-import {
-  parseNodes,
-  parsePriorityRule,
-  parseQueue,
-  parseReservations,
-} from '../../../node/overflow/service/slurm.ts'
+import { isWaiting } from '../../../node/overflow/service/candidates.ts'
+import { parseNodes, parsePriorityRule, parseQueue } from '../../../node/overflow/service/slurm.ts'
 import { parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { isExclusive } from '../../../node/scheduler/slurm/allocation.ts'
 import { fieldsOf, mpiDefaultOf } from '../../../node/scheduler/slurm/settings.ts'
@@ -22,7 +18,6 @@ export interface Records {
   /** The same requests, pending behind a job that fills `main`. */
   readonly service: string
   readonly nodes: string
-  readonly reservations: string
   readonly partitions: string
   readonly config: string
 }
@@ -60,7 +55,7 @@ function assertRequests({ agent }: Records): void {
 
 function assertQueue({ service }: Records): void {
   const movable = parseQueue(service, separator)
-    .filter((job) => job.isReady && job.isPortable)
+    .filter((job) => isWaiting(job, 'grid', Infinity, false) && job.isReady && job.isPortable)
     .map((job) => [job.comment, [job.cores, job.nodes, job.memoryMib, job.gpus, job.limitMinutes]])
   assert.equal(Object.fromEntries(movable), {
     plain: [1, 1, 0, 0, 1_440],
@@ -73,26 +68,16 @@ function assertQueue({ service }: Records): void {
   })
 }
 
-function assertCluster({ nodes, reservations, partitions, config }: Records): void {
+function assertCluster({ nodes, partitions, config }: Records): void {
   assert.equal(parseNodes(nodes), [
-    { name: 'n1', cores: 32, coresAllocated: 32, isSelfDrained: false, isUp: true },
-    { name: 'n2', cores: 32, coresAllocated: 32, isSelfDrained: true, isUp: false },
+    { name: 'n1', needsResume: false },
+    { name: 'n2', needsResume: true },
   ])
-  assert.equal(
-    parseReservations(reservations).map((one) => [
-      one.nodes,
-      one.cores,
-      one.isWholeNode,
-      one.ends > 0,
-    ]),
-    [['spare', 8, false, true]],
-  )
   assert.equal(parsePartitions(partitions, config).slice(0, 2), [
-    { name: 'main', isDefault: true, minutes: 1_440, defaults: {} },
+    { name: 'main', isDefault: true, defaults: {} },
     {
       name: 'whole',
       isDefault: false,
-      minutes: 30,
       defaults: { walltimeSeconds: 1_800, memoryMibPerCore: 500 },
     },
   ])

@@ -33,11 +33,10 @@ export async function captureRecords(directory: string): Promise<Records> {
   const node = { cpus: 32, gpus: 4, features: 'fast' }
   const cluster = await startSlurmCluster(directory, {
     omitsMain: true,
-    nodes: ['n1', 'n2', 'g1', 'g2', 'g3', 'g4', 'spare'].map((name) => ({ name, ...node })),
+    nodes: ['n1', 'n2', 'g1', 'g2', 'g3', 'g4'].map((name) => ({ name, ...node })),
     partitions: [
       'PartitionName=main Nodes=n1,n2 Default=YES MaxTime=1-0',
       'PartitionName=whole Nodes=n1 OverSubscribe=EXCLUSIVE DefaultTime=30 DefMemPerCPU=500',
-      'PartitionName=other Nodes=spare',
       'PartitionName=grid Nodes=g[1-4] DefMemPerCPU=1',
     ],
     configuration: [
@@ -62,18 +61,13 @@ export async function captureRecords(directory: string): Promise<Records> {
     await submit('-p main --comment held -H')
     await eventually(() => sh('[ -z "$(squeue -h -p grid -t PD,CF)" ] && echo started'))
     await eventually(() => sh('! squeue -h -t PD -o %r | grep -x None && echo explained'))
-    await sh(`scontrol create reservation ReservationName=gridnode-overflow-1 Users=root \\
-      StartTime=now Duration=60 Nodes=spare CoreCnt=8
-      scontrol update node=n2 State=DRAIN Reason="Duplicate jobid"`)
-    // Slurm 22.05 shows the cores only after it has saved its state.
-    await eventually(() => sh('scontrol show reservation | grep CoreIDs'))
+    await sh('scontrol update node=n2 State=DRAIN Reason="Duplicate jobid"')
     const config = await run('scontrol', 'show', 'config')
     return {
       version: /\d+\.\d+/.exec(await run('squeue', '-V'))![0],
       agent: await run('squeue', '-h', '--noconvert', '-p', 'grid', '-O', jobFormat),
       service: await run('squeue', '-h', '-p', 'main', '-O', queueFormat(separator)),
       nodes: await show('node', 'n1,n2'),
-      reservations: await show('reservation'),
       partitions: await show('partitions'),
       config: config
         .match(/^(BOOT_TIME|Priority|AccountingStorageType|DefMem|Mpi|SelectType).*\n/gm)!

@@ -1,10 +1,15 @@
 // Tests the loops of the overflow service against a real Slurm in several configurations. The test
-// sets the free cores and acts as the agent; test/campus/overflow/ has the real ones.
+// acts as the agent, and its jobs as proxies; test/campus/overflow/ has the real ones.
 // tier: full
 
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
-import { userInfo } from 'node:os'
+import { chownSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import {
+  readIndex,
+  readReply,
+  readSubmission,
+  writeChange,
+} from '../../../cli/agent/overflow/spool.ts'
 import { enrolledFile } from '../../../node/overflow/service/opt-in.ts'
 import { runLoops } from '../../../node/overflow/service/run.ts'
 import { nameOf, readJobs } from '../../../node/overflow/service/slurm.ts'
@@ -25,12 +30,13 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
     nodes: [
       { name: 'n1', cpus: 1 },
       { name: 'n2', cpus: 32 },
-      ...nodes.map((name) => ({ name, cpus: 256 })),
+      ...nodes.map((name) => ({ name, cpus: 256, features: 'gridnode-proxy' })),
     ],
     partitions: [
       'PartitionName=main Nodes=n1 Default=YES MaxTime=30',
       'PartitionName=wide Nodes=n2',
-      'PartitionName=grid Nodes=g1,g2 PriorityTier=0',
+      'PartitionName=grid Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF State=DOWN',
+      'PartitionName=grid-proxy Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF',
     ],
     configuration,
   })
@@ -49,16 +55,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
     searchPath: slurmPath,
     slurmConf: cluster.confPath,
   }
-  const remote = { cores: 0, isDown: false }
-  const market = {
-    freeCores: async () => {
-      if (remote.isDown) throw new Error('the daemon is down')
-      return new Map([['b', remote.cores]])
-    },
-    largestSiteCores: () => 16,
-    slots: async () => remote.cores,
-    isFollowed: async () => false,
-  }
+  const market = { freeCores: async () => 0, nativeState: async () => 'unknown' as const }
   const log: string[] = []
   const start = () => {
     const controller = new AbortController()
@@ -66,6 +63,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
       settings,
       paths,
       market,
+      mayLeave: () => true,
       signal: controller.signal,
       log: (line) => void log.push(line),
     })
@@ -79,10 +77,11 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const sh = async (line: string) => (await cluster.command(['sh', '-ec', line])).trim()
   const jobs = () => readJobs(settings)
   const job = async (name: string) => (await jobs()).find((one) => nameOf(one) === name)!
+  const spoolOf = (uid = process.getuid!()) => join(paths.spool, String(uid))
   const rig = {
+    spoolOf,
     cluster,
     paths,
-    remote,
     log,
     start,
     sh,
@@ -93,33 +92,31 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
       sh(`sbatch --parsable -o /dev/null --wrap 'exec sleep 1800' ${options}`),
     reaches: (state: string) => eventually(() => readStatus(directory).state === state),
     runs: (name: string) => eventually(async () => (await job(name)).state === 'RUNNING'),
-    /** Returns the proxies once Slurm has tried to start more. */
-    async proxies() {
-      const cycles = async () => Number(/Total cycles:\s*(\d+)/.exec(await sh('sdiag'))![1])
-      const before = await cycles()
-      await eventually(async () => (await cycles()) > before + 1)
-      return (await jobs())
-        .filter((one) => one.state === 'RUNNING' && one.partitions[0] === 'grid')
-        .map(nameOf)
+    listed: (name: string) =>
+      eventually(async () => {
+        const { id, uid } = await job(name)
+        return readIndex(spoolOf(uid)).find((one) => one.id === id)
+      }),
+    /** Returns the reply of the service. */
+    async request(name: string, change: string) {
+      const { id, uid } = await job(name)
+      writeChange(spoolOf(uid), id, change)
+      chownSync(join(spoolOf(uid), 'changes', String(id)), uid, -1)
+      await eventually(() => readReply(spoolOf(uid), id) !== undefined)
+      return readReply(spoolOf(uid), id)!
     },
-    /** Starts the job as a proxy, closes admission, and returns the job's directory in the spool. */
+    /** Starts the job as a proxy, and returns its directory in the spool. */
     async forward(name: string) {
-      remote.cores = (await job(name)).cores
-      await rig.runs(name)
-      remote.cores = 0
-      const id = String((await job(name)).id)
-      const own = join(paths.spool, String(userInfo().uid), id)
+      const { id } = await rig.listed(name)
+      assert.equal(await rig.request(name, 'move'), '')
+      const own = join(spoolOf((await job(name)).uid), String(id))
       mkdirSync(own, { recursive: true })
-      await eventually(() => existsSync(join(directory, 'recorded', id)))
-      await rig.reaches('full')
+      await rig.runs(name)
       return own
     },
-    async requeue(name: string, changes: string) {
-      await sh(`scontrol requeue ${name}`)
-      await eventually(async () => (await job(name)).state === 'PENDING')
-      await eventually(() =>
-        sh(`scontrol update job ${name} StartTime=now+2 ${changes}; echo done`),
-      )
+    async sendBack(name: string) {
+      assert.equal(await rig.request(name, 'return too large'), '')
+      await eventually(async () => !(await job(name)).partitions.includes('grid-proxy'))
     },
   }
   const blocker = await rig.submit()
@@ -128,48 +125,87 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   return { ...rig, blocker }
 }
 
-t('[ADMIT-1] a burst starts as many proxies as there are free cores', async (ctx) => {
-  const { cluster, remote, submit, proxies, reaches, runs, sh, stop, blocker, jobs } =
-    await openRig(ctx)
-  await submit('-p grid -c 16')
-  const array = await submit('-p main,grid -a 1-200')
-  assert.equal(await proxies(), [])
-  assert.ok((await jobs()).every((job) => job.state === 'RUNNING' || job.isReady))
-  remote.cores = 8
-  await runs(`${array}_8`)
-  assert.equal((await proxies()).length, 8)
-  await sh(`scancel ${array}_1 ${array}_2`)
-  await runs(`${array}_10`)
-  assert.equal((await proxies()).length, 8)
+t(
+  '[ADMIT-1] [ADMIT-2] waiting jobs are listed with their arguments, and arrays in part',
+  async (ctx) => {
+    const { sh, submit, listed, forward, spoolOf, paths, blocker } = await openRig(ctx)
+    const script = join(paths.state, 'job.sh')
+    writeFileSync(script, '#!/bin/sh\nexec sleep 1h\n')
+    const sbatch = (options: string, args: string) =>
+      sh(`COLOR='a=b' sbatch --parsable -o /dev/null ${options} ${script} ${args}`)
+    for (const options of ['-H', '-b now+900', `-d afterok:${blocker}`, '-p main'])
+      await submit(`-p grid ${options}`)
+    const ids = [
+      await sbatch('-p grid -N 2', `'' 'two words'`),
+      await sbatch(`-p main,grid -i ${script}`, 'other'),
+    ]
+    const [array, limited] = [
+      await sbatch('-p main,grid -a 1-200', 'x'),
+      await submit('-p grid -a 11-19%2'),
+    ]
+    const all = []
+    for (const name of [...ids, `${array}_200`, `${limited}_12`])
+      all.push(readSubmission(spoolOf(), (await listed(name)).key)!)
+    assert.equal(
+      all.map(({ saved, fields, hasHome }) => [saved?.args, fields.NumNodes, hasHome]),
+      [
+        [['', 'two words'], '2', false],
+        [['other'], '1', true],
+        [['x'], '1', true],
+        [[], '1', false],
+      ],
+    )
+    const { variables, script: text } = all[2]!.saved!
+    assert.ok(['COLOR=a=b', 'SLURM_ARRAY_TASK_COUNT=200'].every((one) => variables.includes(one)))
+    assert.equal(atob(text), '#!/bin/sh\nexec sleep 1h\n')
+    const tasks = () =>
+      readIndex(spoolOf())
+        .map(({ task }) => task)
+        .toSorted()
+        .join()
+    assert.equal(tasks(), ',,11,12,197,198,199,200')
+    await forward(`${limited}_11`)
+    await forward(`${array}_200`)
+    await listed(`${array}_195`)
+    assert.equal(tasks(), ',,12,195,196,197,198,199')
+  },
+)
 
-  remote.isDown = true
-  await reaches('no_daemon')
-  await sh(`scancel ${array}_3`)
-  assert.equal((await proxies()).length, 7)
-  remote.isDown = false
-  await runs(`${array}_11`)
+t(
+  '[ADMIT-3] a job whose proxy does not start keeps its age, and an unmoved one returns',
+  async (ctx) => {
+    const { sh, submit, listed, request, job } = await openRig(ctx)
+    const direct = await submit('-t 5 -p main,grid-proxy')
+    await eventually(async () => (await job(direct)).partitions.join() === 'main')
+    assert.match((await job(direct)).comment, /returned: Slurm started it on a proxy node/)
+    const id = await submit('-t 5 -p main,grid')
+    await listed(id)
+    const { accrued, priority, partitions } = await job(id)
+    await sh('scontrol update node=g1,g2 State=DRAIN Reason=repair')
+    assert.equal([await request(id, 'move'), (await job(id)).partitions], ['', ['grid-proxy']])
+    assert.equal(await request(id, 'back'), '')
+    const after = await job(id)
+    assert.equal(
+      [after.accrued, after.priority, after.partitions, after.restarts],
+      [accrued, priority, partitions, 0],
+    )
+  },
+)
 
-  await stop()
-  await sh(`scancel ${array}_4; scontrol reconfigure`)
-  assert.equal((await proxies()).length, 7)
-  await cluster.stopController()
-  await cluster.startController()
-  await sh(`scancel ${array}_5 ${blocker}`)
-  await runs(`${array}_12`)
-  assert.equal((await proxies()).length, 6)
-})
-
-t('[ADMIT-3] a job of two nodes starts, and reattaches while other sites are full', async (ctx) => {
-  const { submit, forward, requeue, runs, proxies, sh, job } = await openRig(ctx)
-  const id = await submit('-p grid -N 2')
-  await forward(id)
-  await submit('-p grid --comment "gridnode: reattaching"')
-  await requeue(id, 'Comment="gridnode: reattaching"')
+t('[ADMIT-3] a job that has preempted another runs at home', async (ctx) => {
+  const { sh, submit, listed, request, runs, job } = await openRig(ctx, [
+    'PreemptType=preempt/partition_prio',
+    'PreemptMode=CANCEL',
+  ])
+  await sh('scontrol create PartitionName=low Nodes=n2 PriorityTier=0 GraceTime=40')
+  await runs(
+    await sh(`sbatch --parsable -o /dev/null -p low -c 32 --wrap 'trap "" TERM; sleep 900'`),
+  )
+  const id = await submit('-t 5 -c 32 -p wide,grid')
+  await listed(id)
+  assert.match(await request(id, 'move'), /preempting/)
   await runs(id)
-  assert.equal(await proxies(), [id])
-  await requeue(id, 'Comment="gridnode: waiting" StartTime=now+600')
-  await eventually(async () => (await job(id)).reservation === '')
-  await eventually(async () => !(await sh('scontrol show reservation')).includes('reattach'))
+  assert.equal((await job(id)).partitions[0], 'wide')
 })
 
 for (const [name, configuration] of Object.entries({
@@ -187,8 +223,10 @@ for (const [name, configuration] of Object.entries({
   t(
     `[ADMIT-4] a returned job starts between the earlier and the later job (${name})`,
     async (ctx) => {
-      const { submit, forward, requeue, runs, proxies, sh, job, blocker, stop, start } =
-        await openRig(ctx, configuration)
+      const { submit, forward, sendBack, runs, sh, job, blocker, stop, start } = await openRig(
+        ctx,
+        configuration,
+      )
       const ids: string[] = []
       for (const partitions of ['main', 'main,grid', 'main']) {
         const id = await submit(`-t 30 -p ${partitions}`)
@@ -197,15 +235,13 @@ for (const [name, configuration] of Object.entries({
         ids.push(id)
       }
       const [earlier = '', returned = '', later = ''] = ids
-      const own = await forward(returned)
+      await forward(returned)
       await stop()
-      await requeue(returned, 'Partition=main')
-      rmSync(own, { recursive: true })
-      await eventually(async () => (await job(returned)).isReady)
       start()
+      await sendBack(returned)
+      await eventually(async () => (await job(returned)).isReady)
       const isRestored = async () => (await job(returned)).nice < 0
-      if (name === 'equal') await proxies()
-      else await eventually(isRestored)
+      if (name !== 'equal') await eventually(isRestored)
       // Slurm computes the ages once in each PriorityCalcPeriod.
       if (name === 'age') {
         const { priority } = await job(later)
@@ -223,7 +259,7 @@ for (const [name, configuration] of Object.entries({
 }
 
 t('[ADMIT-5] only the limit of a proxy is extended, and only while it is one', async (ctx) => {
-  const { submit, forward, requeue, job, blocker, stop, start } = await openRig(ctx)
+  const { submit, forward, sendBack, job, blocker, stop, start } = await openRig(ctx)
   const task = `${await submit('-p grid -t 30 -a 5')}_5`
   const own = await forward(task)
   const hasLimit = (minutes: number) =>
@@ -237,49 +273,32 @@ t('[ADMIT-5] only the limit of a proxy is extended, and only while it is one', a
   writeFileSync(join(own, 'limit'), '99999\n')
   await hasLimit(1_470)
   assert.equal((await job(blocker)).limitMinutes, 30)
-  await requeue(task, 'Comment="gridnode: reattaching"')
-  await eventually(async () => (await job(task)).state === 'RUNNING')
-  await requeue(task, 'Partition=main')
+  await sendBack(task)
   await hasLimit(30)
-  assert.equal((await job(task)).reservation, '')
 })
 
-t(
-  '[ADMIT-7] a moved task that does not start is withdrawn, and a return stops its array',
-  async (ctx) => {
-    const { submit, forward, requeue, runs, job, sh, paths, remote, log, stop, start } =
-      await openRig(ctx)
-    writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: [], accounts: ['physics'] }))
-    for (const options of ['-A law', '--no-requeue', '-w n1', '--exclusive', '-H'])
-      await submit(`-A physics ${options}`)
-    const array = await submit('-A physics -a 1-9')
-    const task = `${array}_9`
-    const moved = () => log.flatMap((line) => /^job (\S+) .*added/.exec(line)?.[1] ?? [])
-    const isIn = (partitions: string) =>
-      eventually(async () => (await job(task)).partitions.join() === partitions)
-    await sh('scontrol update partition=grid State=DOWN')
-    remote.cores = 1
-    await isIn('main,grid')
-    await isIn('main')
-    await stop()
-    await sh('scontrol update partition=grid State=UP')
-    start()
-    const next = await eventually(() => moved()[1])
-    await forward(next)
-    await requeue(next, 'Partition=main Comment="gridnode: returned: too large"')
-    const other = await submit('-A physics')
-    await eventually(
-      async () => !existsSync(join(paths.run, 'recorded', `${(await job(next)).id}`)),
-    )
-    remote.cores = 4
-    await runs(other)
-    assert.equal((await job(other)).limitMinutes, 30)
-    assert.equal(moved(), [task, next, other])
-  },
-)
+t('[ADMIT-7] automatic overflow edits no job, and a return stops its array', async (ctx) => {
+  const { submit, forward, sendBack, listed, job, paths, spoolOf } = await openRig(ctx)
+  writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: [], accounts: ['physics'] }))
+  for (const options of ['-A law', '--no-requeue', '-w n1', '--exclusive', '-H'])
+    await submit(`-A physics ${options}`)
+  const task = `${await submit('-A physics -a 1-9')}_9`
+  await forward(task)
+  await sendBack(task)
+  const other = await submit('-A physics')
+  const { id, key } = await listed(other)
+  assert.equal(
+    readIndex(spoolOf()).map((one) => one.id),
+    [id],
+  )
+  assert.equal(
+    [(await job(other)).partitions, readSubmission(spoolOf(), key)!.fields.TimeLimit],
+    [['main'], '30:00'],
+  )
+})
 
 t('[ADMIT-7] a move exempts a job from no limit or access rule of a partition', async (ctx) => {
-  const { sh, forward, requeue, runs, job, paths, remote, log, proxies } = await openRig(ctx)
+  const { sh, forward, sendBack, runs, job, paths, request, stop, start } = await openRig(ctx)
   // An unprivileged account with a home directory, in which the service looks for its choice.
   const asOwner = 'setpriv --reuid=daemon --regid=daemon --clear-groups'
   if (process.getuid!() !== 0) ctx.skip('needs root')
@@ -289,54 +308,43 @@ t('[ADMIT-7] a move exempts a job from no limit or access rule of a partition', 
   await sh('scontrol create PartitionName=debug Nodes=n1 MaxTime=2')
   const [both, single] = [await submit('main,debug'), await submit('main')]
   await forward(both)
-  await requeue(both, 'Partition=debug,main Comment="gridnode: returned"')
+  await sendBack(both)
   await forward(single)
+  await sendBack(single)
   assert.equal((await job(single)).limitMinutes, 30)
   await sh('scontrol update PartitionName=main State=DOWN')
-  await requeue(single, 'Partition=debug Comment="gridnode: returned"')
   await sh('scontrol update PartitionName=debug Nodes=n2')
   await runs(both)
   assert.equal((await job(both)).limitMinutes, 2)
-  await eventually(() => sh(`squeue -h -j ${single} -o %r | grep PartitionTimeLimit`))
+  await eventually(() => sh(`${asOwner} scontrol update job ${single} Partition=debug; echo done`))
+  await runs(single)
+  assert.equal((await job(single)).limitMinutes, 2)
 
+  await stop()
   await sh('scontrol update PartitionName=main State=UP')
   await sh('scontrol update PartitionName=grid AllowGroups=root')
-  const barred = await submit('main')
-  remote.cores = 1
-  await eventually(() => log.some((line) => new RegExp(`^job ${barred} (of|stays)`).test(line)))
-  assert.equal(await proxies(), [])
+  start()
+  const barred = await submit('main,grid')
+  await eventually(async () => (await job(barred)).comment.includes('you may not use grid'))
+  assert.match(await request(barred, 'move'), /no such forwarded job/)
 })
 
 t('[ADMIT-10] an allocation without a script is cancelled', async (ctx) => {
-  const { sh, remote, jobs, blocker } = await openRig(ctx)
-  remote.cores = 1
-  await sh('salloc -p grid --no-shell')
+  const { sh, jobs, blocker } = await openRig(ctx)
+  await sh('salloc -p grid-proxy --no-shell; ! salloc -p grid --no-shell')
   await eventually(async () => (await jobs()).length === 1)
   assert.equal((await jobs()).map(nameOf), [blocker])
 })
 
-t(
-  '[ADMIT-12] [ADMIT-13] oversized jobs and drained nodes do not block the partition',
-  async (ctx) => {
-    const { sh, submit, runs, jobs, remote } = await openRig(ctx, ['SchedulerType=sched/builtin'])
-    await runs(await submit('-p wide -c 32'))
-    await submit('-p grid -c 32 --comment mine')
-    await submit('-p wide,grid -c 32 -a 1-3')
-    await sh('scontrol update node=g1 State=DRAIN Reason="Duplicate jobid"')
-    await sh('scontrol update node=g2 State=DRAIN Reason=repair')
-    remote.cores = 8
-    await runs(await submit('-p grid'))
-    await eventually(async () => {
-      const pending = (await jobs()).filter(({ state }) => state === 'PENDING')
-      assert.equal(
-        [...new Set(pending.map((job) => `${job.partitions.join()} ${job.comment}`))],
-        [
-          'grid mine; gridnode: waiting: no other site has 32 cores',
-          'wide gridnode: returned: no other site has 32 cores',
-        ],
-      )
-      return true
-    })
-    assert.equal(await sh('sinfo -h -R -o %N'), 'g2')
-  },
-)
+t('[ADMIT-12] only a node that Slurm itself has taken out of service is resumed', async (ctx) => {
+  const { sh } = await openRig(ctx)
+  await sh('scontrol update node=g2 State=DRAIN Reason=repair')
+  for (const change of [
+    'State=DRAIN Reason="Duplicate jobid"',
+    'State=DOWN Reason="Node unexpectedly rebooted"',
+  ]) {
+    await sh(`scontrol update node=g1 ${change}`)
+    await eventually(async () => (await sh('sinfo -h -R -o %N')) === 'g2')
+  }
+  assert.equal(await sh('sinfo -h -R -o %E'), 'repair')
+})

@@ -8,7 +8,7 @@ import { captureRecords } from './capture-records.ts'
 
 const t = suite('the output of a real Slurm')
 
-t('[FORWARD-2] [ADMIT-7] jobs, nodes, reservations and partitions', async (ctx) => {
+t('[FORWARD-2] [ADMIT-7] jobs, nodes and partitions', async (ctx) => {
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}`)
   assertMeanings(await captureRecords(ctx.tmp()))
 })
