@@ -10,7 +10,7 @@ import { forwardSignal } from './signals.ts'
 import { requestLimit, type Proxy } from './spool.ts'
 
 /** [FORWARD-3] Each comment costs the controller a request, so a short phase gets none. */
-const phaseMsMin = 4_000
+const phaseMsMin = { job: 2_000, task: 20_000 }
 /** [FORWARD-6] An earlier extension would postpone the signal of `--signal`. */
 const extendBeforeMs = 30_000
 const extensionMinutes = 2
@@ -22,7 +22,8 @@ export async function followRun(agent: Agent, one: Tracked, proxy: Proxy, row: B
   }
   const phase = phaseOf(row) + limitNote(one) + filesNote(agent, row)
   if (phase !== one.nextPhase) [one.nextPhase, one.since.phase] = [phase, undefined]
-  if (waitedMs(agent, one, 'phase') >= phaseMsMin) await showPhase(agent, one, phase)
+  const kind = one.seen!.fields.ArrayTaskID === '' ? 'job' : 'task'
+  if (waitedMs(agent, one, 'phase') >= phaseMsMin[kind]) await showPhase(agent, one, phase)
 }
 
 function phaseOf({ taskRows: [task], staging, copyBack }: BatchRow): string {

@@ -17,6 +17,8 @@ export interface Slurm {
   cancel(job: SlurmJob): Promise<string | undefined>
 }
 
+/** A query is two requests, and `rl_enable` allows a user two a second by default. */
+const queryGapMs = 1_500
 const partitionsMsMax = 60_000
 
 export async function openSlurm(context: Context): Promise<Slurm> {
@@ -64,7 +66,8 @@ export async function openSlurm(context: Context): Promise<Slurm> {
           next = undefined
           return list(ids)
         })
-        ;[next, previous] = [{ ids, jobs }, jobs.catch(() => undefined)]
+        const pause = () => context.terminal.sleep(queryGapMs)
+        ;[next, previous] = [{ ids, jobs }, jobs.then(pause, pause)]
       }
       next.ids.add(id)
       return (await next.jobs).find((one) => one.id === id)

@@ -29,7 +29,7 @@ import { whyBytesMax, type Service } from './state.ts'
 
 const changesPerPassMax = 16
 /** [ADMIT-8] The most frequent changes need no query if the list of all jobs is this recent. */
-const listAgeMsMax = 4_000
+const listAgeMsMax = 8_000
 
 /** Makes one pass. */
 export async function changeJobs(service: Service): Promise<void> {

@@ -116,9 +116,8 @@ t("[FORWARD-2] a partition's defaults precede the cluster's, and its maximum is 
     {
       name: 'a',
       isDefault: true,
-      minutes: 240,
       defaults: { walltimeSeconds: 14_400, memoryMib: 500 },
     },
-    { name: 'b', isDefault: false, minutes: 60, defaults: { memoryMibPerCore: 4_000 } },
+    { name: 'b', isDefault: false, defaults: { memoryMibPerCore: 4_000 } },
   ])
 })
