@@ -1,39 +1,37 @@
 // Runs the Slurm tests of PSI/J and ReFrame, a Snakemake workflow and a dependent job with Slurm's
 // own commands, first in the native partition and then through overflow. The results must be equal,
-// and the jobs must have run at the other site.
+// and the jobs must have run at the other center. Both have a queue, and the home has a submit filter.
 // time limit: 3600 s
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobSummary } from '../../protocol/api/jobs.ts'
-import { openCampus, type CampusSite, type User } from '../campus/campus.ts'
+import type { CampusSite, User } from '../campus/campus.ts'
+import { openCenters, type Centers } from '../campus/centers/centers.ts'
 import {
   hasReturned,
   isActive,
   nativeJobs,
-  occupyMain,
   plainPath,
   type NativeJob,
 } from '../campus/overflow/native-jobs.ts'
-import { setUpOverflow } from '../campus/overflow/overflow-site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { programPath } from '../real/data/service.ts'
 import { installPrefix } from './campus/conda.ts'
 import { installSource } from './campus/sources.ts'
 
 const t = suite('clients of Slurm with overflow')
+let centers: Centers
 let home: CampusSite
 let host: CampusSite
 let ada: User
 t.before(async (ctx) => {
-  const campus = await openCampus(ctx, {
-    inPlace: true,
-    sites: { slurm: { slurm: { accounting: true, minJobAgeSeconds: 3_600 } }, embedded: {} },
-  })
-  home = campus.site('slurm')
-  host = campus.site('embedded')
+  centers = await openCenters(ctx, { variant: 'normal', modules: [], own: [], hasBusyHost: true })
+  home = centers.home
+  host = centers.host
   ada = home.user('ada')
-  await setUpOverflow(home, { args: ['--nodes', '2'] })
+  // Some jobs state no time, and the QOS's maximum is too long for the backfill hole.
+  await home.user('root').run('scontrol update PartitionName=main DefaultTime=30')
   assert.equal(await run('command -v gridnode sbatch'), '/usr/bin/sbatch\n')
 })
 
@@ -102,14 +100,7 @@ async function compareSuite(cwd: string, command: string, count: number): Promis
   return await placementOf(async () => assert.equal(await passedIn('grid'), expected))
 }
 
-/** The other site has only one machine, so jobs for two nodes return. */
-const launchers = [
-  { launcher: 'single', count: 31, onTwoNodes: ['test_user_guide_resourcespec'] },
-  { launcher: 'multiple', count: 18, onTwoNodes: ['test_user_guide_resourcespec'] },
-  { launcher: 'srun', count: 19, onTwoNodes: ['test_nodes', 'test_user_guide_resourcespec'] },
-]
-
-for (const { launcher, count, onTwoNodes } of launchers) {
+for (const [launcher, count] of Object.entries({ single: 31, multiple: 18, srun: 19 })) {
   t(`PSI/J passes its Slurm tests with the launcher ${launcher}`, async (ctx) => {
     await installSource(ctx, ada, 'ExaWorks/psij-python')
     await installPytest(ctx)
@@ -117,7 +108,7 @@ for (const { launcher, count, onTwoNodes } of launchers) {
     const command = `mkdir -p ~/.psij/test; PYTHONPATH=$PWD/src ${python} -m pytest tests \\
       --server-url= --executors slurm:${launcher} --queue-name $PARTITION`
     const { returned } = await compareSuite('psij-python', command, count)
-    assert.equal(returned.map(({ name }) => name.split('[')[0]!).toSorted(), onTwoNodes)
+    assert.equal(returned, [])
   })
 }
 
@@ -127,7 +118,7 @@ site_configuration = {
     "environments": [{"name": "gnu", "cc": "gcc", "cxx": "g++"}],
     "systems": [{
         "name": "campus",
-        "hostnames": ["slurm-head"],
+        "hostnames": ["north-head"],
         "partitions": [{
             "name": "batch",
             "scheduler": "slurm",
@@ -182,7 +173,7 @@ t("Snakemake's Slurm executor overflows from a full partition, with a retry", as
   }
   const expected = await resultsOf('workflow-plain', 'main')
   assert.equal(parseInt(expected), samples * (samples + 1))
-  ctx.after(await occupyMain(home))
+  ctx.after(await centers.fillHome())
   const { remote, returned } = await placementOf(async () => {
     assert.equal(await resultsOf('workflow-overflow', 'main,grid'), expected)
   })
@@ -191,8 +182,8 @@ t("Snakemake's Slurm executor overflows from a full partition, with a retry", as
 
 t('a native afterok job sees the results of a forwarded array', async () => {
   const output = await run(`mkdir chain; cd chain
-    id=$(sbatch --parsable -p grid -a 1-3 -t 5 --wrap 'hostname >part.$SLURM_ARRAY_TASK_ID; echo ok')
-    sbatch -Q -W -p main -w n1 -d afterok:$id -o sum --wrap 'hostname; cat part.*; head -qn1 slurm-*'
+    id=$(sbatch --parsable -p grid -a 1-3 -t 5 --wrap 'echo $GRIDNODE_SITE >part.$SLURM_ARRAY_TASK_ID; echo ok')
+    sbatch -Q -W -p main -w n1 -t 5 -d afterok:$id -o sum --wrap 'hostname; cat part.*; head -qn1 slurm-*'
     cat sum`)
-  assert.equal(output, `n1\n${'embedded-head\n'.repeat(3)}${'ok\n'.repeat(3)}`)
+  assert.equal(output, `n1\n${`${host.name}\n`.repeat(3)}${'ok\n'.repeat(3)}`)
 })

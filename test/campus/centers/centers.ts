@@ -7,7 +7,7 @@ import { eventually, type Context } from '../../harness.ts'
 import { slurmPrefix } from '../../real/debian/slurm-installation.ts'
 import { slurmMissing, type SlurmClusterOptions } from '../../real/slurm-cluster.ts'
 import { openCampus, type Campus, type CampusSite, type SiteOptions } from '../campus.ts'
-import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
+import { setUpOverflow, slurmDirectory, type OverflowSite } from '../overflow/overflow-site.ts'
 import {
   installCenterModules,
   installOwnPrograms,
@@ -32,6 +32,16 @@ export interface CentersPlan {
   readonly modules: readonly Program[]
   /** The programs to install in ada's home directory. */
   readonly own: readonly Program[]
+  /** The host too has a running job and a wide one that waits for it, from before the setup. */
+  readonly hasBusyHost?: boolean
+  /** The users of both centers, including ada and bob. */
+  readonly users?: readonly string[]
+  /** Further config keys of both daemons, with TOML values. */
+  readonly set?: Readonly<Record<string, string>>
+  /** Further lines of the home's slurm.conf. */
+  readonly homeConfiguration?: readonly string[]
+  /** The Slurm of north, as a directory of `install-slurm`. Default: that of the tests. */
+  readonly northSlurm?: string | undefined
   /** The Slurm of south, as a directory of `install-slurm`. Default: the machine's own. */
   readonly southSlurm?: string | undefined
 }
@@ -41,10 +51,11 @@ export interface Centers {
   readonly variant: Variant
   readonly home: CampusSite
   readonly host: CampusSite
+  readonly overflow: OverflowSite
   /** Occupies the home's remaining cores, and returns the function that frees them. */
   fillHome(): Promise<() => Promise<void>>
-  /** Starts or cancels the host's running job, and the jobs that wait for it. */
-  setHostBusy(isBusy: boolean): Promise<void>
+  /** The same at a busy host, where it can leave a hole. Slurm expects these cores to be free first. */
+  fillHost(freeCoresPerNode?: number): Promise<() => Promise<void>>
   /** The number of guest jobs that a refusing host has rejected. */
   refusals(): number
 }
@@ -58,12 +69,20 @@ export function homeOf(variant: Variant): CenterId {
 }
 
 export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Centers> {
-  const { variant, own, southSlurm = '/usr' } = plan
+  const {
+    variant,
+    own,
+    users = ['ada', 'bob'],
+    northSlurm = slurmPrefix,
+    southSlurm = '/usr',
+  } = plan
   const modules = plan.modules.flatMap(versionsOf)
   const missing = [
     ...slurmMissing({ accounting: true }),
-    ...(slurmPrefix === undefined ? ['test/real/install-slurm'] : []),
-    ...(existsSync(`${southSlurm}/sbin/slurmd`) ? [] : [`Slurm in ${southSlurm}`]),
+    ...(northSlurm === undefined ? ['test/real/install-slurm'] : []),
+    ...[northSlurm, southSlurm]
+      .filter((prefix) => prefix !== undefined && !existsSync(`${prefix}/sbin/slurmd`))
+      .map((prefix) => `Slurm in ${prefix}`),
     ...['system' as const, ...modules, ...own]
       .filter((program) => !isUnpacked(program))
       .map((program) => `${program} of test/campus/centers/install-software`),
@@ -75,46 +94,52 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
   const center = (id: CenterId, prefix: string, options: SiteOptions): SiteOptions => ({
     ...options,
     slurmPrefix: prefix,
-    slurm: withCommonSettings(options.slurm!, id === hostId && hasRateLimit(prefix)),
+    users,
+    slurm: withCommonSettings(
+      options.slurm!,
+      id === hostId ? rateLimit(prefix) : plan.homeConfiguration,
+    ),
     async prepareSystem(site) {
       await options.prepareSystem?.(site)
       await installCenterModules(site, modules)
     },
   })
+  const north = northWith(users)
   const campus = await openCampus(ctx, {
     sites: {
       north: center(
         'north',
-        slurmPrefix!,
+        northSlurm!,
         hasFilter ? north : { ...north, slurm: { ...north.slurm, submitFilter: '' } },
       ),
       south: center('south', southSlurm, south),
     },
     mounts: { [softwareMount]: softwarePrefix },
+    set: plan.set ?? {},
     inPlace: true,
   })
   const [home, host] = [campus.site(homeId), campus.site(hostId)]
   await associateJobAccounts(campus.site('north'))
-  if (variant === 'refusing') await refuseGuests(host)
   await installOwnPrograms(home, own)
-  await setUpOverflow(home)
   await Promise.all([home, host].map(queueBlockedJobs))
-  await setBusy(home, true)
+  await Promise.all((plan.hasBusyHost ? [home, host] : [home]).map(queueWideJob))
+  const overflow = await setUpOverflow(home)
+  // No job leaves unless the self-test has passed.
+  if (variant === 'refusing') await refuseGuests(host)
   return {
     campus,
     variant,
     home,
     host,
-    async fillHome() {
-      await startNative(home, 'filler', '-N 2 --ntasks-per-node 28 -t 5:00:00')
-      return async () => void (await home.user('bob').run('scancel -n filler'))
-    },
-    setHostBusy: (isBusy) => setBusy(host, isBusy),
+    overflow,
+    fillHome: () => fill(home, '--ntasks-per-node 28 -t 5:00:00'),
+    fillHost: (freeCoresPerNode = 0) =>
+      fill(host, `--ntasks-per-node ${28 - freeCoresPerNode} -t 2:00:00`),
     refusals: () => (variant === 'refusing' ? host.user('root').read(refusalLog).length : 0),
   }
 }
 
-const north: SiteOptions = {
+const northWith = (users: readonly string[]): SiteOptions => ({
   slurm: {
     clusterName: 'north',
     accounting: true,
@@ -158,10 +183,10 @@ echo "export OMP_NUM_THREADS=\${SLURM_CPUS_PER_TASK:-1}"
   prepare: (site) =>
     site.user('root').run(`set -e
       sacctmgr -i add account chem,guests
-      sacctmgr -i add user ada,bob account=chem
+      sacctmgr -i add user ${users.join()} account=chem
       sacctmgr -i modify qos normal set MaxWall=1-0 MaxJobsPerUser=100 MaxSubmitJobsPerUser=500 \\
         MaxTRESPerUser=cpu=128`),
-}
+})
 
 const south: SiteOptions = {
   set: { 'scheduler.routes': '[{ account = "guests" }]' },
@@ -188,7 +213,7 @@ function slurm_job_modify(change, job, partitions, uid) return slurm.SUCCESS end
 
 function withCommonSettings(
   options: SlurmClusterOptions,
-  limitsRate: boolean,
+  further: readonly string[] = [],
 ): SlurmClusterOptions {
   return {
     ...options,
@@ -202,15 +227,15 @@ function withCommonSettings(
       'SchedulerParameters=bf_continue,bf_interval=2,sched_interval=2,batch_sched_delay=0',
       // Slurm delays a requeued job until its credential has expired.
       `AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=20`,
-      ...(limitsRate ? ['SlurmctldParameters=rl_enable'] : []),
+      ...further,
     ],
   }
 }
 
 /** Slurm has `rl_enable` since 23.02. */
-function hasRateLimit(prefix: string): boolean {
+function rateLimit(prefix: string): string[] {
   const version = execFileSync(`${prefix}/sbin/slurmd`, ['-V'], { encoding: 'utf8' })
-  return Number(/ (\d+)\./.exec(version)?.[1]) >= 23
+  return Number(/ (\d+)\./.exec(version)?.[1]) >= 23 ? ['SlurmctldParameters=rl_enable'] : []
 }
 
 /** The controller looks up a user's ID when the association is added, so the account must exist. */
@@ -250,6 +275,11 @@ async function startNative(site: CampusSite, name: string, options: string): Pro
   await eventually(() => bob.run(`squeue -h -t R -j ${id}`), { what: `${name} runs at ${site.id}` })
 }
 
+async function fill(site: CampusSite, options: string): Promise<() => Promise<void>> {
+  await startNative(site, 'filler', `-N 2 ${options}`)
+  return async () => void (await site.user('bob').run('scancel -n filler'))
+}
+
 /** A longer dependent job would delay the start that Slurm predicts, and so the host's bids [BID-16]. */
 async function queueBlockedJobs(site: CampusSite): Promise<void> {
   const bob = site.user('bob')
@@ -258,11 +288,8 @@ async function queueBlockedJobs(site: CampusSite): Promise<void> {
 }
 
 /** The wide job needs all cores, so until it starts, the free ones are a hole for backfill. */
-async function setBusy(site: CampusSite, isBusy: boolean): Promise<void> {
+async function queueWideJob(site: CampusSite): Promise<void> {
   const bob = site.user('bob')
-  await bob.run('for name in after-wide wide long; do scancel -n $name; done')
-  await eventually(async () => (await bob.run('squeue -h -n long,wide')) === '')
-  if (!isBusy) return
   await startNative(site, 'long', '-N 2 --ntasks-per-node 4 -t 20:00:00')
   const wide = await bob.run(submitNative('wide', '-N 2 --ntasks-per-node 32 -t 60'))
   await bob.run(submitNative('after-wide', `-t 60 -d afterok:${wide.trim()}`))

@@ -15,8 +15,8 @@ const usage = `usage: npm run centers -- [OPTION...] [JOB...]
   --way WAY           ${ways.join(' or ')} (default: both)
   --variant VARIANT   ${variants.join(', ')} (default: normal)
   --version VERSION   runs a commit, or N for release 0.N.0, instead of the checkout
-  --south-slurm DIR   runs this Slurm of test/real/install-slurm at south
-  --busy-host         keeps the host busy for overflow too
+  --north-slurm DIR   runs this Slurm of test/real/install-slurm at north
+  --south-slurm DIR   the same at south
   --verbose           prints the diagnosis of every run, not only of wrong ones
   --keep DIR          keeps the centers open, with commands such as DIR/ada@north
 
@@ -29,8 +29,8 @@ const { values, positionals } = parseArgs({
     way: { type: 'string', multiple: true, default: [...ways] },
     variant: { type: 'string', default: 'normal' },
     version: { type: 'string' },
+    'north-slurm': { type: 'string' },
     'south-slurm': { type: 'string' },
-    'busy-host': { type: 'boolean' },
     verbose: { type: 'boolean' },
     keep: { type: 'string' },
     help: { type: 'boolean' },
@@ -66,8 +66,8 @@ else {
     const trial = await openTrial(ctx, {
       variant,
       jobs,
+      northSlurm: values['north-slurm'],
       southSlurm: values['south-slurm'],
-      busyHost: values['busy-host'],
     })
     const { campus, home, host } = trial.centers
     if (keep !== undefined) await writeCommands(ctx, campus, keep)

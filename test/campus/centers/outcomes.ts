@@ -25,17 +25,10 @@ export interface Trial {
   run(way: Way): Promise<Verdicts>
 }
 
-export interface TrialPlan extends Omit<CentersPlan, 'modules' | 'own'> {
+export interface TrialPlan extends Omit<CentersPlan, 'modules' | 'own' | 'hasBusyHost'> {
   readonly jobs: readonly JobName[]
-  /** Keeps the host busy for overflow too. */
-  readonly busyHost?: boolean | undefined
 }
 
-/**
- * Overflow sends nothing to a host that has both running and waiting jobs of its own users [ADMIT-2].
- * Unless this is set, the host therefore has only its held and dependent jobs during that round.
- */
-const overflowUsesBusyHost = false
 const shownCharactersMax = 600
 
 /** Omits the jobs that cannot run under plain Slurm at the variant's home. */
@@ -49,7 +42,7 @@ export function runnable(variant: Variant, jobs: readonly JobName[]): JobName[] 
 
 /** Opens the centers, and runs the jobs twice under plain Slurm. Throws if those runs disagree. */
 export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
-  const { variant, jobs, busyHost = overflowUsesBusyHost } = plan
+  const { variant, jobs } = plan
   const programs = (key: 'modules' | 'own') => [
     ...new Set(jobs.flatMap((name) => jobNamed(name)[key] ?? [])),
   ]
@@ -57,6 +50,8 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
     ...plan,
     modules: programs('modules'),
     own: programs('own'),
+    // Idle cores are the strongest reason to leave, so a refusal matters most there.
+    hasBusyHost: variant !== 'refusing',
   })
   const plain = await runRound(centers, 'plain', jobs)
   const again = await runRound(centers, 'again', jobs)
@@ -72,8 +67,6 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
   return {
     centers,
     async run(way) {
-      // A refusal matters most where the job has given up its place, which it does for idle cores.
-      await centers.setHostBusy(variant !== 'refusing' && (way === 'batch' || busyHost))
       const runs = await runRound(centers, way, jobs)
       return new Map(
         jobs.map((name) => {

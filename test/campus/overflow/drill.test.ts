@@ -1,27 +1,24 @@
-// Jobs of three users overflow from a full partition while proxies, agents, the overflow service,
-// slurmctld and both daemons are killed. Each job reports its start and end to the test over TCP,
-// which is evidence that does not depend on the copy-back. Failures are injected at seeded starts.
+// Jobs of three users overflow from a full center into a backfill hole of the other, while proxies,
+// agents, the overflow service, slurmctld and both daemons are killed at seeded starts. The home's
+// submit filter lets only root modify a job.
 //
 //   GRIDNODE_E2E_JOBS=200   the number of jobs
 // tier: full
 // time limit: 3600 s
 
-import { once } from 'node:events'
-import { createServer, type AddressInfo } from 'node:net'
-import { createInterface } from 'node:readline'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { overflowPaths } from '../../../node/overflow/settings.ts'
 import type { GuestsResponse } from '../../../protocol/api/guests.ts'
 import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../../protocol/api/ledger.ts'
-import { assert, eventually, invariant, suite, type Context } from '../../harness.ts'
+import { assert, eventually, invariant, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
-import { openCampus, type Campus, type CampusSite, type User } from '../campus.ts'
-import { relayPorts } from '../relay.ts'
-import { hasReturned, isActive, nativeJobs, occupyMain, plainPath } from './native-jobs.ts'
-import { setUpOverflow } from './overflow-site.ts'
+import type { CampusSite, User } from '../campus.ts'
+import { openCenters, type Centers } from '../centers/centers.ts'
+import { recordRuns } from '../centers/run-reports.ts'
+import { hasReturned, isActive, nativeJobs, plainPath, type NativeJob } from './native-jobs.ts'
 
 const t = suite('campus: overflow drill')
 
@@ -33,38 +30,34 @@ const priceMicrocredits = 1_000_000
 const victims = ['slurmctld', 'service', 'home', 'host', 'agents', 'proxies'] as const
 type Victim = (typeof victims)[number]
 
-const script = (port: number): string => `#!/bin/bash
-#SBATCH -p main,grid -t 30 --mem 100M -o %x.out
-set -e
-name=$SLURM_JOB_NAME
-echo "first line of $name"
-exec 3<>/dev/tcp/127.0.0.1/${port}
-echo "$name $HOSTNAME" >&3
-read -r -u 3
-echo "$SLURM_JOB_ID $(cat input)" >>"$name.result"
-echo "last line of $name"
-echo end >&3
-`
-
-interface Run {
-  readonly name: string
-  readonly machine: string
-  hasEnded: boolean
-  /** Lets the script continue. */
-  release(): void
-}
+let centers: Centers
+t.before(async (ctx) => {
+  const set = {
+    'tariff.task': '"1 cr"',
+    'tariff.core_hour': '"0 cr"',
+    'tariff.load_factor_max': '1',
+  }
+  centers = await openCenters(ctx, {
+    variant: 'normal',
+    modules: [],
+    own: [],
+    hasBusyHost: true,
+    users,
+    set,
+  })
+  await centers.fillHost(4)
+})
 
 t(
   `${count} jobs run once and are paid once while every process involved is killed`,
   async (ctx) => {
-    const campus = await openDrillCampus(ctx)
-    const [home, host] = [campus.site('slurm'), campus.site('embedded')]
-    const overflow = await setUpOverflow(home)
-    const freeMain = await occupyMain(home)
+    const { campus, home, host, overflow } = centers
+    const freeMain = await centers.fillHome()
+    ctx.after(freeMain)
     const rounds = planRounds()
-    const { port, runs } = await recordRuns(ctx, campus, (index) => rounds.has(index))
+    const { script, runs } = await recordRuns(ctx, campus, (index) => rounds.has(index))
     const share = (turn: number) => jobNames.filter((_, at) => at % users.length === turn)
-    await Promise.all(users.map((user, turn) => submit(home.user(user), share(turn), port)))
+    await Promise.all(users.map((user, turn) => submit(home.user(user), share(turn), script)))
 
     const killed = { agents: 0, proxies: 0 }
     const controls: Record<Victim, { kill(): Promise<unknown>; start?(): Promise<unknown> }> = {
@@ -86,7 +79,7 @@ t(
       await eventually(() => run.hasEnded, { what: `${run.name} ends during the outage` })
       for (const victim of round) await controls[victim].start?.()
     }
-    const ownJobs = async () => (await nativeJobs(home)).filter(({ user }) => user !== 'root')
+    const ownJobs = () => jobsNamed(jobNames)
     // A job returns if an outage outlasts its wait for a slot. It then runs at home, unpaid.
     await eventually(async () => {
       assert.equal(
@@ -118,7 +111,7 @@ t(
           `the runs of ${name}`,
         ),
       )
-      assert.match(own[0]!.machine, hasReturned(record) ? /^n[12]$/ : /^embedded-head$/, name)
+      assert.equal(own[0]!.site, hasReturned(record) ? 'home' : host.name, name)
       assert.equal(home.user(user).read(`drill/${name}.result`), `${id} input of ${user}\n`)
       const output = home.user(user).read(`drill/${name}.out`)
       assert.equal(output.match(/^.* line of .*/gm), [
@@ -132,7 +125,7 @@ t(
     }
     const forwarded = records.filter((record) => !hasReturned(record)).map(({ name }) => name)
     await nothingIsLeft(home, host)
-    await invariant(() => paidOnce(home, host, forwarded))
+    await invariant(() => paidOnce({ submitted: jobNames, forwarded }))
   },
   { timeoutSeconds: 3_000 },
 )
@@ -140,49 +133,34 @@ t(
 t(
   'a job that loses its proxy and its agent does not run again in a free partition',
   async (ctx) => {
-    const campus = await openDrillCampus(ctx)
-    const [home, host] = [campus.site('slurm'), campus.site('embedded')]
-    await setUpOverflow(home)
-    const freeMain = await occupyMain(home)
-    const { port, runs } = await recordRuns(ctx, campus, (index) => index === 0)
-    await submit(home.user('ada'), ['job'], port)
+    const { campus, home, host } = centers
+    const freeMain = await centers.fillHome()
+    const { script, runs } = await recordRuns(ctx, campus, (index) => index === 0)
+    await submit(home.user('ada'), ['job'], script)
     const run = await eventually(() => runs[0])
     assert.equal(await killListed(home, '*/{agent,*/start}'), 2)
     run.release()
     await eventually(() => run.hasEnded)
     await freeMain()
-    await eventually(async () => !(await nativeJobs(home)).some(isActive))
+    await eventually(async () => !(await jobsNamed(['job'])).some(isActive))
     invariant(() =>
       assert.equal(
-        runs.map(({ machine }) => machine),
-        ['embedded-head'],
+        runs.map(({ site }) => site),
+        [host.name],
       ),
     )
-    const { id, state } = (await nativeJobs(home)).at(-1)!
+    const { id, state } = (await jobsNamed(['job'])).at(-1)!
     assert.equal(
       [state, home.user('ada').read('drill/job.result')],
       ['COMPLETED', `${id} input of ada\n`],
     )
     await nothingIsLeft(home, host)
-    await invariant(() => paidOnce(home, host, ['job']))
+    await invariant(() => paidOnce({ submitted: ['job'], forwarded: ['job'] }))
   },
 )
 
-function openDrillCampus(ctx: Context): Promise<Campus> {
-  // Slurm delays a requeued job by the lifetime of a credential, which is 120 seconds by default.
-  const configuration = ['AuthInfo=socket=/var/spool/scheduler/munge/socket,cred_expire=20']
-  const set = {
-    'tariff.task': '"1 cr"',
-    'tariff.core_hour': '"0 cr"',
-    'tariff.load_factor_max': '1',
-  }
-  return openCampus(ctx, {
-    inPlace: true,
-    sites: {
-      slurm: { users, slurm: { configuration, minJobAgeSeconds: 3_600 } },
-      embedded: { set },
-    },
-  })
+async function jobsNamed(names: readonly string[]): Promise<NativeJob[]> {
+  return (await nativeJobs(centers.home)).filter(({ name }) => names.includes(name))
 }
 
 /**
@@ -200,32 +178,8 @@ function planRounds(): Map<number, readonly Victim[]> {
   return new Map(rounds.map((round, at) => [at * stride + random.int(stride), round]))
 }
 
-/** Lists the runs at both sites in the order of their starts. A held run waits for `release`. */
-async function recordRuns(
-  ctx: Context,
-  campus: Campus,
-  isHeld: (index: number) => boolean,
-): Promise<{ port: number; runs: readonly Run[] }> {
-  const runs: Run[] = []
-  const server = createServer((socket) => {
-    // A broken connection leaves a run without an end, which fails the test.
-    const lines = createInterface(socket).on('error', () => undefined)
-    lines.once('line', (line) => {
-      const [name = '', machine = ''] = line.split(' ')
-      const run = { name, machine, hasEnded: false, release: () => void socket.write('\n') }
-      lines.once('line', () => (run.hasEnded = true))
-      if (!isHeld(runs.push(run) - 1)) run.release()
-    })
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  ctx.after(() => void server.close())
-  const { port } = server.address() as AddressInfo
-  for (const { id } of campus.sites) await relayPorts(ctx, campus.network.within(id), [`${port}`])
-  return { port, runs }
-}
-
-async function submit(user: User, names: readonly string[], port: number): Promise<void> {
-  user.write('drill/job.sh', script(port))
+async function submit(user: User, names: readonly string[], script: string): Promise<void> {
+  user.write('drill/job.sh', script)
   user.write('drill/input', `input of ${user.name}\n`)
   await user.run(
     `set -e; unset GRIDNODE_DIR; for name in ${names.join(' ')}; do sbatch -J $name job.sh; done`,
@@ -249,16 +203,22 @@ async function nothingIsLeft(home: CampusSite, host: CampusSite): Promise<void> 
   await eventually(async () => {
     assert.equal(await home.client.get<JobSummary[]>('/v1/jobs', { state: 'open' }), [])
     assert.equal((await host.client.get<GuestsResponse>('/v1/guests')).guests, [])
-    assert.equal((await home.user('root').attempt('pgrep -a slurmstepd')).out, '')
+    const others = 'pgrep -a slurmstepd | grep -vF "[$(squeue -h -n long -o %A)."'
+    assert.equal((await home.user('root').attempt(others)).out, '')
     return true
   })
 }
 
-async function paidOnce(home: CampusSite, host: CampusSite, names: string[]): Promise<void> {
+async function paidOnce({
+  submitted,
+  forwarded,
+}: Record<'submitted' | 'forwarded', readonly string[]>): Promise<void> {
+  const { home, host } = centers
   await eventually(
     async () => {
       const admins = [home.user('gridnode'), host.user('gridnode')]
-      for (const admin of admins) await admin.run('gridnode billing ledger export /tmp/ledger')
+      for (const admin of admins)
+        await admin.run('rm -rf /tmp/ledger; gridnode billing ledger export /tmp/ledger')
       const report = await verifyLogs(admins.map((one) => directoryFiles(one.path('/tmp/ledger'))))
       assert.equal([report.verdict, report.findings, report.openHolds], ['holds', [], []])
       return true
@@ -268,15 +228,16 @@ async function paidOnce(home: CampusSite, host: CampusSite, names: string[]): Pr
   const all = await home.client.get<JobSummary[]>('/v1/jobs', { state: 'all', limit: 1_000 })
   assert.equal(
     all
-      .filter(({ spent }) => spent !== '0')
+      .filter(({ name, spent }) => submitted.includes(name) && spent !== '0')
       .map(({ name, spent }) => `${name} ${spent}`)
       .toSorted(),
-    names.map((name) => `${name} ${priceMicrocredits}`).toSorted(),
+    forwarded.map((name) => `${name} ${priceMicrocredits}`).toSorted(),
   )
   const balance = async (at: CampusSite, other: CampusSite): Promise<number> => {
     const { pairs } = await at.client.get<LedgerSummary>('/v1/ledger')
     return Number(pairs.find(({ site }) => site === other.name)?.balance)
   }
-  const total = names.length * priceMicrocredits
+  // This includes the jobs of the self-test.
+  const total = all.reduce((sum, { spent }) => sum + Number(spent), 0)
   assert.equal([await balance(home, host), await balance(host, home)], [-total, total])
 }
