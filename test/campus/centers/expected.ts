@@ -10,8 +10,7 @@ export const knownFaults: Readonly<Record<string, string>> = {
   locale: "the host lacks the home's locale, and sorts differently",
   plugin: "srun uses the host's MpiDefault if the home's is none",
   renviron: 'R runs without ~/.Renviron',
-  submits: 'a program cannot submit jobs at the host, and its job does not return',
-  system: "the host lacks a program or library of the home's system",
+  system: "the host lacks a program of the home's system",
   zone: "the job has the host's time zone",
 }
 
@@ -27,8 +26,8 @@ sweep-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere sta
 sweep-fopen      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 work-list        claims    stayed    claims    claims    claims    claims    stayed    stayed
 resubmit         stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-driver           submits   stayed    submits   returned  submits   returned  stayed    stayed
-failure          elsewhere stayed    elsewhere returned  elsewhere returned  stayed    stayed
+driver           returned  stayed    returned  returned  returned  returned  stayed    stayed
+failure          returned  stayed    returned  returned  returned  returned  stayed    stayed
 script-directory elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 conda            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 own-lammps       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
@@ -43,7 +42,7 @@ default-module   stayed    stayed    stayed    stayed    stayed    stayed    sta
 collection       stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
 node-scratch     stayed    stayed    stayed    stayed    -         -         stayed    stayed
 bc               system    stayed    system    system    -         -         stayed    stayed
-system-library   system    stayed    system    returned  -         -         stayed    stayed
+system-library   returned  stayed    returned  returned  -         -         stayed    stayed
 locale           locale    stayed    locale    locale    elsewhere elsewhere stayed    stayed
 time-zone        zone      stayed    zone      zone      zone      zone      stayed    stayed
 `

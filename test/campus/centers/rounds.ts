@@ -175,12 +175,10 @@ function isSettled(job: SlurmJob, all: readonly SlurmJob[]): boolean {
   return job.reason === 'Dependency' && waitsForParent
 }
 
+/** The daemon has a reason for every forwarded job that starts at home, so only its comment counts. */
 function reasonToStay({ comment, known }: SlurmJob): string | undefined {
-  return (
-    /gridnode: returned: (.*)/.exec(comment)?.[1] ??
-    known?.proxy?.returnedBecause ??
-    known?.native?.staysBecause
-  )
+  const shown = /gridnode: returned: (.*)/.exec(comment)?.[1]
+  return shown ?? (known?.proxy ? undefined : known?.native?.staysBecause)
 }
 
 async function slurmJobs({ home }: Centers): Promise<SlurmJob[]> {
