@@ -22,6 +22,21 @@ const setupOptions: OptionTable = {
   port: { kind: 'value', value: 'PORT', help: 'port of the first proxy node (default 6830)' },
   'max-proxies': { kind: 'value', value: 'N', help: 'limit on forwarded jobs (default 500)' },
   'max-user-proxies': { kind: 'value', value: 'N', help: 'the same for each user (default 200)' },
+  'test-user': {
+    kind: 'value',
+    value: 'NAME',
+    help: 'user of the self-test (default: the owner of the first job for overflow)',
+  },
+  'test-options': {
+    kind: 'value',
+    value: 'OPTIONS',
+    help: "its further options of sbatch, such as '-A physics'",
+  },
+  'test-dir': {
+    kind: 'value',
+    value: 'DIR',
+    help: "where it creates its directory (default: the user's home)",
+  },
 }
 
 const subcommands: Readonly<Record<string, Pick<Command, 'run' | 'options'>>> = {
@@ -47,7 +62,8 @@ export const overflow: Command = {
   notes:
     "Root runs 'setup' on a machine with the users' files, slurmd and a C compiler. It installs " +
     "'serve' as a service, and prints the lines for slurm.conf. When repeated, it keeps the " +
-    "earlier options. 'remove' moves pending jobs to their other partitions, and undoes the " +
+    'earlier options, and shows the result of the self-test, before which no job leaves. ' +
+    "'remove' moves pending jobs to their other partitions, and undoes the " +
     'setup if no forwarded job is running.',
   run: runOverflow,
 }

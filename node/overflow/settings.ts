@@ -2,7 +2,15 @@
 // belongs to root, and all users can read it.
 
 import { readFileSync } from 'node:fs'
-import { integer, list, openRecord, shaped, text, type Shaped } from '../../protocol/base/shape.ts'
+import {
+  integer,
+  list,
+  openRecord,
+  optional,
+  shaped,
+  text,
+  type Shaped,
+} from '../../protocol/base/shape.ts'
 import { proxySuffix } from '../scheduler/slurm/proxies.ts'
 import { parseJson } from '../system/decoding.ts'
 import { codeOf, Failure } from '../system/failure.ts'
@@ -41,6 +49,10 @@ const settingsShape = openRecord({
   searchPath: path,
   /** The cluster's slurm.conf. */
   slurmConf: path,
+  /** [PROXY-12] The user of the self-test, its further options of sbatch, and where it works. */
+  testUser: optional(text({ bytesMax: 256, pattern: /^\S+$/ })),
+  testOptions: optional(list(text({ bytesMax: 1_024 }), { max: 64 })),
+  testDirectory: optional(path),
 })
 
 export type OverflowSettings = Shaped<typeof settingsShape>

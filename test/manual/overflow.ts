@@ -7,7 +7,7 @@ import type { Terminal } from './terminal.ts'
 /** Resolves when the proxy nodes are up. */
 export async function addProxyNodes(site: Terminal, printed: string): Promise<void> {
   const lines = printed.match(/(NodeName|PartitionName)=grid[^"\n]*/g) ?? []
-  assert.equal(lines.length, 2, printed)
+  assert.equal(lines.length, 3, printed)
   await site.run(
     'root',
     `set -e; cd /etc/slurm

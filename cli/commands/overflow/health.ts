@@ -1,5 +1,6 @@
-// Adds the checks of the proxy machine to `gridnode health`: the hook, the service, and whether the
-// proxy nodes cover the offers. The daemon may run on another machine, and checks only Slurm's side.
+// Adds the checks of the proxy machine to `gridnode health`: the hook, the service, the self-test, and
+// whether the proxy nodes cover the offers. The daemon may run on another machine, and checks only
+// Slurm's side.
 
 import { realpathSync } from 'node:fs'
 import { serviceFindings } from '../../../node/overflow/service/status.ts'
@@ -11,6 +12,11 @@ import {
   planLayout,
   type Offer,
 } from '../../../node/overflow/setup/layout.ts'
+import {
+  letsJobsLeave,
+  readVerdict,
+  verdictText,
+} from '../../../node/overflow/setup/self-test/verdict.ts'
 import { readSlurmConf, type SlurmConf } from '../../../node/overflow/setup/slurm-conf.ts'
 import type { Finding } from '../../../protocol/api/health.ts'
 import type { Context } from '../../base/command.ts'
@@ -19,7 +25,7 @@ import { isLocked } from '../../base/lock-file.ts'
 import { attempt } from '../../submit/local-paths.ts'
 
 export type ProxyFinding = Omit<Finding, 'check'> & {
-  readonly check: 'overflow_service' | 'overflow_offers'
+  readonly check: 'overflow_service' | 'overflow_self_test' | 'overflow_offers'
 }
 
 type Problem = Readonly<Record<'problem' | 'fix', string>>
@@ -30,28 +36,46 @@ export async function proxyMachineFindings(
   signal: AbortSignal,
 ): Promise<ProxyFinding[]> {
   const problems: Problem[] = []
-  let uncovered: ProxyFinding[] = []
+  const further: ProxyFinding[] = []
   try {
     const settings = readSettings()
     if (!settings || !isSelected(context, settings)) return []
     problems.push(...(await checkInstallation(isLocked, signal)))
     if (problems.length === 0) problems.push(...serviceFindings())
+    further.push(...selfTestFindings())
     const offers = await context.client().call('GET /v1/offers', { query: {}, signal })
     const others = offers.filter(({ own }) => !own)
-    uncovered = uncoveredOffers(settings, readSlurmConf(settings.slurmConf), others)
+    further.push(...uncoveredOffers(settings, readSlurmConf(settings.slurmConf), others))
   } catch (error) {
     problems.push({
       problem: `cannot check overflow: ${messageOf(error)}`,
       fix: 'correct this error, and check again',
     })
   }
-  if (problems.length === 0) return uncovered
+  if (problems.length === 0) return further
   const joined = (key: keyof Problem): string =>
     [...new Set(problems.map((one) => one[key]))].join('; ')
   const [text, todo] = [joined('problem'), joined('fix')]
   return [
     { check: 'overflow_service', severity: 'warning', count: problems.length, text, todo },
-    ...uncovered,
+    ...further,
+  ]
+}
+
+function selfTestFindings(): ProxyFinding[] {
+  const verdict = readVerdict()
+  if (letsJobsLeave(verdict)) return []
+  const hasFailed = verdict.state === 'failed'
+  return [
+    {
+      check: 'overflow_self_test',
+      severity: hasFailed ? 'warning' : 'info',
+      count: 1,
+      text: verdictText(verdict),
+      todo: hasFailed
+        ? "correct this, and run 'gridnode overflow setup' as root; its --test options select another user, account or directory"
+        : "wait, or select its user with 'gridnode overflow setup --test-user NAME' as root",
+    },
   ]
 }
 

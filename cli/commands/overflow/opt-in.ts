@@ -14,6 +14,11 @@ import {
 } from '../../../node/overflow/service/opt-in.ts'
 import { readStatus, stateTexts } from '../../../node/overflow/service/status.ts'
 import { overflowPaths, readSettings } from '../../../node/overflow/settings.ts'
+import {
+  letsJobsLeave,
+  readVerdict,
+  verdictText,
+} from '../../../node/overflow/setup/self-test/verdict.ts'
 import { replaceFile } from '../../../node/system/files.ts'
 import type { OptionTable } from '../../base/arguments.ts'
 import { printResult, type Context } from '../../base/command.ts'
@@ -90,16 +95,21 @@ export async function status(context: Context): Promise<number> {
         'The overflow service is not set up on this machine, so its state is unknown.\n',
     )
   }
-  const [enrolled, service] = [readEnrolled(overflowPaths.state), readStatus()]
+  const [enrolled, service, selfTest] = [
+    readEnrolled(overflowPaths.state),
+    readStatus(),
+    readVerdict(),
+  ]
   return printResult(
     context,
-    { choice: owner.choice, partition, ...enrolled, service },
+    { choice: owner.choice, partition, ...enrolled, service, selfTest },
     () =>
       (uid === 0
         ? enrolledText(enrolled)
         : `Automatic overflow: ${choiceText(owner, enrolled)}\n`) +
       `Partition ${partition}: ${stateTexts[service.state]}\n` +
       `Open cores: ${service.openCores}\nForwarded jobs: ${service.proxies}\n` +
+      (letsJobsLeave(selfTest) ? '' : `Note: ${verdictText(selfTest)}\n`) +
       service.problems.map((problem) => `Problem: ${problem}\n`).join(''),
   )
 }

@@ -1,9 +1,11 @@
 // `gridnode overflow setup` and `remove`: install and uninstall the proxy nodes on this machine.
 
 import { fileURLToPath } from 'node:url'
-import { readSettings } from '../../../node/overflow/settings.ts'
+import { readLogin } from '../../../node/overflow/service/opt-in.ts'
+import { proxyPartitionOf, readSettings } from '../../../node/overflow/settings.ts'
 import { removeOverflow } from '../../../node/overflow/setup/remove.ts'
 import { requireRoot } from '../../../node/overflow/setup/root-files.ts'
+import { verdictText } from '../../../node/overflow/setup/self-test/verdict.ts'
 import { setUp, type SetupResult } from '../../../node/overflow/setup/setup.ts'
 import { hasSystemd, serviceLock } from '../../../node/overflow/setup/unit.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
@@ -30,6 +32,10 @@ export async function setup(context: Context): Promise<number> {
       `--nodes: jobs may need the ${previous.nodes.length} existing nodes; run 'gridnode overflow remove' first`,
     )
   }
+  const testUser = args.value('test-user')
+  if (testUser && !(await readLogin(testUser))?.uid) {
+    throw usageFailure(`--test-user: expected a user other than root, got '${testUser}'`)
+  }
   const result = await setUp({
     previous,
     offers,
@@ -39,6 +45,9 @@ export async function setup(context: Context): Promise<number> {
     port: countOption(context, 'port'),
     proxiesMax: countOption(context, 'max-proxies'),
     proxiesPerUserMax: countOption(context, 'max-user-proxies'),
+    testUser,
+    testOptions: args.value('test-options')?.split(/\s+/).filter(Boolean),
+    testDirectory: args.value('test-dir'),
     launcher: fileURLToPath(new URL('../../gridnode', import.meta.url)),
     directory: context.directory,
     env: terminal.env,
@@ -57,8 +66,8 @@ export async function remove(context: Context): Promise<number> {
   return printResult(context, { changed: partition !== undefined }, () =>
     partition === undefined
       ? 'Overflow is not set up on this machine.\n'
-      : `Removed the partition ${partition}, the hook and the overflow service.\n` +
-        `Delete the lines of ${partition} and its nodes from slurm.conf now, then restart slurmctld and every slurmd.\n`,
+      : `Removed the partitions, the hook and the overflow service.\n` +
+        `Delete the lines of ${partition}, ${proxyPartitionOf({ partition })} and their nodes from slurm.conf now, then restart slurmctld and every slurmd.\n`,
   )
 }
 
@@ -83,7 +92,7 @@ function countOption({ args }: Context, name: string, max = 65_000): number | un
 }
 
 function resultText(
-  { changed, configured, lines, warnings }: SetupResult,
+  { changed, configured, lines, warnings, selfTest }: SetupResult,
   partition: string,
 ): string {
   return [
@@ -102,6 +111,12 @@ function resultText(
     ...(hasSystemd() || isLocked(serviceLock)
       ? []
       : ["This machine has no systemd, so keep 'gridnode overflow serve' running as root."]),
+    configured
+      ? `Status: ${verdictText(selfTest)}`
+      : "The service then runs a self-test, before which no job leaves; 'gridnode health' shows its state.",
+    ...(configured && selfTest.state === 'failed'
+      ? ['The service now repeats the self-test.']
+      : []),
     `To test it, run as a user: sbatch -p ${partition} -t 5 --wrap hostname`,
     ...warnings.map((warning) => `warning: ${warning}`),
     '',

@@ -7,7 +7,13 @@
 import { clock } from '../../system/clock.ts'
 import { proxyPartitionOf, type OverflowSettings } from '../settings.ts'
 import { fieldsOf, type Fields } from '../setup/slurm-conf.ts'
-import { liveNodes, livePartitions, outputOf } from '../setup/slurm-programs.ts'
+import {
+  liveNodes,
+  livePartitions,
+  outputOf,
+  slurmRelease,
+  upProxyNodes,
+} from '../setup/slurm-programs.ts'
 
 export interface Route {
   readonly partition: string
@@ -46,9 +52,8 @@ async function keepReservation(settings: OverflowSettings): Promise<string> {
   const existing = await readReservations(settings)
   // Slurm cannot resize a reservation of cores, so the name has the size.
   const ofCores = `${reservationPrefix}${settings.nodes.length}x${settings.cpusPerNode}`
-  // Slurm reserves cores only on nodes that are up. With whole nodes, pending jobs get a reason for
-  // which workflow managers cancel them, so that is the last resort.
-  const hasCores = existing.has(ofCores) || (await areNodesUp(settings))
+  // With whole nodes, pending jobs get a reason for which workflow managers cancel them.
+  const hasCores = existing.has(ofCores) || (await canReserveCores(settings))
   const name = hasCores ? ofCores : `${reservationPrefix}nodes`
   const known = existing.get(name)
   if (!known) await create(settings, name, hasCores)
@@ -59,12 +64,14 @@ async function keepReservation(settings: OverflowSettings): Promise<string> {
   return name
 }
 
-async function areNodesUp(settings: OverflowSettings): Promise<boolean> {
-  const up = (await liveNodes(settings)).filter(
+/** Slurm reserves cores only on nodes that are up, and 26.05 only those that are idle. */
+async function canReserveCores(settings: OverflowSettings): Promise<boolean> {
+  const ignoresJobs = (await slurmRelease(settings)) <= 2411
+  const usable = upProxyNodes(settings, await liveNodes(settings)).filter(
     ({ state, cpus }) =>
-      cpus === settings.cpusPerNode && !/down|drain|fail|inval|unknown|maint|\*/.test(state),
+      cpus === settings.cpusPerNode && (ignoresJobs || !/mix|alloc|comp/.test(state)),
   )
-  return settings.nodes.every((node) => up.some(({ name }) => name === node))
+  return usable.length === settings.nodes.length
 }
 
 async function create(settings: OverflowSettings, name: string, hasCores: boolean): Promise<void> {
@@ -78,14 +85,12 @@ async function create(settings: OverflowSettings, name: string, hasCores: boolea
     'Users=-root',
     'Flags=OVERLAP,IGNORE_JOBS',
   ]
-  const reserve = async (...size: readonly string[]): Promise<void> => {
-    await outputOf(settings, 'scontrol', 'create', 'reservation', ...fixed, ...size)
-  }
-  if (!hasCores) return reserve('Nodes=ALL')
-  // Slurm 23.11 replaced the second form with the first.
-  await reserve(`Nodes=${nodes.join()}`, `TRESPerNode=cpu=${cpusPerNode}`).catch(() =>
-    reserve(`Nodes=${nodes.join()}`, `CoreCnt=${nodes.map(() => cpusPerNode).join()}`),
-  )
+  const cores =
+    (await slurmRelease(settings)) >= 2311
+      ? `TRESPerNode=cpu=${cpusPerNode}`
+      : `CoreCnt=${nodes.map(() => cpusPerNode).join()}`
+  const size = hasCores ? [`Nodes=${nodes.join()}`, cores] : ['Nodes=ALL']
+  await outputOf(settings, 'scontrol', 'create', 'reservation', ...fixed, ...size)
 }
 
 /** Slurm deletes no reservation that a job uses, and it would keep other proxies from starting. */

@@ -1,10 +1,10 @@
 // [PROXY-9] Undoes the setup. It removes nothing while a job still needs
-// the partition, and can be repeated after any failure.
+// the partitions, and can be repeated after any failure.
 
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { Failure, messageOf } from '../../system/failure.ts'
-import { removeReservations } from '../service/route.ts'
+import { removeReservations, reservationPrefix } from '../service/route.ts'
 import {
   nameOf,
   readJobs,
@@ -14,7 +14,7 @@ import {
   type QueuedJob,
 } from '../service/slurm.ts'
 import { overflowPaths, readSettings, type OverflowSettings } from '../settings.ts'
-import { yearMinutes } from '../slurm-job.ts'
+import { isOverflowPartition, yearMinutes } from '../slurm-job.ts'
 import type { Fields } from './slurm-conf.ts'
 import { livePartitions, outputOf } from './slurm-programs.ts'
 import { stopOrphans } from './supervise.ts'
@@ -37,12 +37,16 @@ export async function removeOverflow(removal: Removal): Promise<string | undefin
   if (!settings) return undefined
   const { partition } = settings
   const partitions = await livePartitions(settings)
-  const others = partitions.filter((one) => one.get('partitionname') !== partition)
-  const exists = others.length < partitions.length
-  if (exists) {
-    await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, 'State=DRAIN')
-    await emptyPartition(removal, settings, others)
+  const own = partitions
+    .map((one) => one.get('partitionname')!)
+    .filter((name) => isOverflowPartition(name, partition))
+  const others = partitions.filter((one) => !own.includes(one.get('partitionname')!))
+  // A draining partition still starts jobs. With the lines of 0.5.0, requeued proxies need that.
+  const [open, closed] = own.length > 1 ? ['DOWN', 'INACTIVE'] : ['UP', 'DRAIN']
+  if (own.includes(partition)) {
+    await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, `State=${closed}`)
   }
+  await emptyPartitions(removal, settings, others, open)
   await removeUnit(settings)
   // Without systemd, the service exits when its settings disappear.
   renameSync(overflowPaths.settings, parked)
@@ -57,7 +61,7 @@ export async function removeOverflow(removal: Removal): Promise<string | undefin
   await removeReservations(settings)
   // This also removes the partition from the lists of jobs that run in another one. Otherwise
   // slurmctld would kill them when it starts without the partition.
-  if (exists) await outputOf(settings, 'scontrol', 'delete', `PartitionName=${partition}`)
+  for (const name of own) await outputOf(settings, 'scontrol', 'delete', `PartitionName=${name}`)
   // Users own parts of the spool, and rm is safe against their replacing a directory with a link.
   await outputOf(settings, 'rm', '-rf', '--one-file-system', overflowPaths.run, overflowPaths.state)
   rmSync(dirname(overflowPaths.settings), { recursive: true })
@@ -65,16 +69,19 @@ export async function removeOverflow(removal: Removal): Promise<string | undefin
 }
 
 /** Moves the pending jobs to their other partitions. @throws if any job remains */
-async function emptyPartition(
+async function emptyPartitions(
   removal: Removal,
   settings: OverflowSettings,
   others: readonly Fields[],
+  openState: string,
 ): Promise<void> {
   const { partition } = settings
   const errors = new Map<string, string>()
   for (const job of await jobsOf(settings)) {
     const runsElsewhere =
       job.mark === 'reattaching' ||
+      existsSync(`${overflowPaths.run}/recorded/${job.id}`) ||
+      // An agent of version 0.5.0 writes this file.
       existsSync(`${overflowPaths.spool}/${job.uid}/${job.id}/running`)
     if (job.state !== 'PENDING' || runsElsewhere) continue
     try {
@@ -98,7 +105,7 @@ async function emptyPartition(
         .map(nameOf)
         .map((id) => `  ${id}: ${errors.get(id) ?? 'forwarded'}`),
       'Wait for forwarded jobs, move or cancel the others, and run this command again.',
-      `To keep overflow instead: scontrol update PartitionName=${partition} State=UP`,
+      `To keep overflow instead: scontrol update PartitionName=${partition} State=${openState}`,
     ].join('\n'),
   )
 }
@@ -125,9 +132,12 @@ async function move(
     settings,
     job,
     targets.map((one) => one.get('partitionname')!),
+    ...(job.reservation.startsWith(reservationPrefix) ? ['ReservationName='] : []),
   )
 }
 
 async function jobsOf(settings: OverflowSettings): Promise<QueuedJob[]> {
-  return (await readJobs(settings)).filter((job) => job.partitions.includes(settings.partition))
+  return (await readJobs(settings)).filter((job) =>
+    job.partitions.some((name) => isOverflowPartition(name, settings.partition)),
+  )
 }

@@ -1,10 +1,10 @@
 // Installs the hook and the service on the proxy machine, and generates the lines for slurm.conf.
 // It changes nothing in Slurm, and writes nothing until all checks have passed.
 
-import { existsSync } from 'node:fs'
+import { accessSync, constants, existsSync } from 'node:fs'
 import { hostname } from 'node:os'
-import { dirname, isAbsolute, resolve } from 'node:path'
-import { Failure } from '../../system/failure.ts'
+import { dirname, isAbsolute, join, resolve } from 'node:path'
+import { codeOf, Failure } from '../../system/failure.ts'
 import {
   overflowPaths,
   parseSettings,
@@ -15,6 +15,7 @@ import { conflictsOf, unsupportedOf, warningsOf } from './conflicts.ts'
 import { confLines, gresOf, planLayout, type Layout, type Offer } from './layout.ts'
 import { installHook } from './node-files.ts'
 import { requireTrusted, requireTrustedTree, untrustedPart, updateFile } from './root-files.ts'
+import { forgetVerdict, readVerdict, type Verdict } from './self-test/verdict.ts'
 import { fieldsOf, readSlurmConf, settingOf, type SlurmConf } from './slurm-conf.ts'
 import { liveNodes, outputOf, programPath, slurmRelease, type LiveNode } from './slurm-programs.ts'
 import { installUnit } from './unit.ts'
@@ -30,6 +31,10 @@ export interface SetupRequest {
   readonly port: number | undefined
   readonly proxiesMax: number | undefined
   readonly proxiesPerUserMax: number | undefined
+  /** For these, an empty value restores the default. */
+  readonly testUser: string | undefined
+  readonly testOptions: readonly string[] | undefined
+  readonly testDirectory: string | undefined
   readonly launcher: string
   readonly directory: string
   /** The administrator's, with which Slurm is found. */
@@ -43,6 +48,8 @@ export interface SetupResult {
   readonly configured: boolean
   readonly lines: readonly string[]
   readonly warnings: readonly string[]
+  /** The last state. The service repeats a test that has failed. */
+  readonly selfTest: Verdict
 }
 
 const systemPath = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin']
@@ -91,6 +98,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
       launcher,
       directory: request.directory,
       ...slurm,
+      ...testSettings(request),
     },
     'invalid option',
   )
@@ -99,16 +107,44 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   if (conflicts.length > 0) throw new Failure('slurm_conf', conflicts.join('\n'))
 
   const lines = confLines(cluster, layout, settings)
+  const selfTest = readVerdict()
   const changes = [
     installHook(settings, release),
     updateFile(overflowPaths.settings, `${JSON.stringify(settings, undefined, 2)}\n`),
     await installUnit(settings),
   ]
+  if (selfTest.state === 'failed') forgetVerdict()
   return {
     changed: changes.includes(true),
     configured: hasLines(conf, lines) && hasNodes(nodes, settings, layout),
     lines,
-    warnings: warningsOf(settings, conf, offers),
+    warnings: [
+      ...warningsOf(settings, conf, offers),
+      ...savedStateWarnings(live),
+      ...selfTest.notes,
+    ],
+    selfTest,
+  }
+}
+
+function testSettings(request: SetupRequest) {
+  return Object.fromEntries(
+    (['testUser', 'testOptions', 'testDirectory'] as const)
+      .map((key) => [key, request[key] ?? request.previous?.[key]] as const)
+      .filter(([, value]) => value?.length),
+  )
+}
+
+function savedStateWarnings(live: Pick<SlurmConf, 'lines'>): string[] {
+  const location = settingOf(live, 'statesavelocation')
+  try {
+    accessSync(join(location, 'job_state'), constants.R_OK)
+    return []
+  } catch (error) {
+    return [
+      `root cannot read the jobs in StateSaveLocation (${location}: ${codeOf(error)}), so each job ` +
+        'is staged twice, and may lose its place in the queue; mount it read-only on this machine',
+    ]
   }
 }
 

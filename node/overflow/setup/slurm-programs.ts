@@ -104,3 +104,16 @@ export async function liveNodes(slurm: Slurm): Promise<LiveNode[]> {
     }
   })
 }
+
+/** Returns the proxy nodes that can start jobs. */
+export function upProxyNodes(
+  { partition, nodes }: Pick<OverflowSettings, 'partition' | 'nodes'>,
+  live: readonly LiveNode[],
+): LiveNode[] {
+  return live.filter(
+    (one) =>
+      one.partition === partition &&
+      nodes.includes(one.name) &&
+      !/down|drain|fail|inval|unknown|maint|\*/.test(one.state),
+  )
+}

@@ -37,7 +37,7 @@ const until = (job: string, pattern: RegExp) =>
 
 async function forwarded(options = ''): Promise<string> {
   const job = await submit(`-p grid ${options} --wrap 'sleep 600'`)
-  await until(job, /^RUNNING grid gridnode: running at/)
+  await until(job, /^RUNNING grid-proxy gridnode: running at/)
   return job
 }
 
@@ -113,7 +113,7 @@ t('the printed lines suffice, and a second setup changes nothing', async () => {
   assert.equal([changed, configured], [false, true])
   assert.ok(overflow.printed.includes(lines.join('\n')))
   assert.match(
-    await root.run('scontrol -o show partition grid'),
+    await root.run('scontrol -o show partition grid-proxy'),
     /MaxNodes=UNLIMITED .*OverSubscribe=NO .*DefMemPerCPU=1 /,
   )
   assert.equal(root.read(`${slurmDirectory}/log/slurmctld.log`).match(/Node grid\d appears/), null)
@@ -128,7 +128,7 @@ t('sbatch accepts what either the offers or the home partition provide', async (
   await submit('-H -p grid -N2 --mem=900G mark')
   await until(
     await submit(`-p grid --gres=gpu:2 -C ${feature} mark`),
-    /^COMPLETED grid .*ran at sge/,
+    /^COMPLETED grid-proxy .*ran at sge/,
   )
   await run(`scancel ${blocker}`)
   for (const job of local) await until(job, /^COMPLETED main/)
@@ -139,9 +139,9 @@ t('no step, task prolog or task epilog runs on the proxy machine', async () => {
   const job = await forwarded()
   await run(`sbcast -j ${job} mark /tmp/sent`)
   for (const command of [
-    'srun -p grid -t 1 mark',
-    'srun -p grid -t 1 --task-prolog=$PWD/mark --task-epilog=$PWD/mark true',
-    'salloc -p grid -t 1 srun mark',
+    'srun -p grid-proxy -t 1 mark',
+    'srun -p grid-proxy -t 1 --task-prolog=$PWD/mark --task-epilog=$PWD/mark true',
+    'salloc -p grid-proxy -t 1 srun mark',
     `srun --jobid=${job} --overlap /tmp/sent`,
   ]) {
     const { code, err } = await ada.attempt(command, { cwd: 'work' })
@@ -193,9 +193,8 @@ t("the job's variables, login files and container run nothing there", async () =
 
 t('without its hook a node starts nothing, and the service restores the hook', async () => {
   for (const name of ['hook.so', 'plugstack.conf']) {
-    await root.run(`kill -STOP ${servicePid}; rm ${files}/${name}
-      for name in $(scontrol -o show reservation | grep -o '^ReservationName=[^ ]*'); do scontrol delete $name; done`)
-    const job = await submit('-p grid -w grid1 mark')
+    await root.run(`kill -STOP ${servicePid}; rm ${files}/${name}`)
+    const job = await submit('-p grid-proxy -w grid1 mark')
     await eventually(async () => /Restarts=1/.test(await run(`scontrol show job ${job}`)))
     assert.equal(await marks(), '')
     await clear()
@@ -213,9 +212,9 @@ t('a proxy survives its slurmd, the service, a reconfiguration and a new hook', 
   await root.run(`sed -i 's/HOOK_SLURM_VERSION [0-9]*$/HOOK_SLURM_VERSION 1/' ${files}/hook.built
     cc -shared -fPIC -x c -o ${files}/old.so ${files}/hook.built && mv ${files}/old.so ${files}/hook.so`)
   await overflow.start()
-  await until(await submit('-p grid mark'), /^COMPLETED grid/)
+  await until(await submit('-p grid mark'), /^COMPLETED grid-proxy/)
   await root.run('scontrol reconfigure')
-  await until(await submit('-p grid mark'), /^COMPLETED grid/)
+  await until(await submit('-p grid mark'), /^COMPLETED grid-proxy/)
   assert.equal(await root.run('pgrep -cf "^[^ ]*slurmd -D -N grid"'), '2\n')
   assert.equal([await proxyOf(job), ada.exists(`/proc/${proxy}`), await marks()], [proxy, true, ''])
   await clear()
@@ -246,12 +245,12 @@ t("the nodes ignore the cluster's cgroups and prologs, and stop for Nodes=ALL", 
   await overflow.stopController()
   await restartsNodes(() => root.write(included, `${lines.join('\n')}\n`))
   await overflow.startController()
-  await until(await submit('-p grid -c 4 mark'), /^COMPLETED grid/)
+  await until(await submit('-p grid -c 4 mark'), /^COMPLETED grid-proxy/)
   assert.equal(await marks(), '')
 })
 
 t('a job whose proxy cannot start is requeued', async () => {
-  const job = await submit('-H -p grid mark')
+  const job = await submit('-H -p grid-proxy mark')
   await root.run(`chmod 700 /bin/bash; scontrol release ${job}`)
   try {
     await eventually(async () => /Restarts=1/.test(await root.run(`scontrol show job ${job}`)))
@@ -269,7 +268,7 @@ t('remove waits for forwarded jobs, and keeps all others', async () => {
   const held = [await submit('-H -p grid -a 1-9:2%2 mark'), await submit('-H -p main,grid mark')]
   const refused = await root.attempt('gridnode overflow remove')
   assert.match(refused.err, new RegExp(`still has 1:\n +${job}: forwarded`))
-  await until(job, /^RUNNING grid/)
+  await until(job, /^RUNNING grid-proxy/)
   await run(`scancel ${job}`)
   await until(job, /^CANCELLED/)
   for (const changed of [true, false]) {

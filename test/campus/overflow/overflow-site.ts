@@ -17,28 +17,42 @@ export interface OverflowSite {
   stop(signal?: Signal): Promise<void>
   startController(): Promise<void>
   stopController(signal?: Signal): Promise<void>
+  /** Replaces the lines in slurm.conf with those that `setup` has printed, and restarts slurmctld. */
+  applyLines(printed: string): Promise<void>
+  /** Resolves when the self-test has passed, and rejects if it fails. */
+  tested(): Promise<void>
 }
 
 export const slurmDirectory = '/var/spool/scheduler'
 /** A prefix for root's commands, so that they find the daemons of the tested Slurm. */
 export const withSlurmDaemons = `PATH=${slurmPrefix ?? '/usr'}/sbin:$PATH`
 
+export const verdictFile = '/var/lib/gridnode-overflow/self-test.json'
+
 const logFile = '/var/log/gridnode-overflow.log'
 const pidFile = '/run/overflow-serve.pid'
 export const servicePid = `$(cat ${pidFile})`
 
-/** @param args further arguments of `gridnode overflow setup` */
+interface Options {
+  /** Further arguments of `gridnode overflow setup`. */
+  readonly args?: string | readonly string[]
+  /** If false, the self-test has not run yet, and uses the owner of the first job. */
+  readonly hasTestUser?: boolean
+}
+
+/** Resolves when jobs may leave. The self-test's jobs belong to the user `tester`. */
 export async function setUpOverflow(
   site: CampusSite,
-  { args = [] }: { readonly args?: string | readonly string[] } = {},
+  { args = [], hasTestUser = true }: Options = {},
 ): Promise<OverflowSite> {
   const root = site.user('root')
   const withDaemons = `PATH=${site.slurmPrefix}/sbin:$PATH`
-  const printed = await root.run(
-    `${withDaemons} gridnode overflow setup ${[args].flat().join(' ')}`,
-  )
-  const lines = printed.match(/^(NodeName|PartitionName)=.*\n/gm)!.join('')
-  const partition = /^PartitionName=(\S+)/m.exec(lines)![1]
+  // The site may run version 0.5.0.
+  const isTested =
+    hasTestUser && (await root.run('gridnode overflow --help')).includes('--test-user')
+  const all = [args, isTested ? await addTestUser(site) : []].flat()
+  const printed = await root.run(`${withDaemons} gridnode overflow setup ${all.join(' ')}`)
+  const partition = /^PartitionName=(\S+)/m.exec(printed)![1]
   const kill = async (file: string, signal: Signal = 'TERM'): Promise<void> => {
     await root.run(
       `pid=$(cat ${file}); kill -s ${signal} $pid; while [ -e /proc/$pid/cwd ]; do sleep 0.1; done`,
@@ -66,13 +80,39 @@ export async function setUpOverflow(
       await eventually(() => root.run('sinfo'))
     },
     stopController: (signal) => kill(`${slurmDirectory}/run/slurmctld.pid`, signal),
+    async applyLines(text) {
+      const lines = text.match(/^(NodeName|PartitionName)=.*\n/gm)!.join('')
+      const conf = `${slurmDirectory}/slurm.conf`
+      const others = root
+        .read(conf)
+        .replaceAll(new RegExp(`^(Node|Partition)Name=${partition}.*\n`, 'gm'), '')
+      await overflow.stopController()
+      root.write(conf, others.replace(/(?<=\n)(?=\w+=DEFAULT |$)/, lines))
+      await overflow.startController()
+      // The compute nodes forward messages, so they must know the new nodes.
+      await root.run(`kill -s HUP $(cat ${slurmDirectory}/run/slurmd-*.pid)`)
+    },
+    async tested() {
+      const state = await eventually(
+        () => /"state":"(passed|failed)"/.exec(root.read(verdictFile))?.[1],
+        { what: 'the self-test ends' },
+      )
+      if (state === 'failed') throw new Error(overflow.log())
+    },
   }
-  await overflow.stopController()
-  const conf = `${slurmDirectory}/slurm.conf`
-  root.write(conf, root.read(conf).replace(/(?<=\n)(?=\w+=DEFAULT |$)/, lines))
-  await overflow.startController()
-  // The compute nodes forward messages, so they must know the new nodes.
-  await root.run(`kill -s HUP $(cat ${slurmDirectory}/run/slurmd-*.pid)`)
+  await overflow.applyLines(printed)
   await overflow.start()
+  if (isTested) await overflow.tested()
   return overflow
+}
+
+/** Returns the arguments of `setup` that select it. */
+async function addTestUser(site: CampusSite): Promise<string> {
+  await site.user('root').run(`set -e
+    id tester || useradd -m -u 29000 -G gridnode tester
+    if scontrol show config | grep accounting_storage/slurmdbd && [ -z "$(sacctmgr -n show user tester)" ]; then
+      sacctmgr -i add account tests
+      sacctmgr -i add user tester account=tests
+    fi`)
+  return "--test-user tester --test-options='-A tests'"
 }

@@ -4,6 +4,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { conflictsOf, unsupportedOf, warningsOf } from '../../../node/overflow/setup/conflicts.ts'
 import { confLines, planLayout, type Offer } from '../../../node/overflow/setup/layout.ts'
+import {
+  parseReport,
+  probeText,
+  reportDifferences,
+  requestDifferences,
+} from '../../../node/overflow/setup/self-test/probe.ts'
 import { privateConf, readSlurmConf } from '../../../node/overflow/setup/slurm-conf.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -61,6 +67,37 @@ t('the nodes follow the offers, and stay the same while a site is down', () => {
   assert.equal(conflictsOf(settings, later.conf), [])
 })
 
+t("[PROXY-10] the lines keep the administrator's additions, and access concerns only grid", () => {
+  const linesOf = (...lines: string[]) =>
+    confLines(clusterOf(...lines), planLayout(clusterOf(), [offer], {}), settings)
+  const [node, consent, proxies] = linesOf()
+  const kept = linesOf(
+    'PartitionName=grid PriorityTier=0 state=up AllowGroups="a b" Qos=far Hidden=YES',
+  )
+  assert.equal(kept, [
+    node,
+    `${consent} AllowGroups="a b" Qos=far Hidden=YES`,
+    `${proxies} Qos=far`,
+  ])
+  assert.equal(linesOf(...kept), kept)
+  assert.equal(linesOf(kept[1]!, proxies!)[2], proxies)
+})
+
+t('[PROXY-11] the self-test names the requests and the values that differ', () => {
+  const job = { id: 7, cores: 1, nodes: 1, gpus: 0, memoryMib: 100, limitMinutes: 3 }
+  const sent = { cores: 4, memoryMib: 200, walltimeSeconds: 180 }
+  assert.equal(requestDifferences([job, { ...job, memoryMib: 200 }], sent), [
+    'it requested 4 cores instead of 1',
+  ])
+  const common = `input=${probeText}\nSELF_TEST=${probeText}\n`
+  const home = parseReport(`${common}argument=${probeText}\nSLURM_JOB_ID=8\nSLURM_NTASKS=1`)
+  const forwarded = parseReport(`${common}argument=two\nSLURM_JOB_ID=7`)
+  assert.equal(reportDifferences(job, { home, forwarded }), [
+    `argument is 'two' instead of '${probeText}'`,
+    "SLURM_NTASKS is '' instead of '1'",
+  ])
+})
+
 t('an offer cannot add settings to slurm.conf, or unbounded nodes', () => {
   const attributes = { gpu_models: 'a\nProlog=/x,4090', cpu_features: 'avx2 bigmem\nProlog=/x' }
   const hostile = { ...offer, coresTotal: 2 ** 50, attributes }
@@ -86,6 +123,7 @@ t('setup rejects shared nodes, used names and the allocation of whole nodes', ()
     ['PartitionName=DEFAULT MaxNodes=1 AllowGroups=a\nPartitionName=grid', /inherit maxnodes;/],
     ['NodeSet=every Nodes=ALL', /node set every/],
     ['PartitionName=grid Nodes=n1', /the name grid is in use/],
+    ['PartitionName=grid-proxy Nodes=n1', /the name grid-proxy is in use/],
     ['NodeName=grid[2-9]', /node grid2 exists/],
     ['JobSubmitPlugins=lua,all_partitions', /plugin all_partitions selects grid/],
     ['JobSubmitPlugins=job_submit/partition', /plugin job_submit.partition selects grid/],

@@ -146,8 +146,11 @@ t('health reports unavailable proxy nodes and harmful settings, with remedies', 
   }
   const { overflow_settings: settings } = await findings()
   assert.equal(settings!.count, 3)
-  assert.match(settings!.text, /^partition mixed contains proxy.*PriorityTier=9.*JobRequeue=0/)
-  assert.match(settings!.todo, /Nodes=ALL; set PriorityTier=0 .*; set JobRequeue=1/)
+  assert.match(
+    settings!.text,
+    /^partition mixed contains proxy.*line of gridnode 0\.5\.0.*JobRequeue=0/,
+  )
+  assert.match(settings!.todo, /Nodes=ALL; run 'gridnode overflow setup' .*; set JobRequeue=1/)
 
   await update('NodeName=grid1 State=DRAIN Reason=test')
   await update('PartitionName=grid State=DOWN')
@@ -155,6 +158,21 @@ t('health reports unavailable proxy nodes and harmful settings, with remedies', 
   assert.match(text, /grid has the state down; the proxy node grid1 is drained$/)
   for (const [, words] of todo.matchAll(/'scontrol update (.*?)'/g)) await update(words!)
   await eventually(async () => (await findings()).overflow_nodes === undefined)
+
+  await cluster.command([
+    'scontrol',
+    'create',
+    'PartitionName=grid-proxy',
+    'Nodes=grid1',
+    'DefMemPerCPU=1',
+    'OverTimeLimit=0',
+    'PriorityTier=65533',
+    'Hidden=YES',
+  ])
+  ctx.after(() => cluster.command(['scontrol', 'delete', 'PartitionName=grid-proxy']))
+  const both = await findings()
+  assert.match(both.overflow_nodes!.todo, /^run 'scontrol update PartitionName=grid State=DOWN'/)
+  assert.match(both.overflow_settings!.text, /grid has PriorityTier=9.*grid-proxy has Hidden=YES/)
 })
 
 t('drafted routes, the calendar and reservations omit proxy nodes', async (ctx) => {

@@ -34,6 +34,6 @@ gridnode_drop_ins: [batch.conf, setuid.conf]
 gridnode_writable_paths: []
 
 # On Slurm, true sets up overflow with this host as the proxy machine, false removes it, and null
-# leaves it unchanged. The options are those of `gridnode overflow setup`.
+# leaves it unchanged. The options are those of `gridnode overflow setup`, such as `--test-user ada`.
 gridnode_overflow: null
 gridnode_overflow_options: ""

@@ -22,8 +22,13 @@
 
     - name: Show the lines that slurm.conf lacks
       ansible.builtin.debug:
-        msg: "{{ ['Add to slurm.conf, then restart slurmctld and every slurmd:'] + gridnode_report.lines }}"
+        msg: "{{ ['Add to slurm.conf in place of earlier lines, then restart slurmctld and every slurmd:'] + gridnode_report.lines }}"
       when: not gridnode_report.configured
+
+    - name: Show why no job leaves yet
+      ansible.builtin.debug:
+        msg: "Self-test {{ gridnode_report.selfTest.state }}: {{ gridnode_report.selfTest.detail }}"
+      when: gridnode_report.configured and gridnode_report.selfTest.state | default('passed') != 'passed'
 
     - name: Show the warnings about overflow
       ansible.builtin.debug:
@@ -34,7 +39,7 @@
   when: not gridnode_overflow | bool
   block:
     # The command fails while forwarded jobs run.
-    - name: Remove the partition, the hook and the overflow service
+    - name: Remove the partitions, the hook and the overflow service
       ansible.builtin.command:
         cmd: /usr/bin/gridnode overflow remove
         removes: /etc/gridnode-overflow/settings.json*

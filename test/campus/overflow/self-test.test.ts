@@ -1,0 +1,100 @@
+// [PROXY-11] [PROXY-12] Tests the self-test of overflow on each installed release of Slurm, and at a
+// site where it fails.
+// tier: full
+
+import { existsSync } from 'node:fs'
+import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus } from '../campus.ts'
+import { setUpOverflow, verdictFile, withSlurmDaemons } from './overflow-site.ts'
+
+const t = suite('campus: self-test of overflow')
+
+for (const slurmPrefix of [
+  '/usr',
+  '/opt/gridnode-test/slurm-trixie',
+  '/opt/gridnode-test/slurm-forky',
+]) {
+  t(`it passes with the Slurm in ${slurmPrefix}, and leaves nothing behind`, async (ctx) => {
+    if (!existsSync(`${slurmPrefix}/sbin/slurmd`)) ctx.skip('needs test/real/install-slurm')
+    const campus = await openCampus(ctx, { sites: { slurm: { slurmPrefix }, embedded: {} } })
+    await setUpOverflow(campus.site('slurm'))
+    const root = campus.site('slurm').user('root')
+    const version = /[\d.]+$/m.exec(await root.run('sinfo -V'))![0]
+    const printed = await root.run('gridnode overflow setup')
+    assert.match(printed, `the self-test passed with Slurm ${version}\n`)
+    assert.notMatch(printed, /StateSaveLocation|did not complete/)
+    assert.match(
+      await root.run("squeue -h -t all -S i -o '%u %P %k'"),
+      /^tester grid-proxy gridnode: ran at embedded.*\ntester main \(null\)\ntester main gridnode: returned: the self-test/,
+    )
+    assert.notMatch((await root.attempt('gridnode health')).out, /overflow_(self|se|nodes)/)
+    assert.equal(await root.run('squeue -h; ls ~tester'), '')
+  })
+}
+
+const submitFilter = `function slurm_job_submit(job, partitions, uid)
+  return job.account and slurm.SUCCESS or slurm.ESLURM_INVALID_ACCOUNT
+end
+function slurm_job_modify(change, job, partitions, uid)
+  return uid == 0 and os.rename("/etc/root-may-modify", "/etc/root-may-modify") and slurm.SUCCESS or slurm.ERROR
+end
+`
+
+t(
+  "as the first job's owner, it keeps jobs at home until it passes for this version",
+  async (ctx) => {
+    const campus = await openCampus(ctx, {
+      sites: { slurm: { slurm: { submitFilter } }, embedded: {} },
+    })
+    const site = campus.site('slurm')
+    const [root, ada, bob] = [site.user('root'), site.user('ada'), site.user('bob')]
+    const overflow = await setUpOverflow(site, { hasTestUser: false })
+    const shows = (command: string, pattern: RegExp) =>
+      eventually(async () => {
+        assert.match((await root.attempt(command)).out, pattern)
+        return true
+      })
+    const submit = async () => {
+      const id = await ada.run(
+        'mkdir -p work; cd work; sbatch --parsable -A chem -p main,grid -t 5 --wrap true',
+      )
+      return `squeue -h -t all -o '%T %P %k' -j ${id}`
+    }
+    for (const _ of ['running', 'pending'])
+      await bob.run("sbatch -A bio -N2 --exclusive -t 60 --wrap 'exec sleep 1h'")
+    await shows('squeue -h -t R', /bob/)
+    await shows('gridnode health', /overflow_self_test\s+no job leaves before[^]*first job/)
+
+    const first = await submit()
+    await shows('gridnode health', /warning overflow_self_test[^]*as ada, root cannot change/)
+    await shows(first, /^PENDING main,grid \(null\)/)
+    assert.equal(root.exists(`/run/gridnode-overflow/listed/${ada.uid}`), false)
+
+    const setup = `${withSlurmDaemons} gridnode overflow setup`
+    assert.match(
+      await root.run(`touch /etc/root-may-modify; ${setup}`),
+      /self-test failed[^]*repeats/,
+    )
+    await overflow.tested()
+    await shows(first, /^COMPLETED grid-proxy/)
+    assert.match(await root.run(setup), /warning: .*compared with Slurm's record/)
+
+    await overflow.stop()
+    root.write(verdictFile, root.read(verdictFile).replace(/(?<="slurmVersion":")[^"]+/, '21.08.8'))
+    await overflow.start()
+    await shows('gridnode overflow status', /no job leaves before the self-test/)
+    const second = await submit()
+    await shows('gridnode overflow status', /no job leaves during the self-test/)
+    await shows(second, /^PENDING main,grid/)
+    await overflow.stop('KILL')
+    await bob.run('scancel -u bob')
+    await ada.run('cd work; sbatch -A chem -p grid -t 5 --wrap true')
+    await overflow.start()
+    await overflow.tested()
+    assert.equal(
+      await ada.run('ls -d gridnode-self-test* 2>/dev/null; squeue -h -n gridnode-self-test'),
+      '',
+    )
+    assert.equal(await bob.run('squeue -h -t all -u bob -n gridnode-self-test'), '')
+  },
+)
