@@ -171,6 +171,8 @@ scratch=/tmp/job.$SLURM_JOB_ID
 echo "export SCRATCH_DIR=$scratch"
 echo "export SLURM_TMPDIR=$scratch"
 echo "export OMP_NUM_THREADS=\${SLURM_CPUS_PER_TASK:-1}"
+# Slurm 26.05 gives a batch script a step ID, so Open MPI 4 assumes that srun has started it.
+if [ "$SLURM_STEP_ID" = -5 ]; then echo "unset SLURM_STEP_ID"; fi
 `,
     )
     root.write('/etc/profile.d/locale.sh', 'export LANG=en_US.UTF-8\n')
