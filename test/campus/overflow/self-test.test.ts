@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'
-import { setUpOverflow, verdictFile, withSlurmDaemons } from './overflow-site.ts'
+import { setUpOverflow, slurmDirectory, verdictFile, withSlurmDaemons } from './overflow-site.ts'
 
 const t = suite('campus: self-test of overflow')
 
@@ -31,6 +31,35 @@ for (const slurmPrefix of [
     assert.equal(await root.run('squeue -h; ls ~tester'), '')
   })
 }
+
+t(
+  'it passes without StateSaveLocation, for a user who has opted in, in another partition',
+  async (ctx) => {
+    const slurm = { partitions: ['PartitionName=side Nodes=n1,n2'] }
+    const site = (await openCampus(ctx, { sites: { slurm: { slurm }, embedded: {} } })).site(
+      'slurm',
+    )
+    const [root, ada] = [site.user('root'), site.user('ada')]
+    // This comes first in root's PATH.
+    root.write(
+      '/usr/local/sbin/gridnode',
+      `#!/bin/sh
+[ "$(id -u)" = 0 ] || exec /usr/local/bin/gridnode "$@"
+exec unshare -m sh -c 'mount -t tmpfs none ${slurmDirectory}/state && exec /usr/local/bin/gridnode "$@"' sh "$@"
+`,
+    )
+    const overflow = await setUpOverflow(site, { hasTestUser: false })
+    assert.match(overflow.printed, /warning: root cannot read the jobs in StateSaveLocation/)
+    const wide = "sbatch -p side -N2 -c3 -t 60 --mem 100 --wrap 'exec sleep 1h'"
+    await site.user('bob').run(`${wide}; ${wide}`)
+    await ada.run(`gridnode overflow on; ${wide}`)
+    await overflow.tested()
+    assert.equal(
+      await root.run("squeue -h -t all -S i -n gridnode-self-test -o '%u %P'"),
+      'ada grid-proxy\nada side\nada grid\n',
+    )
+  },
+)
 
 const submitFilter = `function slurm_job_submit(job, partitions, uid)
   return job.account and slurm.SUCCESS or slurm.ESLURM_INVALID_ACCOUNT

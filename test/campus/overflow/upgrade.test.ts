@@ -118,3 +118,17 @@ t('the service takes the partition of consent down again', async () => {
   await root.run('scontrol update PartitionName=grid State=UP')
   await shows('sinfo -h -p grid -o %a', /^down$/m)
 })
+
+t('[PROXY-9] remove works with the old lines', async () => {
+  await ada.run('scancel -u ada')
+  await shows('squeue -h', /^$/)
+  await overflow.applyLines(overflow.printed)
+  await shows(reservations, /^ReservationName=/)
+  const finish = await startForwarded()
+  const held = await submit('-H -p grid wait.sh')
+  assert.match((await root.attempt('gridnode overflow remove')).err, /still has 1:[^]*State=UP/)
+  await finish()
+  await root.run('gridnode overflow remove')
+  await until(held, /^PENDING main /)
+  assert.equal(await root.run(`sinfo -h -o %R; ${reservations}`), 'main\nNo reservations\n')
+})

@@ -337,7 +337,11 @@ function owe(site: Site, creditor: string, debtor: string): void {
 }
 
 function withProxyNode(state: string, config: string) {
-  const rows = parseAllNodeRows(`grid1|grid|${state}|0/4/0/4|9|0|infinite|||up||gridnode-proxy|`)!
+  const rows = Object.entries({ grid: 'down', 'grid-proxy': 'up' }).flatMap(([name, available]) =>
+    parseAllNodeRows(
+      `grid1|${name}|${state}|0/4/0/4|9|0|infinite|||${available}||gridnode-proxy|`,
+    )!,
+  )
   return { driverFindings: proxyFindings(rows, { config, partitions: [] }) }
 }
 
