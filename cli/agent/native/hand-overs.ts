@@ -207,8 +207,8 @@ function logText(action: Action): string {
       return `${action.kind} of tasks ${formatRanges(action.tasks)}`
     case 'report': {
       const { stays, waits, withdraw } = action.update
-      const why = stays ?? waits
-      if (why !== undefined) return `stays at home: ${why}`
+      if (stays !== undefined) return `stays at home: ${stays}`
+      if (waits !== undefined) return `waits at home: ${waits}`
       return withdraw === 'stale' ? 'its files have changed' : ''
     }
     default:

@@ -2,6 +2,7 @@
 // lists, and the work for their proxies. Its working directory is the user's spool.
 
 import { readSettings } from '../../../node/overflow/settings.ts'
+import { siteClient } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { openTable } from '../../base/state-table.ts'
@@ -33,7 +34,10 @@ const idleMsMax = 60_000
 const unreportedMsMax = 20_000
 const launchesMax = 500
 
-export async function forwardingDuties(context: Context): Promise<Duty[]> {
+export async function forwardingDuties(given: Context): Promise<Duty[]> {
+  // The loop's client waits for a daemon that is down, but the proxies need attention meanwhile.
+  const client = siteClient({ ...given, isLocal: true, remote: undefined }, { retries: false })
+  const context = { ...given, client: () => client }
   const [spool, settings] = [context.terminal.cwd, readSettings()]
   if (!settings) throw failure('not_set_up', 'overflow is not set up on this machine')
   announceAgent(spool)

@@ -33,9 +33,13 @@ export function isWaiting(
   const isEligible = job.eligible > 0 && job.eligible <= now && job.priority > 0
   if (job.state !== 'PENDING' || !job.isBatch || !isEligible) return false
   if (/^(Dependency|JobArrayTaskLimit|Cleaning|Invalid)/.test(job.reason)) return false
-  if (/^(Assoc|QOS(Grp|Max)|Max)/.test(job.reason) && !hasOwnLimits) return false
+  if (isAtLimit(job) && !hasOwnLimits) return false
   if (job.partitions.join() === partition) return true
   return job.mark !== 'returned' && (job.isReady || job.eligible + firstCycleSeconds <= now)
+}
+
+export function isAtLimit({ reason }: QueuedJob): boolean {
+  return /^(Assoc|QOS(Grp|Max)|Max)/.test(reason)
 }
 
 /** Guest jobs are not portable, because the driver submits them with `--no-requeue`. */
@@ -73,6 +77,7 @@ export function mayHavePreempted(job: QueuedJob, victims: readonly QueuedJob[]):
     (victim) =>
       (victim.qos !== job.qos || !job.partitions.includes(victim.partitions[0]!)) &&
       victim.preempted >= job.eligible &&
-      (job.reason !== 'Priority' || (job.starts > 0 && job.starts <= victim.ends + marginSeconds)),
+      (job.reason === 'Resources' ||
+        (job.starts > 0 ? job.starts <= victim.ends + marginSeconds : job.reason !== 'Priority')),
   )
 }

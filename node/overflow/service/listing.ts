@@ -11,7 +11,7 @@ import { ignoring } from '../../system/failure.ts'
 import { conflictsOf } from '../setup/conflicts.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { indexName, type ListedJob } from '../spool.ts'
-import { isAutomatic, isWaiting, windowOf } from './candidates.ts'
+import { isAtLimit, isAutomatic, isWaiting, windowOf } from './candidates.ts'
 import { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { byTurn } from './place.ts'
@@ -43,6 +43,8 @@ interface Listing {
   index?: string
 }
 
+/** Slurm's default `sched_interval`. */
+const limitSeconds = 60
 /** [ADMIT-8] The limits for each user. */
 const [jobsMax, examinedMax, bytesMax, readsPerPassMax] = [256, 1_024, 32 * 2 ** 20, 16]
 
@@ -51,6 +53,7 @@ export function openListing(service: Service): () => Promise<void> {
   const { settings, records, paths } = service
   const consent = openConsent(service)
   const users = new Map<number, Listing>()
+  const limited = new Map<number, number>()
   let last = service.queue
   return async () => {
     const { queue, cluster } = service
@@ -68,7 +71,7 @@ export function openListing(service: Service): () => Promise<void> {
     // [PROXY-7] With a conflict, a job may list the partition without its owner's consent.
     const isOpen =
       cluster.isOpen && conflictsOf(settings, readSlurmConf(settings.slurmConf)).length === 0
-    const waiting = Map.groupBy(isOpen ? waitingJobs(service) : [], ({ uid }) => uid)
+    const waiting = Map.groupBy(isOpen ? waitingJobs(service, limited) : [], ({ uid }) => uid)
     for (const uid of users.keys()) if (!waiting.has(uid)) users.delete(uid)
     const failed = new Set<number>()
     for (const [uid, jobs] of waiting) {
@@ -97,14 +100,22 @@ export function openListing(service: Service): () => Promise<void> {
   }
 }
 
-/** Listed jobs come first, and the others in Slurm's order. */
-function waitingJobs(service: Service): QueuedJob[] {
+/**
+ * Listed jobs come first, and the others in Slurm's order.
+ *
+ * @param limited when each job was last at a limit. Slurm clears that reason at times.
+ */
+function waitingJobs(service: Service, limited: Map<number, number>): QueuedJob[] {
   const { settings, records, cluster, queue, listed } = service
   const now = nowSeconds()
+  for (const [id, at] of limited) if (at + limitSeconds < now) limited.delete(id)
+  for (const job of cluster.hasOwnLimits ? [] : queue.jobs.filter(isAtLimit))
+    limited.set(job.id, now)
   return queue.jobs
     .filter(
       (job) =>
         isWaiting(job, settings.partition, now, cluster.hasOwnLimits) &&
+        (job.isReady || !limited.has(job.id)) &&
         !isAway(records.proxies.get(job.id)) &&
         (records.pauses.get(job.id)?.until ?? 0) <= now &&
         (job.partitions.includes(settings.partition) || isAutomatic(job, records.barred, now)) &&

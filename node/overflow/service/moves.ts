@@ -98,6 +98,12 @@ function computePartitions({ settings }: Service, names: readonly string[]): str
   return [...new Set(names)].filter((name) => !isOverflowPartition(name, settings.partition))
 }
 
+/** Slurm shows partitions by their tiers, but takes some defaults from the first that it is given. */
+function inSubmittedOrder(service: Service, names: readonly string[]): string[] {
+  const own = computePartitions(service, names)
+  return own.length < names.length ? [...own, service.settings.partition] : own
+}
+
 /** Undoes the move of a job whose proxy has not started. It keeps its age. */
 export async function moveBack(
   service: Service,
@@ -106,7 +112,7 @@ export async function moveBack(
   why = job.reason,
 ): Promise<void> {
   const { settings } = service
-  const partitions = known.homes ?? [settings.partition]
+  const partitions = inSubmittedOrder(service, known.homes ?? [settings.partition])
   if (isOnRoute(service, job))
     await setPartitions(settings, job, partitions, ...withoutReservation(job))
   pause(service, job, 0)
@@ -185,7 +191,7 @@ async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): P
   const listed = known.homes ?? job.partitions
   const own = computePartitions(service, listed)
   const partitions = mayRetry
-    ? [...own, ...(own.length < listed.length ? [settings.partition] : [])]
+    ? inSubmittedOrder(service, listed)
     : own.length > 0
       ? own
       : [await defaultPartitionFor(service, job, why)]

@@ -21,7 +21,8 @@ export interface SavedArguments {
 const recordBytesMax = 3 * 2 ** 20
 /** The distance from a job's ID to its time of submission. */
 const headBytesMax = 16_384
-const anchorsMax = 16
+const anchorsMax = 256
+const pathPartsMax = 8
 const unset = 0xffff_fffe
 
 /** Parses the file `environment`: a count in the controller's byte order, and the variables. */
@@ -31,19 +32,32 @@ export function parseEnvironment(bytes: Buffer): string[] | undefined {
   return [bytes.readUInt32LE(), bytes.readUInt32BE()].includes(entries.length) ? entries : undefined
 }
 
-/** Searches the file `job_state`. Returns undefined unless all matches agree. */
-export function findArguments(state: Buffer, job: Identity): SavedArguments | undefined {
+/**
+ * Searches the file `job_state`. Returns undefined unless all matches agree.
+ *
+ * @param release the controller's, such as 24.11
+ */
+export function findArguments(
+  state: Buffer,
+  job: Identity,
+  release: number,
+): SavedArguments | undefined {
   const { id, uid, gid } = job
-  // The fields beside the ID: up to Slurm 24.05, from 24.11 on, and from 25.11 on.
-  const anchors = [words(id, uid, gid), words(gid, 0, 0, 0, id), words(id, unset, unset)]
+  // These are the fields beside the ID.
+  const hasState = release >= 24.11 && release < 25.11
+  const anchor = hasState
+    ? words(gid, 0, 0, 0, id)
+    : release < 24.11
+      ? words(id, uid, gid)
+      : words(id, unset, unset)
   const found = new Map<string, SavedArguments>()
-  for (const anchor of anchors) {
-    for (let [at, left] = [state.indexOf(anchor), anchorsMax]; at >= 0; left--) {
-      if (left === 0) return undefined
-      const saved = argumentsIn(state.subarray(at, at + recordBytesMax), job)
-      if (saved) found.set(JSON.stringify(saved), saved)
-      at = state.indexOf(anchor, at + 1)
-    }
+  for (let [at, left] = [state.indexOf(anchor), anchorsMax]; at >= 0; left--) {
+    if (left === 0) return undefined
+    // The state follows, and is 0 for a pending job.
+    const isJob = !hasState || state[at + anchor.length + 3] === 0
+    const saved = isJob && argumentsIn(state.subarray(at, at + recordBytesMax), job)
+    if (saved) found.set(JSON.stringify(saved), saved)
+    at = state.indexOf(anchor, at + 1)
   }
   return found.size === 1 ? [...found.values()][0] : undefined
 }
@@ -63,7 +77,13 @@ function argumentsIn(record: Buffer, job: Identity): SavedArguments | undefined 
       stringsAt(record, record.indexOf(first, Math.max(start, at + 1)) - offset)
     )
   }
-  const argv = job.command === '' ? [] : listFrom(packed(job.command), 4)
+  // Slurm 22.05 shows the arguments after the script's path, which may have spaces too.
+  const parts = job.command.split(' ', pathPartsMax)
+  const joined = (): string[] | undefined =>
+    parts
+      .map((_, last) => listFrom(packed(parts.slice(0, last + 1).join(' ')), 4))
+      .find((list) => list?.join(' ').trimEnd() === job.command.trimEnd())
+  const argv = job.command === '' ? [] : (listFrom(packed(job.command), 4) ?? joined())
   const variables = job.tasks === '' ? [] : listFrom('SLURM_ARRAY_TASK_COUNT=', 8)
   return argv && variables && { args: argv.slice(1), variables }
 }

@@ -29,6 +29,7 @@ const transient = {
 export function openSubmissions(service: Service) {
   const { settings, cluster } = service
   const location = fieldOf(cluster.config, 'StateSaveLocation')
+  const release = Number.parseFloat(fieldOf(cluster.config, 'SLURM_VERSION'))
   let state: Promise<Buffer | undefined> | undefined
 
   async function savedPart(job: QueuedJob, { Command, WorkDir }: SlurmJob['fields']) {
@@ -42,7 +43,9 @@ export function openSubmissions(service: Service) {
     const bytes = isPlain
       ? undefined
       : await (state ??= readSaved(join(location, 'job_state'), stateBytesMax))
-    const more = isPlain ? { args: [], variables: [] } : bytes && findArguments(bytes, identity)
+    const more = isPlain
+      ? { args: [], variables: [] }
+      : bytes && findArguments(bytes, identity, release)
     if (!more) return nowSeconds() < job.submitted + saveSecondsMax ? undefined : {}
     const text = script.subarray(0, script.at(-1) === 0 ? -1 : undefined).toString('base64')
     return {

@@ -239,7 +239,8 @@ t('[FORWARD-7] the daemon cancels a job whose proxy and agent are gone', async (
   await one.run(`kill -9 $(cut -d '' -f 1 ${one.spool}/${id}/start) $(cat ${one.spool}/agent)
     scancel ${id} || :`)
   await eventually(async () => (await status(id)).state === 'cancelled')
-  assert.equal((await status(id)).proxy, { id })
+  const { proxy } = await status(id)
+  assert.equal([proxy?.id, proxy?.returnedBecause], [id, undefined])
 })
 
 t(

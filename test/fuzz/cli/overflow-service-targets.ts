@@ -60,7 +60,7 @@ export const overflowServiceTargets: readonly Target[] = [
     check(input) {
       const bytes = Buffer.from(input, 'latin1')
       const job = { ...queued({ ArrayTaskID: '1' }), command: '/w/j', directory: '/w' }
-      const { args = [], variables = [] } = findArguments(bytes, job) ?? {}
+      const { args = [], variables = [] } = findArguments(bytes, job, 22.05) ?? {}
       const texts = [...args, ...variables, ...(parseEnvironment(bytes) ?? [])]
       requireThat(!texts.join('').includes('\0'), 'a string extends past its end')
     },

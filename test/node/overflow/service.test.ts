@@ -52,7 +52,8 @@ t("[ADMIT-2] the saved arguments are those of the job's own record, or unknown",
   const record = (id: number, uid: number, ...args: string[]) =>
     savedRecord(id, uid, 100, 0, 1_000, '/w', args.length + 1, '/w/j', ...args)
   const find = (...records: Buffer[]) =>
-    findArguments(Buffer.concat(records), { ...queued(), command: '/w/j', directory: '/w' })?.args
+    findArguments(Buffer.concat(records), { ...queued(), command: '/w/j', directory: '/w' }, 22.05)
+      ?.args
   assert.equal(find(record(6, 1_000, 'a'), record(7, 1_000, '', 'b c'), record(8, 1_000)), [
     '',
     'b c',

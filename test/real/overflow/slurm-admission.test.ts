@@ -128,7 +128,9 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
 t(
   '[ADMIT-1] [ADMIT-2] waiting jobs are listed with their arguments, and arrays in part',
   async (ctx) => {
-    const { sh, submit, listed, forward, spoolOf, paths, blocker } = await openRig(ctx)
+    const { sh, submit, listed, forward, spoolOf, paths, blocker } = await openRig(ctx, [
+      'FirstJobId=4711',
+    ])
     const script = join(paths.state, 'job.sh')
     writeFileSync(script, '#!/bin/sh\nexec sleep 1h\n')
     const sbatch = (options: string, args: string) =>
@@ -322,9 +324,9 @@ t('[ADMIT-7] a move exempts a job from no limit or access rule of a partition', 
 
   await stop()
   await sh('scontrol update PartitionName=main State=UP')
+  const barred = await submit('main,grid')
   await sh('scontrol update PartitionName=grid AllowGroups=root')
   start()
-  const barred = await submit('main,grid')
   await eventually(async () => (await job(barred)).comment.includes('you may not use grid'))
   assert.match(await request(barred, 'move'), /no such forwarded job/)
 })
