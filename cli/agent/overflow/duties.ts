@@ -36,7 +36,11 @@ const launchesMax = 500
 
 export async function forwardingDuties(given: Context): Promise<Duty[]> {
   // The loop's client waits for a daemon that is down, but the proxies need attention meanwhile.
-  const client = siteClient({ ...given, isLocal: true, remote: undefined }, { retries: false })
+  const { remote } = given.client()
+  const client = siteClient(
+    { ...given, isLocal: true, ...(remote && { remote }) },
+    { retries: false },
+  )
   const context = { ...given, client: () => client }
   const [spool, settings] = [context.terminal.cwd, readSettings()]
   if (!settings) throw failure('not_set_up', 'overflow is not set up on this machine')

@@ -5,6 +5,7 @@ import { signalNames } from '../../../protocol/rules/jobs/request.ts'
 import { isUnreachable } from '../../base/failure.ts'
 import { freshNonce } from '../../base/user-key.ts'
 import { signalNumber } from '../../compat/batch/job-requests.ts'
+import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { openSession } from '../../jobs/session.ts'
 import { request, type Agent, type Tracked } from './forwarded.ts'
 import { pendingSignals, takeSignal, type Proxy } from './spool.ts'
@@ -41,6 +42,7 @@ async function signalScript({ context }: Agent, one: Tracked, name: string): Pro
     { site: '', job: one.stored!.job!, detail: one.row! },
     AbortSignal.timeout(sessionMsMax),
   ]
+  if (home.detail.proxy?.idAtHosts) await updateNative(context, home.job, { signalled: 1 })
   try {
     const opened = await openSession(context, home, start, deadline)
     opened.stream.end()

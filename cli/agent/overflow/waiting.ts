@@ -202,6 +202,7 @@ function showWait(waiting: Waiting, id: number, why: string): void {
 function keepAtHome(waiting: Waiting, id: number, reason: string): void {
   const { agent, round } = waiting
   const [why, listed] = [asDetail(reason), agent.listed.get(id)]
+  agent.launches.remove(String(id))
   round.note(`job ${id}: stays at home: ${why}`)
   if (awaitingProxy(agent, id)) return store(agent, agent.tracked.get(id)!, { returning: { why } })
   if (!listed) return

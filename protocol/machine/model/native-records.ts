@@ -53,6 +53,8 @@ export interface NativeJob {
   readonly expectedEpochMs?: number | undefined
   /** [NATIVE-13] A report of held tasks counts only with this number. */
   readonly fence?: number
+  /** [NATIVE-6] Its owner has signalled it other than by a request. */
+  readonly isSignalled?: true
   /** [NATIVE-6] The tasks that have failed elsewhere, and do not leave again. */
   readonly kept?: Ranges
   /** [ALLOW-4] Absent if local work is free. `taskCap` is reserved for each task in `here`. */

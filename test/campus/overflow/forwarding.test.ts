@@ -382,3 +382,13 @@ t(
     await one.until(id, /^CANCELLED/)
   },
 )
+
+t('[NATIVE-6] a job that its owner ends with a signal does not run again', async () => {
+  const one = directory('signalled', `trap 'exit 3' USR1; echo started; ${waits}`)
+  await whileFull(async () => {
+    const id = await one.submit('-p main,grid -t 5 -o out')
+    await one.untilOutput('started')
+    await one.run(`scancel -b -s USR1 ${id}`)
+    await one.until(id, /^FAILED\|grid-proxy/)
+  })
+})

@@ -56,7 +56,7 @@ export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Fail
   if (reason === 'walltime' || reason === 'restarts_exhausted') return false
   const why = `it failed at ${task.host}: ${detail}`
   if (reason !== 'exit_code') returnTask(turn, task, why)
-  else if (!hasFailedEarly(task) || wasSignalled(turn, task)) return false
+  else if (!hasFailedEarly(task) || native?.isSignalled || wasSignalled(turn, task)) return false
   else if (proxy) returnTask(turn, task, why)
   else {
     keepTask(turn, task, why)

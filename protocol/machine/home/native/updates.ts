@@ -54,6 +54,7 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   if (update.leave ?? update.copy) applyNotes(turn, job, event)
   if (update.leave) depart(turn, job, update.leave)
   else if (update.copy) callForCopies(turn, job.id, update.copy.tasks_max)
+  if (update.signalled) changeNative(turn, job.id, { isSignalled: true })
   if (update.executed) noteExecuted(turn, job.id, update.executed)
   if (update.stays !== undefined) changeNative(turn, job.id, { staysBecause: update.stays })
   for (const { task, tree, bytes } of event.trees ?? []) {

@@ -146,6 +146,8 @@ export const nativeUpdateShape = record({
   recall: optional(integer({ min: 1, max: 1 })),
   /** For a forwarded job, this also cancels it and discards its results [FORWARD-5]. */
   stays: optional(detail),
+  /** [FORWARD-6] The script of a forwarded job gets its owner's signal through a session. */
+  signalled: optional(integer({ min: 1, max: 1 })),
   /** Excludes the other fields. */
   checked: optional(checkedShape),
   /** [NATIVE-3] The outcome of a control command. `error` is the scheduler's message. */
