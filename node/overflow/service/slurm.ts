@@ -260,7 +260,7 @@ export function parseQueue(text: string, separator: string): QueuedJob[] {
 type JobRow = Record<(typeof jobFields)[number], string>
 
 const requestFields = [
-  ...(['ArrayJobID', 'SubmitTime', 'Partition', 'Account', 'QOS', 'Name', 'Requeue'] as const),
+  ...(['ArrayJobID', 'SubmitTime', 'Account', 'QOS', 'Name', 'Requeue'] as const),
   ...(['NumTasks', 'cpus-per-task', 'tres-per-job', 'tres-per-node', 'tres-per-task'] as const),
 ]
 
@@ -299,7 +299,11 @@ function jobOf(row: JobRow): QueuedJob {
     ends: parseSeconds(row.EndTime),
     eligible: row.Dependency === '' ? parseSeconds(row.EligibleTime) : 0,
     preempted: parseSeconds(row.PreemptTime),
-    request: [local, ...requestFields.map((field) => row[field])].join('\0'),
+    request: [
+      local,
+      row.Partition.split(',').sort().join(),
+      ...requestFields.map((field) => row[field]),
+    ].join('\0'),
     mayRequeue: row.Requeue !== '0',
     limitMinutes: Math.ceil((parseTime(row.TimeLimit) ?? 0) / 60),
     cores: Math.max(1, numberOf(row.NumCPUs)),

@@ -93,7 +93,7 @@ t('[TRANCHE-10] forwarded jobs return to their own partition, and run there', as
   await eventually(async () => {
     assert.match(
       await places(),
-      /^(PENDING grid,main .*returned: .*did not start the task.*\n?){4}$/,
+      /^(PENDING (grid,main|main,grid) .*returned: .*did not start the task.*\n?){4}$/,
     )
     return true
   })

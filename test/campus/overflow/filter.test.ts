@@ -97,7 +97,7 @@ t('[FORWARD-9] a job returns once, with its reason, and keeps its place', async 
     run(`sacct -DXnP -j ${id} -o Partition,State | grep -x 'grid-proxy|REQUEUED'`),
   )
   for (const one of others)
-    await shows(one, 'Partition,Comment', /^((grid,)?main\/gridnode: returned.*\n?)+$/)
+    await shows(one, 'Partition,Comment', /^((grid,)?main(,grid)?\/gridnode: returned.*\n?)+$/)
   await free()
   await shows(id, 'State,Partition,RestartCnt,TimeLimit', /^RUNNING\/main\/1\/5:00/)
   await shows(later, 'State', /^PENDING/)
@@ -183,7 +183,7 @@ t('[ADMIT-5] an extension does not lift the limit of a partition at home', async
     (await run('gridnode overflow status')).includes('Forwarded jobs: 1'),
   )
   await run(`scontrol requeuehold ${finished}`)
-  await shows(finished, 'Partition,TimeLimit', /^grid,main\/1:00:00/)
+  await shows(finished, 'Partition,TimeLimit', /^(grid,main|main,grid)\/1:00:00/)
   await run(`scontrol requeue ${returned}`)
   await shows(returned, 'State,Comment', /^PENDING.*reattaching/)
   assert.equal(await request(returned, 'return too large'), '')

@@ -188,8 +188,8 @@ t(
     assert.equal(await request(id, 'back'), '')
     const after = await job(id)
     assert.equal(
-      [after.accrued, after.priority, after.partitions, after.restarts],
-      [accrued, priority, partitions, 0],
+      [after.accrued, after.priority, after.partitions.toSorted(), after.restarts],
+      [accrued, priority, partitions.toSorted(), 0],
     )
   },
 )
