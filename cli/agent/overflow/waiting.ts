@@ -5,7 +5,7 @@
 
 import type { ListedJob } from '../../../node/overflow/spool.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
-import { failure, hasCode, messageOf } from '../../base/failure.ts'
+import { CommandFailure, failure, hasCode, messageOf } from '../../base/failure.ts'
 import { asDetail, nativeJobs, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import type { Duty, Round } from '../duty.ts'
@@ -33,7 +33,7 @@ interface Waiting {
 const [pollMs, retryMs, reviewMs] = [250, 30_000, 60_000]
 /** The hand-overs of the first jobs should not wait for the last. */
 const registrationsPerRoundMax = 16
-const passingCodes = ['busy', 'spool_full', 'queue_full', 'scheduler_down']
+const passingCodes = ['busy', 'spool_full', 'queue_full', 'scheduler_down', 'timeout', 'internal']
 
 export function waitingDuties(agent: Agent): Duty[] {
   const { context, records, spool } = agent
@@ -122,7 +122,9 @@ async function update(waiting: Waiting): Promise<void> {
       const why = messageOf(error)
         .split('\n', 1)[0]!
         .replace(/^sbatch: error: /, '')
-      if (passingCodes.some((code) => hasCode(error, code))) showWait(waiting, id, why)
+      // An error of the file system says nothing about the job, or about the rest of its array.
+      if (!(error instanceof CommandFailure) || passingCodes.includes(error.code))
+        showWait(waiting, id, why)
       else keepAtHome(waiting, id, why)
       postponedMs.set(id, agent.activeMs + retryMs)
     }
@@ -155,7 +157,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     readSubmission(spool, listed.key)
   if (!submission) return undefined
   const { hasHome, submittedEpochMs, obstacle, fields } = submission
-  if (obstacle !== undefined) throw new Error(obstacle)
+  if (obstacle !== undefined) throw failure('not_portable', obstacle)
   const { job, launch } = await forecast(listed, submission)
   const earlier = fields.RestartCnt === '0' ? undefined : launches.get(String(id))
   return {

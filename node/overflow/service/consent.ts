@@ -1,7 +1,9 @@
 // [ADMIT-6] Decides whether a job's owner wants overflow, and may use it. Slurm checks the access to a
 // partition only when it starts a job there, and the job's files leave before that.
 
+import { run } from '../../scheduler/processes/exec.ts'
 import { clock } from '../../system/clock.ts'
+import { slurmEnvironment } from '../settings.ts'
 import type { Fields } from '../setup/slurm-conf.ts'
 import { isOptedIn, readEnrolled, readOwner } from './opt-in.ts'
 import { command, type QueuedJob } from './slurm.ts'
@@ -22,6 +24,14 @@ export function openConsent(service: Service): (job: QueuedJob) => Promise<Conse
   }
   const output = (...argv: string[]) => remembered(argv.join(' '), () => command(settings, argv))
 
+  /** `id` fails if one of the groups has no name, but still prints the others. */
+  async function groupsOf(uid: number): Promise<string> {
+    const options = { timeoutMs: rememberedMs, env: slurmEnvironment(settings), cwd: '/' }
+    const { stdout, stderr } = await run(['id', '-Gnz', '--', String(uid)], options)
+    if (stdout === '') throw new Error(stderr.trim())
+    return stdout
+  }
+
   /** Slurm applies a list of accounts to their children too. */
   async function accountsOf({ account, qos }: QueuedJob): Promise<string[]> {
     const text =
@@ -36,7 +46,8 @@ export function openConsent(service: Service): (job: QueuedJob) => Promise<Conse
 
   async function allows(partition: Fields, job: QueuedJob): Promise<boolean> {
     const lists = {
-      groups: async () => (await output('id', '-Gnz', '--', String(job.uid))).split('\0'),
+      groups: async () =>
+        (await remembered(`groups ${job.uid}`, () => groupsOf(job.uid))).split('\0'),
       accounts: () => accountsOf(job),
       qos: async () => [job.qos],
     }

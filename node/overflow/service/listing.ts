@@ -45,6 +45,7 @@ interface Listing {
 
 /** Slurm's default `sched_interval`. */
 const limitSeconds = 60
+const unexplainedSecondsMax = 15
 /** [ADMIT-8] The limits for each user. */
 const [jobsMax, examinedMax, bytesMax, readsPerPassMax] = [256, 1_024, 32 * 2 ** 20, 16]
 
@@ -57,8 +58,9 @@ export function openListing(service: Service): () => Promise<void> {
   let last = service.queue
   return async () => {
     const { queue, cluster } = service
-    if (queue === last || !service.hasDaemon) return
+    if (queue === last) return
     last = queue
+    if (!service.hasDaemon) return showClosure(service, false)
     const away = queue.jobs.filter((job) => isAway(records.proxies.get(job.id)))
     const active = new Set([...away, ...queue.jobs.filter(({ state }) => state === 'RUNNING')])
     const pass: Pass = {
@@ -71,6 +73,7 @@ export function openListing(service: Service): () => Promise<void> {
     // [PROXY-7] With a conflict, a job may list the partition without its owner's consent.
     const isOpen =
       cluster.isOpen && conflictsOf(settings, readSlurmConf(settings.slurmConf)).length === 0
+    await showClosure(service, isOpen)
     const waiting = Map.groupBy(isOpen ? waitingJobs(service, limited) : [], ({ uid }) => uid)
     for (const uid of users.keys()) if (!waiting.has(uid)) users.delete(uid)
     const failed = new Set<number>()
@@ -98,6 +101,24 @@ export function openListing(service: Service): () => Promise<void> {
       if (!users.has(Number(name)) && !failed.has(Number(name)))
         rmSync(join(paths.run, 'listed', name), { recursive: true })
   }
+}
+
+/** A job that has only the overflow partition would otherwise wait without a reason. */
+async function showClosure(service: Service, isOpen: boolean): Promise<void> {
+  const why = "overflow is paused or not ready; see 'gridnode health'"
+  const isClosedTo = (job: QueuedJob): boolean => !isOpen || !service.mayLeave(job)
+  const outdated = service.queue.jobs.filter(
+    (job) =>
+      job.state === 'PENDING' &&
+      job.partitions.join() === service.settings.partition &&
+      job.submitted + unexplainedSecondsMax < nowSeconds() &&
+      !service.records.proxies.has(job.id) &&
+      job.comment.endsWith(why) !== isClosedTo(job),
+  )
+  for (const job of outdated.slice(0, readsPerPassMax))
+    await service.attempt('comment on a job', () =>
+      showWait(service, job, isClosedTo(job) ? why : ''),
+    )
 }
 
 /**

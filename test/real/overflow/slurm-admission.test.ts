@@ -350,3 +350,14 @@ t('[ADMIT-12] only a node that Slurm itself has taken out of service is resumed'
   }
   assert.equal(await sh('sinfo -h -R -o %E'), 'repair')
 })
+
+t('[ADMIT-1] a job without another partition shows that overflow is paused', async (ctx) => {
+  const { sh, submit, job, listed, spoolOf } = await openRig(ctx)
+  await sh('scontrol update PartitionName=grid-proxy State=DOWN')
+  const id = await submit('-p grid --comment mine')
+  await eventually(async () => (await job(id)).comment.includes('waiting: overflow is paused'))
+  await eventually(() => readIndex(spoolOf()).length === 0)
+  await sh('scontrol update PartitionName=grid-proxy State=UP')
+  await listed(id)
+  assert.equal((await job(id)).comment, 'mine')
+})
