@@ -198,6 +198,7 @@ t('[ADMIT-3] a job that has preempted another runs at home', async (ctx) => {
   const { sh, submit, listed, request, runs, job } = await openRig(ctx, [
     'PreemptType=preempt/partition_prio',
     'PreemptMode=CANCEL',
+    'KillWait=1',
   ])
   await sh('scontrol create PartitionName=low Nodes=n2 PriorityTier=0 GraceTime=40')
   await runs(
