@@ -96,7 +96,7 @@ export type Action =
 export type Outcome =
   | { readonly kind: 'done'; readonly tasks?: Ranges }
   /** Of `compare`: this file has changed. */
-  | { readonly kind: 'stale'; readonly path: string }
+  | { readonly kind: 'stale'; readonly path: string; readonly isRepeated?: boolean }
   /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. */
   | { readonly kind: 'waits'; readonly reason?: string | undefined }
   /** The job cannot run at another site. All of the action's commands have ended. */

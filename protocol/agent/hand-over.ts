@@ -212,7 +212,9 @@ function afterComparison(
     )
   }
   const stays = clip(`${outcome.path} has changed since its first tasks left`, nativeDetailBytesMax)
-  return report(record, { withdraw: 'stale', ...(work?.isSent && { stays }) })
+  const waits = clip(`its files keep changing, such as ${outcome.path}`, nativeDetailBytesMax)
+  const reason = work?.isSent ? { stays } : outcome.isRepeated && { waits }
+  return report(record, { withdraw: 'stale', ...reason })
 }
 
 /** Requires the lock. Returns undefined if nothing is left to do under it. */

@@ -22,7 +22,7 @@ import type { Placeholder } from '../placeholder.ts'
 import type { JobName } from './held-job.ts'
 import { throttleOf } from './movable.ts'
 import type { openPreparer } from './prepare.ts'
-import { adoptSnapshot, compareSnapshot, type PlannedJob } from './snapshot.ts'
+import { adoptSnapshot, compareSnapshot, keepsChanging, type PlannedJob } from './snapshot.ts'
 
 /** How jobs are kept in the home's scheduler: as held jobs, or with proxies. */
 export interface Custody {
@@ -204,7 +204,8 @@ async function compare(
   const epochMs =
     (job.work.isSent && snapshot.record.snapshot?.epochMs) || job.context.terminal.nowEpochMs()
   const found = await compareSnapshot(job, snapshot)
-  if (found.kind === 'stale') return { kind: 'stale', path: printable(found.path) }
+  if (found.kind === 'stale')
+    return { kind: 'stale', path: printable(found.path), isRepeated: keepsChanging(snapshot) }
   acting.current = { snapshot, outdated: { epochMs, ...found.changes } }
   return done
 }

@@ -81,13 +81,22 @@ export async function compareSnapshot(job: PlannedJob, snapshot: Snapshot): Prom
   const ageMs = context.terminal.nowEpochMs() - snapshot.record.submittedEpochMs
   // The other tasks of a forwarded array are jobs of their own, and may have started.
   const { isTask = false } = job.plan.forwarded ?? {}
-  return compareFiles(snapshot.files, await planJob(job), {
+  const found = compareFiles(snapshot.files, await planJob(job), {
     ...surroundingsOf(job),
     isChecked: snapshot.record.snapshot !== undefined && work.copies.isChecked,
     hasStarted:
       isTask || work.isSent || work.running > 0 || rangesSize(taskRanges(work.here)) < total,
     isFixed: work.isSent || ((isTask || work.array) && ageMs < recentMsMax),
   })
+  // [FORWARD-4] No snapshot of such files is ever current, so the job counts as started with this one.
+  const isStart = job.plan.forwarded && keepsChanging(snapshot) && ageMs < recentMsMax
+  return found.kind === 'stale' && isStart
+    ? { kind: 'usable', changes: { paths: [], entries: [], matches: [] } }
+    : found
+}
+
+export function keepsChanging({ earlier = 0 }: Snapshot): boolean {
+  return earlier >= 2
 }
 
 /** Stores the snapshot, and returns the notes that replace the registered job. */
@@ -100,14 +109,16 @@ export async function storeSnapshot(
   const { number, firstTaskNumber } = row ?? {}
   // Nothing was printed at submission, when the job was expected to get all variables.
   const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
+  const { snapshots } = openNativeRecords(context)
   const snapshot: Snapshot = {
+    earlier: (snapshots.get(job)?.earlier ?? -1) + 1,
     idAtHosts: record.job,
     record: { ...record, job, number, firstTaskNumber, umask: plan.umask, omissions },
     listing,
     rescan: { ...rescan, job },
     files,
   }
-  openNativeRecords(context).snapshots.put(job, snapshot)
+  snapshots.put(job, snapshot)
   const alter = await signedConstraints(context, { job, user, constraints, isSilent: true })
   const defaulted = plan.forwarded?.defaulted ?? defaultedLimits(options)
   return { snapshot, notes: { job: note, defaulted, ...(alter !== undefined && { alter }) } }
@@ -143,7 +154,7 @@ function requireNoWarning({ draft }: JobShare): void {
 
 /** Output files have a default name, or that of this job's with another job ID. */
 function surroundingsOf({ context, work, plan: { forwarded } }: PlannedJob): Surroundings {
-  const { jobs, outputs } = openNativeRecords(context, forwarded && 'forwarding')
+  const { jobs, outputs } = openNativeRecords(context)
   const isArray = forwarded?.isTask ?? work.array
   const names = outputs.get(work.job)
   const filesOf = (number: number): string[] =>
@@ -156,7 +167,8 @@ function surroundingsOf({ context, work, plan: { forwarded } }: PlannedJob): Sur
     .map((path) => forAnyJob(resolveLinks(path).real))
   return {
     isArray,
-    hasSiblings: isArray || jobs.keys().length > 1,
+    // The agent does not know the other jobs that were submitted with Slurm's own sbatch.
+    hasSiblings: isArray || forwarded !== undefined || jobs.keys().length > 1,
     isOutput: (path) => defaultOutputs.test(path) || patterns.includes(forAnyJob(path)),
   }
 }

@@ -119,6 +119,9 @@ export function differenceOf(planned: Start, real: Start): string | undefined {
       ? (env['SLURM_EXPORT_ENV'] ?? '').split(',').map((one) => one.split('=', 1)[0]!)
       : Object.keys(submittersVariables(env))
   ).filter((name) => !nodeNames.test(name))
+  // Under MaxMemPerCPU, the home gives a task more CPUs with less memory each.
+  const perTask = ({ job: { fields } }: Start): number =>
+    Number.parseInt(fields.MinMemory) * Number(fields['cpus-per-task'])
   const traitsOf = (job: Start['job'], launch: Launch): Record<string, unknown> => {
     const { stdin, stdout, stderr } = launch.files
     const { fields } = job
@@ -131,7 +134,10 @@ export function differenceOf(planned: Start, real: Start): string | undefined {
       streams: [stdin, stdout === stderr, stdout === '/dev/null', stderr === '/dev/null'],
       // A proxy has no limits unless its job states them.
       'time limit': real.job.minutes !== undefined && job.minutes,
-      memory: real.job.fields.MinMemory !== defaultMemory && fields.MinMemory,
+      memory:
+        real.job.fields.MinMemory !== defaultMemory &&
+        perTask(planned) !== perTask(real) &&
+        fields.MinMemory,
       request: [fields.Requeue, fields['tres-per-node'], fields['tres-per-job']],
       ...Object.fromEntries(names.map((name) => [`$${name}`, launch.env[name]])),
       ...Object.fromEntries(identity.map(({ name, value }) => [`$${name}`, value])),

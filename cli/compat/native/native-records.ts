@@ -53,6 +53,8 @@ export interface NativeRecord {
 /** The files that were last uploaded for a job, and what their copy-back would need. */
 export interface Snapshot {
   readonly idAtHosts: string
+  /** The number of the job's snapshots before it. */
+  readonly earlier?: number
   readonly files: FileVersions
   readonly record: JobRecord
   readonly listing: TreeListing

@@ -110,7 +110,8 @@ export function warningsOf(
     ],
     [
       settingOf(conf, 'jobrequeue') === '0',
-      'with JobRequeue=0, only jobs submitted with --requeue survive the loss of their proxy',
+      'with JobRequeue=0, only jobs submitted with --requeue survive the loss of their proxy, ' +
+        'run again here after a missed file or an early failure, and overflow automatically',
     ],
     [
       settingOf(conf, 'suspendprogram') !== '',

@@ -171,7 +171,9 @@ t("[ADMIT-14] the service changes only the requester's forwarded jobs", async ()
 
 t('[ADMIT-5] an extension does not lift the limit of a partition at home', async () => {
   const free = await occupyMain(campus.site('slurm'))
+  await run('scontrol update PartitionName=debug MaxTime=60', 'root')
   const ids = [await forwarded('-p main,debug,grid -t 60'), await forwarded('-p debug,grid -t 60')]
+  await run('scontrol update PartitionName=debug MaxTime=2', 'root')
   for (const id of ids) {
     await run(`echo 90 >${spool}/${id}/limit`)
     await shows(id, 'TimeLimit', /^1:30:00/)

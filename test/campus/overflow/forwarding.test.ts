@@ -392,3 +392,15 @@ t('[NATIVE-6] a job that its owner ends with a signal does not run again', async
     await one.until(id, /^FAILED\|grid-proxy/)
   })
 })
+
+t('[FORWARD-4] a job leaves although a file in its directory keeps growing', async () => {
+  const one = directory('growing', 'echo $GRIDNODE_SITE')
+  const writer = await one.run(
+    'while echo line; do sleep 0.1; done >train.log 2>&1 </dev/null & echo $!',
+  )
+  for (const option of ['--requeue', '--no-requeue']) {
+    await one.until(await one.submit(`-p grid -t 5 -o out ${option}`), /^COMPLETED/)
+    assert.equal(one.read('out'), 'embedded.example\n')
+  }
+  await one.run(`kill ${writer}`)
+})
