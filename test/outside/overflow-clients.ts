@@ -31,7 +31,9 @@ t.before(async (ctx) => {
   host = centers.host
   ada = home.user('ada')
   // Some jobs state no time, and the QOS's maximum is too long for the backfill hole.
-  await home.user('root').run('scontrol update PartitionName=main DefaultTime=30')
+  for (const partition of ['main', 'grid']) {
+    await home.user('root').run(`scontrol update PartitionName=${partition} DefaultTime=30`)
+  }
   assert.equal(await run('command -v gridnode sbatch'), '/usr/bin/sbatch\n')
 })
 
@@ -113,18 +115,22 @@ for (const [launcher, count] of Object.entries({ single: 31, multiple: 18, srun:
 }
 
 const reframeSettings = `import os
+# Otherwise 4.10.1 raises KeyError for any job that is pending at its tenth poll.
+options = {"slurm_job_cancel_reasons": []}
 site_configuration = {
     "general": [{"remote_detect": False}],
     "environments": [{"name": "gnu", "cc": "gcc", "cxx": "g++"}],
     "systems": [{
         "name": "campus",
         "hostnames": ["north-head"],
+        "sched_options": options,
         "partitions": [{
             "name": "batch",
             "scheduler": "slurm",
             "launcher": "srun",
             "access": ["-p " + os.environ["PARTITION"]],
             "environs": ["gnu"],
+            "sched_options": options,
         }],
     }],
 }

@@ -138,7 +138,7 @@ t(
     const { script, runs } = await recordRuns(ctx, campus, (index) => index === 0)
     await submit(home.user('ada'), ['job'], script)
     const run = await eventually(() => runs[0])
-    assert.equal(await killListed(home, '*/{agent,*/start}'), 2)
+    assert.equal(await killListed(home, `${home.user('ada').uid}/{agent,*/start}`), 2)
     run.release()
     await eventually(() => run.hasEnded)
     await freeMain()
