@@ -137,8 +137,10 @@ function testSettings(request: SetupRequest) {
 
 function savedStateWarnings(live: Pick<SlurmConf, 'lines'>): string[] {
   const location = settingOf(live, 'statesavelocation')
+  // A new controller has saved no jobs yet.
+  const name = existsSync(join(location, 'job_state')) ? 'job_state' : 'clustername'
   try {
-    accessSync(join(location, 'job_state'), constants.R_OK)
+    accessSync(join(location, name), constants.R_OK)
     return []
   } catch (error) {
     return [

@@ -17,7 +17,7 @@ for (const slurmPrefix of [
   t(`it passes with the Slurm in ${slurmPrefix}, and leaves nothing behind`, async (ctx) => {
     if (!existsSync(`${slurmPrefix}/sbin/slurmd`)) ctx.skip('needs test/real/install-slurm')
     const campus = await openCampus(ctx, { sites: { slurm: { slurmPrefix }, embedded: {} } })
-    await setUpOverflow(campus.site('slurm'))
+    assert.notMatch((await setUpOverflow(campus.site('slurm'))).printed, /StateSaveLocation/)
     const root = campus.site('slurm').user('root')
     const version = /[\d.]+$/m.exec(await root.run('sinfo -V'))![0]
     const printed = await root.run('gridnode overflow setup')

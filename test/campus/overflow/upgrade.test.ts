@@ -32,7 +32,7 @@ const reservations = "scontrol -o show reservation | cut -d ' ' -f 1,2"
 /** Returns the function that lets the job end, and checks that it has run once. */
 async function startForwarded(): Promise<() => Promise<void>> {
   const job = await submit('-p grid wait.sh')
-  await shows(`cat ${ada.home}/work/slurm-${job}.out`, /^started$/m)
+  await shows(`cd ~ada; cat work/slurm-${job}.out`, /^started$/m)
   return async () => {
     await ada.run(`scancel -b -s USR1 ${job}`)
     await until(job, /^COMPLETED grid.* ran at embedded/)

@@ -77,19 +77,15 @@ export function openSelfTest(parts: Parts): SelfTest {
     const waitsFor = (what: string): void => publish('running', what, { workspace })
     const admit = (id: number): void => void admitted.add(id)
     waitsFor(`the jobs of ${login.name}`)
-    try {
-      const notes = await runTrial({ ...parts, workspace, options, admit, waitsFor }).finally(
-        () => {
-          admitted.clear()
-          return cleanUp(workspace)
-        },
-      )
-      publish('passed', '', { notes })
-    } catch (error) {
-      if (signal.aborted) publish('waiting', 'the overflow service')
-      else publish('failed', `as ${login.name}, ${messageOf(error)}`)
-      dueMs.trial = clock.monotonicMs() + failureMs
-    }
+    const [outcome] = await Promise.allSettled([
+      runTrial({ ...parts, workspace, options, admit, waitsFor }),
+    ])
+    admitted.clear()
+    await cleanUp(workspace)
+    dueMs.trial = clock.monotonicMs() + failureMs
+    if (outcome.status === 'fulfilled') publish('passed', '', { notes: outcome.value })
+    else if (signal.aborted) publish('waiting', 'the overflow service')
+    else publish('failed', `as ${login.name}, ${messageOf(outcome.reason)}`)
   }
 
   async function pass(): Promise<void> {

@@ -69,10 +69,9 @@ export async function runTrial(trial: Trial): Promise<string[]> {
     forward(shared, forwarded),
     sendBack(shared, returning, home),
   ] as const
-  const [atHome, elsewhere] = await Promise.all(runs).finally(() => {
-    stop.abort()
-    return Promise.allSettled(runs)
-  })
+  const all = Promise.all(runs).finally(() => stop.abort())
+  await Promise.allSettled([all, ...runs])
+  const [atHome, elsewhere] = await all
   const status = ['status', '--json', '--dir', settings.directory, String(forwarded.id)]
   const sent = parseJson(await runAsUser(trial, settings.launcher, ...status))
   const differences = [
@@ -194,7 +193,7 @@ async function follow(
     const [job] = await readJobs(settings, id, 'all')
     if (!job) throw failed(`Slurm no longer has job ${id}`)
     const nowMs = clock.monotonicMs()
-    if (job.priority > 0 && job.mark !== 'waiting') unblockedMs = nowMs
+    if (job.priority > 0 && !job.comment.includes('gridnode: waiting')) unblockedMs = nowMs
     const isLate = nowMs > Math.min(startMs + queuedMsMax, unblockedMs + blockedMsMax)
     if (hasEnded(job) || isLate || (await isReached(job))) return job
     const pauseMs = job.state === 'PENDING' ? (nowMs - startMs) / 20 : 0
