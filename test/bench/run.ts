@@ -34,7 +34,10 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'unread-files': () => measure('unread-files', 'current'),
   recording: async () => (await import('./recording.ts')).recordingFigures(),
   'at-home': () => measure('at-home', 'current'),
-  overflow: () => measure('overflow', 'current'),
+  overflow: async () => [
+    ...(await measure('overflow-busy', 'current')),
+    ...(await measure('overflow', 'current')),
+  ],
   containers: async () => (await import('./containers.ts')).containerFigures(),
   center: async () => (await import('../sim/center/compare.ts')).scenarioFigures(['center']),
   queue: async () => {

@@ -124,13 +124,9 @@ async function proxyMemory(home: CampusSite, host: CampusSite): Promise<Figure[]
   await host.restart()
   const [bob, root] = [home.user('bob'), home.user('root')]
   await submitSleepers(bob, 'main,grid', proxies)
-  // On a slow machine, a job may not be placed in time. The figure's name has their number.
-  let waiting = 0
   await eventually(async () => {
     const jobs = (await nativeJobs(home)).filter(isActive)
-    const count = (text: string) => jobs.filter(({ comment }) => comment.includes(text)).length
-    waiting = count('running at')
-    return waiting + count('returned') === proxies
+    return jobs.filter(({ comment }) => comment.includes('running at')).length === proxies
   })
   const megabytes = async (listPids: string): Promise<number> => {
     const text = await root.run(
@@ -141,10 +137,10 @@ async function proxyMemory(home: CampusSite, host: CampusSite): Promise<Figure[]
     return sizes.reduce((sum, bytes) => sum + bytes, 0) / 1e6
   }
   const shells = 'pgrep -u bob -P $(pgrep -d, slurmstepd)'
-  const proxy = (await megabytes(shells)) / waiting
-  const step = (await megabytes(`ps -o ppid= $(${shells})`)) / waiting
-  // The user's other processes are the agent, the holder of its lock, and the copy-back process.
-  const agent = (await megabytes('pgrep -u bob')) / waiting - proxy
+  const proxy = (await megabytes(shells)) / proxies
+  const step = (await megabytes(`ps -o ppid= $(${shells})`)) / proxies
+  // The user's other processes are the agent and the holder of its lock.
+  const agent = (await megabytes('pgrep -u bob')) / proxies - proxy
   const native = await megabytes('ps -o ppid= $(pgrep -u root -fx "sleep 10h")')
   const total = proxy + step + agent
   const text = (value: number): string => `${value.toFixed(2)} MB`
@@ -155,7 +151,7 @@ async function proxyMemory(home: CampusSite, host: CampusSite): Promise<Figure[]
   }
   return [
     {
-      name: `memory for each of ${waiting} waiting proxies (${proxies - waiting} returned; goal: 5 MB)`,
+      name: `memory for each of ${proxies} waiting proxies (goal: 5 MB)`,
       ours: text(total),
       peerName: "a native job's slurmstepd",
       peer: text(native),
