@@ -22,7 +22,7 @@ import type { Placeholder } from '../placeholder.ts'
 import type { JobName } from './held-job.ts'
 import { throttleOf } from './movable.ts'
 import type { openPreparer } from './prepare.ts'
-import { adoptSnapshot, compareSnapshot, keepsChanging, type PlannedJob } from './snapshot.ts'
+import { adoptSnapshot, compareSnapshot, type PlannedJob } from './snapshot.ts'
 
 /** How jobs are kept in the home's scheduler: as held jobs, or with proxies. */
 export interface Custody {
@@ -205,7 +205,7 @@ async function compare(
     (job.work.isSent && snapshot.record.snapshot?.epochMs) || job.context.terminal.nowEpochMs()
   const found = await compareSnapshot(job, snapshot)
   if (found.kind === 'stale')
-    return { kind: 'stale', path: printable(found.path), isRepeated: keepsChanging(snapshot) }
+    return { kind: 'stale', path: printable(found.path), isRepeated: !!snapshot.changed?.length }
   acting.current = { snapshot, outdated: { epochMs, ...found.changes } }
   return done
 }

@@ -81,22 +81,30 @@ export async function compareSnapshot(job: PlannedJob, snapshot: Snapshot): Prom
   const ageMs = context.terminal.nowEpochMs() - snapshot.record.submittedEpochMs
   // The other tasks of a forwarded array are jobs of their own, and may have started.
   const { isTask = false } = job.plan.forwarded ?? {}
-  const found = compareFiles(snapshot.files, await planJob(job), {
+  const isRecent = job.plan.forwarded !== undefined && ageMs < recentMsMax
+  const volatile = new Set(isRecent ? snapshot.volatile : [])
+  return compareFiles(snapshot.files, await planJob(job), {
     ...surroundingsOf(job),
     isChecked: snapshot.record.snapshot !== undefined && work.copies.isChecked,
     hasStarted:
       isTask || work.isSent || work.running > 0 || rangesSize(taskRanges(work.here)) < total,
     isFixed: work.isSent || ((isTask || work.array) && ageMs < recentMsMax),
+    // [FORWARD-4] No snapshot of such a file is ever current, and some jobs have no other place to run.
+    ignores: (path, isNamed) =>
+      volatile.has(forAnyJob(path)) && !(isNamed && job.plan.forwarded!.hasHome),
   })
-  // [FORWARD-4] No snapshot of such files is ever current, so the job counts as started with this one.
-  const isStart = job.plan.forwarded && keepsChanging(snapshot) && ageMs < recentMsMax
-  return found.kind === 'stale' && isStart
-    ? { kind: 'usable', changes: { paths: [], entries: [], matches: [] } }
-    : found
 }
 
-export function keepsChanging({ earlier = 0 }: Snapshot): boolean {
-  return earlier >= 2
+function changesSince(earlier: Snapshot | undefined, { versions }: FileVersions) {
+  const paths = [...versions.keys()].filter(
+    (path) => earlier && earlier.files.versions.get(path) !== versions.get(path),
+  )
+  const [changed, before] = [[...new Set(paths.map(forAnyJob))], new Set(earlier?.changed)]
+  return { changed, volatile: changed.filter((path) => before.has(path)) }
+}
+
+function forAnyJob(path: string): string {
+  return path.replaceAll(/\d+(?=[^/]*$)/g, '0')
 }
 
 /** Stores the snapshot, and returns the notes that replace the registered job. */
@@ -111,7 +119,7 @@ export async function storeSnapshot(
   const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
   const { snapshots } = openNativeRecords(context)
   const snapshot: Snapshot = {
-    earlier: (snapshots.get(job)?.earlier ?? -1) + 1,
+    ...changesSince(snapshots.get(job), files),
     idAtHosts: record.job,
     record: { ...record, job, number, firstTaskNumber, umask: plan.umask, omissions },
     listing,
@@ -159,7 +167,6 @@ function surroundingsOf({ context, work, plan: { forwarded } }: PlannedJob): Sur
   const names = outputs.get(work.job)
   const filesOf = (number: number): string[] =>
     Object.values(names ? streamFiles(names, { ...names, number, job: '', taskRows: [] }, 0) : {})
-  const forAnyJob = (path: string): string => path.replaceAll(/\d+(?=[^/]*$)/g, '0')
   const patterns = filesOf(1)
     .filter((name) => !filesOf(2).includes(name))
     .map((name) => resolve(names!.directory, name))

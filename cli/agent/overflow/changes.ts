@@ -32,8 +32,10 @@ export function openChanges({ terminal }: Context, spool: string): ChangeJob {
   const latest = new Map<number, Promise<unknown>>()
   return (id, change) => {
     const next = () => ask(id, change)
-    const reply = latest.get(id)?.then(next, next) ?? next()
+    const reply = (latest.get(id) ?? Promise.resolve()).then(next, next)
     latest.set(id, reply)
-    return reply.finally(() => latest.get(id) === reply && latest.delete(id))
+    return reply.finally(() => {
+      if (latest.get(id) === reply) latest.delete(id)
+    })
   }
 }

@@ -2,7 +2,8 @@
 // keep writing to the same directories, so not every change can count.
 //
 // Invariant: a change is tolerated only if the task's lookups would show that it used the file, or if
-// the file is the recent standard output or error of a job and the script does not name it.
+// the file is the recent standard output or error of a job and the script does not name it. FORWARD-4
+// adds the files that never stop changing.
 
 import { basename, relative } from 'node:path'
 import { watchedNameOf } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -34,6 +35,8 @@ interface Circumstances extends Surroundings {
   readonly isFixed: boolean
   /** A task of the array has started, at any site. */
   readonly hasStarted?: boolean
+  /** Whether the task may get the earlier version of a file. */
+  ignores?(path: string, isNamed: boolean): boolean
 }
 
 export type Comparison =
@@ -80,7 +83,7 @@ function likelyResults({ draft }: JobShare, around: Surroundings): string[] {
 export function compareFiles(
   before: FileVersions,
   planned: JobShare,
-  { isChecked, isFixed, hasStarted, ...around }: Circumstances,
+  { isChecked, isFixed, hasStarted, ignores, ...around }: Circumstances,
 ): Comparison {
   const [old, current] = [before.versions, versionsOf(planned)]
   const paths = [...new Set([...old.keys(), ...(isFixed ? [] : current.keys())])].filter(
@@ -108,7 +111,9 @@ export function compareFiles(
     const isLikelyInput = named.guessed.has(path) && !/\d/.test(relative(planned.share.root, path))
     return !isLikelyInput && (was === undefined || (isWatched && was.startsWith('file')))
   }
-  const stale = paths.find((path) => !isTolerated(path)) ?? paths[toleratedMax]
+  const stale =
+    paths.find((path) => !isTolerated(path) && !ignores?.(path, named.certain.has(path))) ??
+    paths[toleratedMax]
   if (stale !== undefined) return { kind: 'stale', path: stale }
   const entries = paths.filter((path) => old.has(path) !== current.has(path) && !outputs.has(path))
   const matches = entries.filter((path) => old.has(path) || named.guessed.has(path))

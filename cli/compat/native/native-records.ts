@@ -53,8 +53,9 @@ export interface NativeRecord {
 /** The files that were last uploaded for a job, and what their copy-back would need. */
 export interface Snapshot {
   readonly idAtHosts: string
-  /** The number of the job's snapshots before it. */
-  readonly earlier?: number
+  /** The paths, without their numbers, that differ from the previous snapshot, and also did then. */
+  readonly changed?: readonly string[]
+  readonly volatile?: readonly string[]
   readonly files: FileVersions
   readonly record: JobRecord
   readonly listing: TreeListing

@@ -109,7 +109,7 @@ async function showClosure(service: Service, isOpen: boolean): Promise<void> {
   const isClosedTo = (job: QueuedJob): boolean => !isOpen || !service.mayLeave(job)
   const outdated = service.queue.jobs.filter(
     (job) =>
-      job.state === 'PENDING' &&
+      isWaiting(job, service.settings.partition, nowSeconds(), true) &&
       job.partitions.join() === service.settings.partition &&
       job.submitted + unexplainedSecondsMax < nowSeconds() &&
       !service.records.proxies.has(job.id) &&

@@ -109,6 +109,11 @@ export function warningsOf(
       'add the proxy nodes to topology.conf, as a switch or block of their own',
     ],
     [
+      Number(settingOf(conf, 'completewait')) > 0 &&
+        !settingOf(conf, 'schedulerparameters').includes('reduce_completing_frag'),
+      'with CompleteWait, proxies may start too late; add reduce_completing_frag to SchedulerParameters',
+    ],
+    [
       settingOf(conf, 'jobrequeue') === '0',
       'with JobRequeue=0, only jobs submitted with --requeue survive the loss of their proxy, ' +
         'run again here after a missed file or an early failure, and overflow automatically',

@@ -74,7 +74,7 @@ t(
       run('ada', `sleep 1; scontrol update job ${id} Partition=main,grid && echo moved`),
     )
     await eventually(async () =>
-      /^0\/gridnode: returned/.test((await listed(`-j ${id} -O RestartCnt:/,Comment:`)).join()),
+      (await listed(`-j ${id} -O RestartCnt:/,Comment:`)).join().startsWith('0/gridnode: returned'),
     )
     await run('bob', `scancel ${blocker}`)
     await shows('-t running -O JobID:/,Partition:/,Nice:', [`${id}/main/0`])

@@ -7,7 +7,7 @@ import { run } from '../../../scheduler/processes/exec.ts'
 import { clock } from '../../../system/clock.ts'
 import { parseJson } from '../../../system/decoding.ts'
 import { Failure, messageOf } from '../../../system/failure.ts'
-import { hasEnded, readJobs, setPartitions, type QueuedJob } from '../../service/slurm.ts'
+import { hasEnded, readJobs, scontrol, setPartitions, type QueuedJob } from '../../service/slurm.ts'
 import { asUser } from '../../service/start-agent.ts'
 import {
   overflowPaths,
@@ -54,13 +54,17 @@ export async function runTrial(trial: Trial): Promise<string[]> {
   const prepare = 'mkdir -m 700 -- "$1" && cd -- "$1" && printf %s "$2" >job.sh && echo "$3" >input'
   await runAsUser(trial, 'sh', '-c', prepare, 'sh', workspace.directory, probeScript, probeText)
   const forwarded = await submit(trial, 'forwarded')
-  await setPartitions(settings, forwarded, [settings.partition]).catch((error: unknown) => {
-    throw failed(
-      `root cannot change a job, which the submit filter must allow (${messageOf(error)})`,
-    )
-  })
   const home = await submit(trial, 'home')
   const returning = await submit(trial, 'returning')
+  // A filter may have replaced the partition, and automatic overflow still works then.
+  for (const job of [forwarded, returning]) {
+    await setPartitions(settings, job, [settings.partition]).catch((error: unknown) => {
+      throw failed(
+        `root cannot change a job, which the submit filter must allow (${messageOf(error)})`,
+      )
+    })
+    await scontrol(settings, 'release', String(job.id))
+  }
   // Slurm forgets a job soon after its end, so all are followed at once.
   const stop = new AbortController()
   const shared = { ...trial, signal: AbortSignal.any([signal, stop.signal]) }
@@ -117,7 +121,7 @@ async function submit(trial: Trial, role: Role): Promise<QueuedJob> {
     '--export=ALL',
     `--job-name=${probeName}`,
     `--output=${role}.out`,
-    ...(role === 'home' ? [] : [`--partition=${settings.partition}`]),
+    ...(role === 'home' ? [] : ['--hold', `--partition=${settings.partition}`]),
   ]
   const printed = await inWorkspace(
     trial,
