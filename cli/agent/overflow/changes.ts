@@ -31,8 +31,8 @@ export function openChanges({ terminal }: Context, spool: string): ChangeJob {
   // A job has one request at a time.
   const latest = new Map<number, Promise<unknown>>()
   return (id, change) => {
-    const next = () => ask(id, change)
-    const reply = (latest.get(id) ?? Promise.resolve()).then(next, next)
+    const send = () => ask(id, change)
+    const reply = (latest.get(id) ?? Promise.resolve()).then(send, send)
     latest.set(id, reply)
     return reply.finally(() => {
       if (latest.get(id) === reply) latest.delete(id)

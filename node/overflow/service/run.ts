@@ -21,7 +21,7 @@ import { statusFile, type ServiceStatus } from './status.ts'
 import { openUnblocking } from './unblock.ts'
 import { openWatch } from './watch.ts'
 
-const pauseMs = { prompt: 100, watch: 500, routine: 2_000, cluster: 20_000 } as const
+const pauseMs = { prompt: 100, watch: 500, routine: 2_000, cluster: 30_000 } as const
 const problemMs = 120_000
 const problemsMax = 64
 
@@ -110,7 +110,7 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
       withSlurm(() => changeJobs(service)),
     ),
     repeat('restore time limits', pauseMs.routine, () => restoreLimits(service)),
-    repeat('unblock the partition', pauseMs.cluster / 2, openUnblocking(service)),
+    repeat('unblock the partition', pauseMs.cluster, openUnblocking(service)),
   ])
   publish('stopped')
 }
