@@ -169,9 +169,12 @@ t("Snakemake's Slurm executor overflows from a full partition, with a retry", as
   programPath(ctx, 'snakemake')
   const resultsOf = (directory: string, partitions: string): Promise<string> => {
     ada.write(`${directory}/Snakefile`, snakefile)
+    // The step that fails would otherwise return, and wait for the full partition.
+    const only = partitions.split(',').at(-1)
     return run(
       `mkdir data; for n in $(seq ${samples}); do echo $n >data/$n.txt; done
       snakemake --slurm --jobs 8 --retries 1 --max-status-checks-per-second 1 \\
+        --set-resources double:slurm_partition=${only} \\
         --default-resources runtime=5 mem_mb=1000 "slurm_partition='${partitions}'" >&2
       cat results/total.txt; ls logs; grep -r . results | sort`,
       directory,
