@@ -55,7 +55,7 @@ t("[VAR-10] a forwarded array task's steps have its IDs and the owner's defaults
 
 t("[VAR-11] the user's own MPI runs on two nodes with the home's MpiDefault", async () => {
   await campus.site('north').user('root').run(`set -e; mkdir ~ada/mpi; cd ~ada/mpi
-    cp -r /opt/mpich/lib .; ln -sf libmpich.so.12 lib/libmpich.so
+    cp -r /opt/mpich/lib .
     cc -I /opt/mpich/include ${checkoutMount}/test/fixtures/ordinary-jobs/mpi/sum.c -o sum \\
       -L lib -lmpich -Wl,--disable-new-dtags,-rpath,"$PWD/lib"
     chown -R ada: .`)
