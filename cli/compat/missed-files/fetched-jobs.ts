@@ -65,7 +65,14 @@ export function checkOfSubmission(
     written: draft.scan.writes.map(({ path }) => path),
   }
   const moved = seenAt !== share.root
-  const request = checkVariable({ home: true, waits: false, required: false, fails: false, moved })
+  const request = checkVariable({
+    home: true,
+    waits: false,
+    required: false,
+    fails: false,
+    moved,
+    full: true,
+  })
   return {
     options: { environment: [request] },
     async store(job) {

@@ -78,7 +78,7 @@ export function withCheck(
     !!policy && (isPartial || policy.homeAccess === 'sandbox' || !!context.client().remote)
   const waits = agentMayRun(context.terminal)
   const fails = earlyCopiesOf(context.terminal).earlyNames === 'final'
-  const request = checkVariable({ home, waits, required: isPartial && hasHome, fails })
+  const request = checkVariable({ home, waits, required: isPartial && hasHome, fails, full: true })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
   return {
     planned: { ...planned, share, options: { ...options, environment: [...others, request] } },

@@ -15,35 +15,56 @@ export const lookupsBytesMax = 2 * 1024 * 1024
 const lookupsMax = 20_000
 const pathLengthMax = 4_096
 
-/**
- * `missing`: a path was not found. `listed`: a directory was read. `imported`: it was read in the way
- * in which Python searches for modules. `created`: a directory was created.
- * `unwritable`: a write failed. `traced`: a program could not attach to another, because
- * the recorder had. `incomplete`: the record has reached a limit. The last two have the path `/`.
- * `home`: the task's HOME. `updated`: a file was read, and then rewritten. `claimed`: a directory was
- * created by a command that fails if it exists. `globbed`: a directory was read, probably by a shell.
- * `read`: a file with a watched name was opened for reading. `denied`: a write failed because of a mode.
- * `appended`: a file that the task has not read was opened for appending. `rewritten`: `/NAME`, if a
- * file with the name of such a file was also changed in another way. `directory`: where a task with
- * the option `moved` started.
- */
+/** A record has the first occurrence of each kind and path, in order. Of a listing, it has the last. */
 export const lookupKinds = [
-  'missing',
-  'listed',
-  'imported',
-  'created',
-  'unwritable',
-  'traced',
+  /** `/`: this is a full record. Hosts of version 0.5.0 record only some of the kinds. */
+  'full',
+  /** `/`: the record has reached a limit, or lacks a process. */
   'incomplete',
+  /** The task's HOME. */
   'home',
-  'updated',
-  'claimed',
-  'globbed',
-  'read',
-  'denied',
-  'appended',
-  'rewritten',
+  /** Where a task with the option `moved` started. */
   'directory',
+
+  /** A path was not found. */
+  'missing',
+  /** A directory was read: by a program, by a shell, or in Python's search for modules. */
+  'listed',
+  'globbed',
+  'imported',
+  /** A write failed, or a mode denied it. */
+  'unwritable',
+  'denied',
+  /** `/`: a program could not attach to another, because the recorder had. */
+  'traced',
+  /** This program died of an illegal instruction. */
+  'illegal',
+
+  // The paths of the following kinds have no links or dots in a full record.
+  /** The task read, ran, renamed or linked a file whose content it had not replaced before. */
+  'opened',
+  /** The task queried the status of such a file by its name. */
+  'examined',
+  /** A file was opened only for appending. */
+  'appended',
+  /** A file or link was created or changed in any other way. */
+  'written',
+  /** An entry was created by a call that fails if it exists. For a directory: by `mkdir` without `-p`. */
+  'claimed',
+  /** A directory was created. If by `mkdir -p`, it is also `ensured`. */
+  'created',
+  'ensured',
+  'locked',
+  /** An entry was removed, renamed with all below it, or replaced by a rename. */
+  'deleted',
+
+  // Only version 0.5.0 has these.
+  /** A file was read, and then rewritten. */
+  'updated',
+  /** A file with a watched name was opened for reading. */
+  'read',
+  /** `/NAME`: a file with the name of an `appended` one was also used in another way. */
+  'rewritten',
 ] as const
 
 export interface Lookup {
@@ -67,9 +88,11 @@ export interface Check {
   readonly fails: boolean
   /** The job has no `seen_at`, so its record names the directory that the host has chosen. */
   readonly moved?: boolean
+  /** The owner reads a full record. */
+  readonly full?: boolean
 }
 
-const checkOptions = ['home', 'waits', 'required', 'fails', 'moved'] as const
+const checkOptions = ['home', 'waits', 'required', 'fails', 'moved', 'full'] as const
 
 /** [MISS-2] The report of an owner who has checked the lookups of a task. */
 export const checkedShape = record({
@@ -89,7 +112,7 @@ export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Chec
   const [home = false, waits = false, required = false, fails = false] = checkOptions.map((one) =>
     words.includes(one),
   )
-  return { home, waits, required, fails }
+  return { home, waits, required, fails, full: words.includes('full') }
 }
 
 export function checkVariable(check: Check): { readonly name: string; readonly value: string } {
@@ -112,6 +135,12 @@ export function withWatchedNames<
 
 export function asksForLookups(job: JobDocument): boolean {
   return checkOf(job) !== undefined
+}
+
+/** Returns whether a record shows everything that its task did to files. */
+export function isComplete(entries: readonly Lookup[]): boolean {
+  const has = (wanted: Lookup['kind']): boolean => entries.some(({ kind }) => kind === wanted)
+  return has('full') && !has('incomplete')
 }
 
 /** [INHERIT-7] Returns the absolute paths of the files to which the task has only appended. */
