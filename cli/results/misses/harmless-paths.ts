@@ -61,3 +61,8 @@ export function weightOf(path: string, around: Surroundings): Weight {
   if (!siteSoftware.test(path) && installationAbove(path) === undefined) return 'always'
   return status?.isFile() && !basename(path).startsWith('.') ? 'failed' : 'not_found'
 }
+
+/** Returns whether no result can depend on the path. */
+export function isHarmless(path: string, home: string): boolean {
+  return neverRead.test(path) || toolSettings.some((name) => isInside(path, `${home}/${name}`))
+}
