@@ -96,6 +96,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
+    /** Its runs count only with a complete record. */
+    readonly needsRecord?: true
   }
   /** [EARLY-1] Set if files return while a task runs. */
   readonly earlyNames?: 'provisional' | 'final'
@@ -103,6 +105,8 @@ export interface JobRecord extends Destination, Numbers {
   readonly earlyCopies?: object
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
+  /** The tasks that failed at copy-back. */
+  readonly rejected?: readonly number[]
   /** The copy-back is complete: all files have arrived, or no more will. */
   readonly whole: boolean
 }

@@ -2,6 +2,8 @@
 
 import type { TaskLookups } from '../../protocol/api/batch.ts'
 import { parseHash } from '../../protocol/base/ids.ts'
+import { uncheckedIn } from '../../protocol/machine/home/failures/file-check.ts'
+import { isOver } from '../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../protocol/machine/model/home-records.ts'
 import {
   lookupsBytesMax,
@@ -11,6 +13,11 @@ import {
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { loadTree, storedContent } from '../staging/stored-tree.ts'
+
+/** [MISS-2] Returns whether a run's results have arrived. Its owner reads them before it is decided. */
+export function hasReturned(task: HomeTask): boolean {
+  return isOver(task) || uncheckedIn(task) !== undefined
+}
 
 export async function resultFile(
   store: ChunkStore,

@@ -20,6 +20,7 @@ import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
 import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import { uploadsOf } from '../../home/inherited-sources.ts'
+import { hasReturned } from '../../home/stored-results.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
@@ -173,15 +174,16 @@ export async function resultNamed(
     number === undefined
       ? tasksOf(tables, job.id)[0]
       : get(tables, 'homeTasks', taskKey(job.id, Number(number)))
-  return task && (await taskResults(store, document, task))?.files.get(rest)
+  return task && (await taskResults(store, document, task, hasReturned))?.files.get(rest)
 }
 
 async function taskResults(
   store: ChunkStore,
   document: JobDocument,
   task: HomeTask,
+  isReadable = isOver,
 ): Promise<TaskResults | undefined> {
-  const tree = isOver(task) ? parseHash(task.report?.tree ?? '') : undefined
+  const tree = isReadable(task) ? parseHash(task.report?.tree ?? '') : undefined
   return tree && (await declaredOutputs(store, document, { tree, task: task.task }))
 }
 

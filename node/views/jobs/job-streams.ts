@@ -13,7 +13,7 @@ import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { OutputRelay } from '../../home/native/output-relay.ts'
-import { resultFile } from '../../home/stored-results.ts'
+import { hasReturned, resultFile } from '../../home/stored-results.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
@@ -186,7 +186,10 @@ export async function* taskLogPieces(
         yield { tranche, offset, bytes }
         offset += bytes.length
       }
-      return
+      if (!query.follow || isOver(task)) return
+      // An unchecked task may run again.
+      await clock.sleep(followMs, signal).catch(() => undefined)
+      continue
     }
     const peeked =
       task && task.state !== 'waiting'
@@ -209,7 +212,7 @@ export async function* taskLogPieces(
 
 /** Returns whether the task's output is among the results at the home. */
 export function hasResultsAtHome(task: HomeTask): boolean {
-  return isOver(task) && (task.report?.tree ?? '') !== ''
+  return hasReturned(task) && (task.report?.tree ?? '') !== ''
 }
 
 /** Reads live output from the task's host. Returns undefined if the host does not respond. */

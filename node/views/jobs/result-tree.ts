@@ -8,7 +8,6 @@ import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
-import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { asksForLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -21,7 +20,7 @@ import {
   withRecordedAppends,
 } from '../../../protocol/rules/jobs/redirections.ts'
 import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
-import { storedLookups } from '../../home/stored-results.ts'
+import { hasReturned, storedLookups } from '../../home/stored-results.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
@@ -154,7 +153,7 @@ async function declaredOutputs(
 ): Reply<Manifest> {
   const task = get(tables, 'homeTasks', taskKey(job, number))
   const { document } = get(tables, 'jobNotes', job)!
-  if (!task || !isOver(task)) {
+  if (!task || !hasReturned(task)) {
     return refused('conflict', `task ${number} of job ${job} has not finished`)
   }
   const tree = parseHash(task.report?.tree ?? '')

@@ -1,11 +1,9 @@
 // [MISS-1] Reads the lookups of a task: from its host while it runs, and then from its results.
 
 import type { TaskLookups } from '../../../../protocol/api/batch.ts'
-import { uncheckedIn } from '../../../../protocol/machine/home/failures/file-check.ts'
-import { isOver } from '../../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../../protocol/machine/model/home-records.ts'
 import { parseLookups } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import { storedLookups } from '../../../home/stored-results.ts'
+import { hasReturned, storedLookups } from '../../../home/stored-results.ts'
 import { peekAtHost, type LogParts } from '../job-streams.ts'
 
 /** A host returns up to 256 KiB at a time. */
@@ -21,7 +19,7 @@ export async function taskLookups(
   task: HomeTask,
   signal: AbortSignal,
 ): Promise<TaskLookups> {
-  const stored = (isOver(task) || uncheckedIn(task)) && (await storedLookups(parts.store, task))
+  const stored = hasReturned(task) && (await storedLookups(parts.store, task))
   if (stored) return stored
   let text = ''
   for (let piece = 0; piece < piecesMax && task.state === 'running' && !task.isNative; piece++) {
