@@ -27,6 +27,8 @@ export const offeredDataShape = openRecord({
   url_images: optional(integer({ min: 0, max: 1 })),
   /** [MISS-6] 1 if the site records the lookups of tasks. */
   lookups: optional(integer({ min: 0, max: 1 })),
+  /** [MISS-6] 1 if it can write a full record. */
+  full_lookups: optional(integer({ min: 0, max: 1 })),
 })
 type OfferedData = Shaped<typeof offeredDataShape>
 
@@ -74,7 +76,7 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
     ...(capacity.images === 'gpu' && { gpu_images: 1 }),
     ...(capacity.pullsImages && { pulls_images: 1 }),
     ...(capacity.images !== 'none' && !capacity.pullsImages && { url_images: 1 }),
-    ...(capacity.recordsLookups && { lookups: 1 }),
+    ...(capacity.recordsLookups && { lookups: 1, full_lookups: 1 }),
   }
 }
 

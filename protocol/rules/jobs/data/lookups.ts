@@ -25,6 +25,8 @@ export const lookupKinds = [
   'home',
   /** Where a task with the option `moved` started. */
   'directory',
+  /** `/MILLISECONDS`: an estimate of the elapsed time that recording has added. */
+  'cost',
 
   /** A path was not found. */
   'missing',
